@@ -1,5 +1,5 @@
-//! Writes a page for each kind of violation, to look at:
-//! `cargo run -p results --example sample_explanations -- FOLDER`.
+//! Writes a sample page for each kind of violation:
+//! `cargo run -p results --example sample_explanations -- DIRECTORY`.
 
 #[path = "../tests/violations/mod.rs"]
 mod violations;
@@ -8,8 +8,8 @@ use results::explanation::{Source, page};
 use std::path::PathBuf;
 
 fn main() -> std::io::Result<()> {
-    let folder = PathBuf::from(std::env::args().nth(1).unwrap_or_else(|| ".".into()));
-    std::fs::create_dir_all(&folder)?;
+    let dir = PathBuf::from(std::env::args().nth(1).unwrap_or_else(|| ".".into()));
+    std::fs::create_dir_all(&dir)?;
     for case in violations::all() {
         let file = format!("{}.jsonl", case.name);
         let source = Source {
@@ -17,7 +17,7 @@ fn main() -> std::io::Result<()> {
             model: case.model,
             events: case.history.events.len(),
         };
-        let path = folder.join(format!("{}.html", case.name));
+        let path = dir.join(format!("{}.html", case.name));
         std::fs::write(&path, page(&source, &case.verdicts))?;
         println!("{}", path.display());
     }

@@ -1,6 +1,7 @@
-//! Writes the run folder of a made-up run, to look at: `cargo run -p results --example sample_report -- runs`.
-//! A second argument, `invalid` or `unknown`, makes the run end that way; `long` makes ten minutes of it, with more
-//! than a million operations, and says what measuring, drawing and writing them took.
+//! Writes the directory of a synthetic run: `cargo run -p results --example sample_report -- runs`.
+//!
+//! A second argument, `invalid` or `unknown`, sets the verdict. With `long`, the run lasts ten minutes and has more
+//! than a million operations, which shows how long measuring and plotting take.
 
 #[path = "../tests/long/mod.rs"]
 mod long;
@@ -39,11 +40,11 @@ fn main() -> Result<(), results::Error> {
         Some("long") => recorded = long::repeated(&recorded, 10),
         _ => {}
     }
-    let begun = Instant::now();
+    let started_at = Instant::now();
     let results = measure(&recorded);
-    let measured = begun.elapsed();
+    let measured = started_at.elapsed();
     let plots = plots::draw(&recorded, &results);
-    let drawn = begun.elapsed() - measured;
+    let drawn = started_at.elapsed() - measured;
     let spec = "name: smoke\nseed: 7\nsystem: strata\nsettings:\n  checkpoint.every: 1000\n  sync: always\n";
     let folder = Folder::create(&root, &recorded.run.name, recorded.run.seed)?;
     folder.write_spec(spec)?;

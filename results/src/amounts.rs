@@ -1,16 +1,16 @@
-//! Amounts as readers take them in: with their unit, and with the digits that matter.
+//! Formats quantities for display, with a unit and a sensible precision.
 
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
-/// A time, or a dash where there is none.
+/// Formats a duration in milliseconds, or a dash for `None`.
 pub(crate) fn optional(ms: Option<f64>) -> String {
     ms.map_or("-".to_owned(), duration)
 }
 
-/// Milliseconds for a reader: three digits that matter.
+/// Formats a duration in milliseconds with about three significant digits.
 pub fn duration(ms: f64) -> String {
-    // -0 is no time that a reader knows.
+    // Adding 0.0 turns -0.0 into 0.0.
     match ms + 0.0 {
         ms if ms >= 100_000.0 => format!("{:.0} s", ms / 1e3),
         ms if ms >= 10_000.0 => format!("{:.1} s", ms / 1e3),
@@ -22,7 +22,7 @@ pub fn duration(ms: f64) -> String {
     }
 }
 
-/// Microseconds for a reader.
+/// Formats a duration in microseconds.
 pub(crate) fn micros(us: f64) -> String {
     match us {
         us if us >= 1_000.0 => duration(us / 1e3),
@@ -31,7 +31,7 @@ pub(crate) fn micros(us: f64) -> String {
     }
 }
 
-/// Bytes for a reader.
+/// Formats a number of bytes with a binary unit.
 pub fn size(bytes: u64) -> String {
     let units = [("GiB", 1u64 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match units.into_iter().find(|(_, unit)| bytes >= *unit) {
@@ -44,19 +44,19 @@ pub fn size(bytes: u64) -> String {
     }
 }
 
-/// A part of a whole as a reader compares it, or a dash.
+/// Formats a ratio as a percentage, or a dash for `None`.
 pub(crate) fn ratio(ratio: Option<f64>) -> String {
     ratio.map_or("-".to_owned(), |ratio| format!("{:.1} %", ratio * 100.0))
 }
 
-/// Bytes written for a byte changed, or a dash.
+/// Formats a write amplification factor, or a dash for `None`.
 pub(crate) fn amplification(factor: Option<f64>) -> String {
     factor.map_or("-".to_owned(), |factor| format!("{factor:.2}"))
 }
 
 pub use text::shown::count;
 
-/// `1 run`, `2 runs`.
+/// Formats a count with a noun in the singular or plural: `1 run`, `2 runs`.
 pub fn several(n: usize, what: &str) -> String {
     format!(
         "{} {what}{}",
@@ -65,17 +65,17 @@ pub fn several(n: usize, what: &str) -> String {
     )
 }
 
-/// A share, cut and not rounded: less than everything is never 100 %.
+/// Formats a ratio as a percentage. It rounds down, so that a ratio below 1 is never shown as 100 %.
 pub fn percent(ratio: f64) -> String {
     format!("{:.2} %", (ratio * 1e4 + 1e-6).floor() / 1e2)
 }
 
-/// A number of things in a second.
+/// Formats a rate per second.
 pub(crate) fn rate(value: f64) -> String {
     format!("{}/s", count(value.round() as u64))
 }
 
-/// `312 ms (298 ms to 330 ms)`; the value alone where it has no range.
+/// Formats a value with its range, if it has one: `312 ms (298 ms to 330 ms)`.
 pub(crate) fn ranged(
     value: f64,
     range: Option<(f64, f64)>,
@@ -87,25 +87,25 @@ pub(crate) fn ranged(
     }
 }
 
-/// `checkpoint.every=1000 sync=always`.
+/// Formats settings as assignments: `checkpoint.every=1000 sync=always`.
 pub fn assigned(settings: &BTreeMap<String, String>, between: &str) -> String {
     let assigned = |(name, value)| format!("{name}={value}");
     settings.iter().map(assigned).join(between)
 }
 
-/// `a, b and c`; `None` of nothing.
+/// Joins names as in `a, b and c`. Returns `None` if there are none.
 pub(crate) fn listed(names: &[String]) -> Option<String> {
     Some(match names.split_last()? {
         (one, []) => one.clone(),
-        (last, most) => format!("{} and {last}", most.join(", ")),
+        (last, rest) => format!("{} and {last}", rest.join(", ")),
     })
 }
 
-/// What is said in the place of a text that is empty.
-pub fn or_else(text: impl Into<String>, nothing: &str) -> String {
+/// Returns `text`, or `fallback` if it is empty.
+pub fn or_else(text: impl Into<String>, fallback: &str) -> String {
     let text = text.into();
     if text.is_empty() {
-        nothing.into()
+        fallback.into()
     } else {
         text
     }
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_for_readers() {
+    fn quantities_are_formatted_with_units() {
         assert_eq!(count(0), "0");
         assert_eq!(count(999), "999");
         assert_eq!(count(1_234_567), "1,234,567");

@@ -1,13 +1,15 @@
-//! What is kept of runs, what it comes to, and how that is said: three floors, each of which uses only those below it.
+//! Stores, analyzes and reports the results of runs. The crate has three layers, each of which uses only those below
+//! it.
 //!
-//! - [`records`] is the lowest: folders and files, written step by step so that a crash loses nothing recorded before it.
-//!   Only here (and for the folder that a caller names) the disk is touched, and only the name of a new folder needs a clock.
-//! - [`analysis`] turns records into conclusions: [`measure()`] makes [`Results`] of a run, which is `results.json`;
-//!   [`suite`], [`sweep`], [`tune`] and [`compare`] conclude from many.
-//! - [`report`] says these to people and to build servers: in the terminal, as pages, as pictures.
+//! - [`records`] defines the directories and files. They are written incrementally, so a crash loses nothing that was
+//!   already recorded. Apart from a directory that a caller names, only this layer touches the disk, and it reads the
+//!   clock only to name a new directory.
+//! - [`analysis`] draws conclusions from records. [`measure()`] computes the [`Results`] of one run, which are stored
+//!   as `results.json`. [`suite`], [`sweep`], [`tune`] and [`compare`] analyze many runs.
+//! - [`report`] presents the conclusions to people and to CI servers: as terminal output, HTML pages and plots.
 //!
-//! [`amounts`] has the words for figures, on all floors. What belongs to one subject, such as a suite, can be had from one
-//! module here, whatever its floor.
+//! [`amounts`] formats quantities for all layers. The top-level modules for a subject, such as [`suite`], re-export its
+//! items from all three layers.
 
 pub mod amounts;
 pub mod analysis;
@@ -23,7 +25,7 @@ pub use records::stretch::Stretch;
 pub use records::{backups, diagnosis, folder, hold, lines};
 pub use report::{explanation, junit, plots, table, web};
 
-/// Runs held against each other.
+/// Comparisons of two sets of runs.
 pub mod compare {
     pub use crate::analysis::compare::*;
     pub use crate::report::compare::{document, page, text};
@@ -36,7 +38,7 @@ pub mod explore {
     pub use crate::report::explore::*;
 }
 
-/// Suites: tests that run night after night.
+/// Suites: lists of tests that run repeatedly, typically every night.
 pub mod suite {
     pub use crate::analysis::suite::*;
     pub use crate::records::suite::*;
@@ -63,10 +65,10 @@ pub mod tune {
 mod tests {
     use std::path::Path;
 
-    /// What the sources below a folder use of this crate besides these modules.
-    fn others(folder: &Path, known: &[&str]) -> Vec<String> {
+    /// Returns the modules of this crate, other than `known`, that the sources below a directory use.
+    fn others(dir: &Path, known: &[&str]) -> Vec<String> {
         let mut found = Vec::new();
-        for entry in std::fs::read_dir(folder).unwrap() {
+        for entry in std::fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
                 found.extend(others(&path, known));
@@ -84,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn each_floor_uses_only_those_below() {
+    fn each_layer_uses_only_those_below() {
         let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
         let none: [String; 0] = [];
         assert_eq!(others(&src.join("records"), &["records", "amounts"]), none);
@@ -93,7 +95,7 @@ mod tests {
         assert_ne!(
             others(&src.join("report"), &below),
             none,
-            "the top uses itself"
+            "the report layer refers to itself"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! The page in a browser: its script is allowed by its own policy, and runs.
+//! Tests the report in a real browser: its content security policy allows its script, and the script works.
 
 mod specimen;
 #[path = "../../harness/tests/tools/mod.rs"]
@@ -9,7 +9,7 @@ use std::io::Read;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A browser takes a second or two; on a machine with much else to do, many.
+/// A browser usually needs a second or two, but much longer on a busy machine.
 const LIMIT: Duration = Duration::from_secs(90);
 
 #[test]
@@ -21,13 +21,13 @@ fn the_cursor_of_the_page_shows_the_first_fault_when_the_page_opens() {
         !readout(&shown).contains(" hidden"),
         "the script did not run"
     );
-    let text = told(&shown);
+    let text = readout_text(&shown);
     assert!(text.starts_with("at 10."), "{text}");
     assert!(text.ends_with("fault 1 kill n1"), "{text}");
     assert_eq!(
         shown.matches("class=\"s-ink cursor\"").count(),
         5,
-        "one in each picture"
+        "one in each plot"
     );
 }
 
@@ -38,7 +38,7 @@ fn keys_go_from_fault_to_fault_and_the_pointer_goes_anywhere() {
             "<script>const m=document.getElementById('moment');\
              const key=(k)=>m.dispatchEvent(new KeyboardEvent('keydown',{{key:k}}));{script}</script></body>"
         );
-        // The page's own policy would rightly refuse this script.
+        // Disable the page's content security policy, which would block this script.
         let page = page()
             .replace("http-equiv", "data-was")
             .replace("</body>", &script);
@@ -48,15 +48,23 @@ fn keys_go_from_fault_to_fault_and_the_pointer_goes_anywhere() {
         return;
     };
     assert!(
-        told(&shown).ends_with("fault 3 partition n2"),
+        readout_text(&shown).ends_with("fault 3 partition n2"),
         "{}",
-        told(&shown)
+        readout_text(&shown)
     );
     let at_the_end = "const s=document.querySelector('figure.shared svg');const b=s.getBoundingClientRect();\
         s.dispatchEvent(new PointerEvent('pointermove',{clientX:b.left+b.width*0.975}));";
     let shown = moved(at_the_end).expect("a browser, as before");
-    assert!(told(&shown).starts_with("at 61."), "{}", told(&shown));
-    assert!(told(&shown).ends_with("fault none"), "{}", told(&shown));
+    assert!(
+        readout_text(&shown).starts_with("at 61."),
+        "{}",
+        readout_text(&shown)
+    );
+    assert!(
+        readout_text(&shown).ends_with("fault none"),
+        "{}",
+        readout_text(&shown)
+    );
 }
 
 fn page() -> String {
@@ -71,15 +79,15 @@ fn readout(shown: &str) -> &str {
     &shown[at..][..shown[at..].find("</div>").expect("its end")]
 }
 
-/// What the readout says.
-fn told(shown: &str) -> &str {
+/// Returns the text of the cursor's readout.
+fn readout_text(shown: &str) -> &str {
     let (_, text) = readout(shown)
         .rsplit_once("aria-valuetext=\"")
         .expect("its text");
     text.split('"').next().unwrap_or_default()
 }
 
-/// The page after its scripts ran; `None` where no browser can show it.
+/// Returns the DOM after the page's scripts have run, or `None` if no browser is available.
 fn dumped(page: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("report.html");
@@ -103,8 +111,8 @@ fn dumped(page: &str) -> Option<String> {
         let mut text = String::new();
         stdout.read_to_string(&mut text).map(|_| text)
     });
-    let begun = Instant::now();
-    while !reader.is_finished() && begun.elapsed() < LIMIT {
+    let started_at = Instant::now();
+    while !reader.is_finished() && started_at.elapsed() < LIMIT {
         std::thread::sleep(Duration::from_millis(20));
     }
     if !reader.is_finished() {

@@ -1,5 +1,5 @@
-//! Pages and pictures of violations: what they say, that they stay as they are, that they hold nothing
-//! foreign.
+//! Tests the pages that explain violations: their text, snapshots of their diagrams, and that they load nothing
+//! external.
 
 mod violations;
 
@@ -25,7 +25,7 @@ fn explanation(case: &Case) -> Explanation {
     explained.unwrap_or_else(|| panic!("{} is not explained", case.name))
 }
 
-/// The pictures as they stand in the page, a tag a line.
+/// Returns the SVG diagrams of the page, with one tag per line.
 fn pictures(case: &Case) -> String {
     let html = section(&explanation(case)).into_string();
     let mut pictures = String::new();
@@ -37,10 +37,10 @@ fn pictures(case: &Case) -> String {
 }
 
 #[test]
-fn pictures_stay_as_they_are() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/shown");
+fn diagrams_match_their_snapshots() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/shown");
     for case in [violations::stale_read(), violations::g_single()] {
-        let path = folder.join(format!("{}.svg.txt", case.name));
+        let path = dir.join(format!("{}.svg.txt", case.name));
         let drawn = pictures(&case);
         if std::env::var_os("UPDATE").is_some() {
             fs::write(&path, &drawn).unwrap();
@@ -48,14 +48,14 @@ fn pictures_stay_as_they_are() {
         let expected = fs::read_to_string(&path).unwrap();
         assert!(
             drawn == expected,
-            "{}: look at it, then run with UPDATE=1\n{drawn}",
+            "{}: review the change, then run with UPDATE=1\n{drawn}",
             case.name
         );
     }
 }
 
 #[test]
-fn every_violation_is_explained_small_and_confirmed() {
+fn every_violation_has_a_minimal_confirmed_explanation() {
     for case in violations::all() {
         let explanation = explanation(&case);
         assert!(
@@ -72,7 +72,7 @@ fn every_violation_is_explained_small_and_confirmed() {
 }
 
 #[test]
-fn a_page_says_in_words_what_its_picture_shows() {
+fn a_page_describes_its_diagram_in_text() {
     for (case, texts) in [
         (
             violations::stale_read(),
@@ -122,10 +122,7 @@ fn a_page_says_in_words_what_its_picture_shows() {
         ),
         (
             violations::unbalanced_bank(),
-            vec![
-                "hold 95 together instead of 100",
-                "read 0=45 1=30 2=20, total 95",
-            ],
+            vec!["total 95 instead of 100", "read 0=45 1=30 2=20, total 95"],
         ),
         (
             violations::long_order(),
@@ -172,7 +169,7 @@ fn texts_of_a_history_are_shown_and_not_interpreted() {
 }
 
 #[test]
-fn an_explanation_from_a_file_that_makes_no_sense_is_no_picture_and_no_panic() {
+fn a_malformed_stored_explanation_does_not_panic() {
     let mut case = violations::stale_read();
     let verdict = case.verdicts.get_mut("linearizable").unwrap();
     for (name, value) in [

@@ -1,4 +1,4 @@
-//! Ten minutes with fifty faults: the page stays light, whatever was recorded.
+//! Tests that the report of a long run with many faults stays small.
 
 mod long;
 mod specimen;
@@ -9,7 +9,7 @@ use results::{measure, plots, report};
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_the_page_of_a_long_run_with_many_faults_is_under_three_megabytes() {
     let mut short = specimen::recorded();
-    // A tenth of the clients: the page counts bins and faults, and is not to grow with operations.
+    // A tenth of the clients suffices, because the size of the page depends on bins and faults, not on operations.
     short
         .history
         .events
@@ -26,14 +26,14 @@ fn slow_the_page_of_a_long_run_with_many_faults_is_under_three_megabytes() {
     );
     let page = report::render(&results, &plots, "seed: 7\n");
     assert!(page.len() < 3_000_000, "{} bytes", page.len());
-    // The same recoveries as in the short run, as often as they were repeated.
+    // Each repetition has the same recoveries as the short run.
     assert_eq!(results.rto.due, 30);
     assert_eq!(results.rto.all.first_success.n, 30);
 }
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_of_very_many_faults_the_slowest_are_drawn_and_the_others_linked() {
+fn slow_with_many_faults_the_slowest_are_plotted_and_the_others_linked() {
     let mut short = specimen::recorded();
     short
         .history
@@ -47,7 +47,7 @@ fn slow_of_very_many_faults_the_slowest_are_drawn_and_the_others_linked() {
     let page = report::render(&results, &plots::draw(&recorded, &results), "seed: 7\n");
     assert!(page.len() < 3_000_000, "{} bytes", page.len());
     assert_eq!(page.matches("href=\"plots/recovery-").count(), 65 - 60);
-    // Nobody was away because of the pause of a follower; the kill of a majority is the slowest to come back from.
+    // Pausing a follower causes no outage, and killing a majority has the slowest recovery.
     assert!(page.contains("href=\"plots/recovery-62.svg\""));
     assert!(!page.contains("href=\"plots/recovery-65.svg\""));
 }

@@ -1,4 +1,4 @@
-//! The made-up run, whose recoveries are known by construction, measured.
+//! Tests the metrics against a synthetic run whose recovery times are known by construction.
 
 mod specimen;
 
@@ -9,7 +9,7 @@ use results::{Recorded, measure};
 use specimen::MS;
 use std::sync::OnceLock;
 
-/// The run as it is, measured once for all tests.
+/// Returns the results of the unmodified run, which are computed once for all tests.
 fn clean() -> &'static Results {
     static CLEAN: OnceLock<Results> = OnceLock::new();
     CLEAN.get_or_init(|| measure(&specimen::recorded()))
@@ -23,7 +23,7 @@ fn rto(results: &Results, id: u32) -> &Rto {
     fault(results, id).rto.as_ref().unwrap()
 }
 
-/// Answers come 1 ms after the service is back; bins and scheduling of the specimen add nothing.
+/// Asserts that a value was measured and is within `tolerance` of the expected one.
 fn near(found: Option<f64>, expected: f64, tolerance: f64) {
     let found = found.unwrap_or_else(|| panic!("nothing measured, {expected} expected"));
     assert!(
@@ -51,7 +51,7 @@ fn first_success_is_the_known_end_of_each_outage() {
 }
 
 #[test]
-fn an_outage_that_all_requests_sat_out_is_as_long_as_the_first_of_them_waited() {
+fn an_outage_that_only_delays_requests_lasts_until_the_first_response() {
     let mut recorded = specimen::recorded();
     let hit = fault(clean(), 1).targets.clone();
     let outage = 10_000 * MS..11_201 * MS;
@@ -90,7 +90,7 @@ fn election_phases_come_from_the_samples() {
 }
 
 #[test]
-fn steady_state_comes_after_the_slow_stretch_that_follows_an_outage() {
+fn steady_state_comes_after_the_slow_period_that_follows_an_outage() {
     let results = clean();
     for (id, steady) in [(1, 2_000.0), (3, 2_300.0), (5, 4_800.0)] {
         near(rto(results, id).steady_ms, steady, 200.0);
@@ -113,7 +113,7 @@ fn rejoin_counts_from_the_heal_until_the_slowest_hit_node_caught_up() {
 }
 
 #[test]
-fn a_restarted_server_tells_its_own_phases_and_a_paused_one_does_not() {
+fn a_restarted_server_reports_recovery_phases_and_a_paused_one_does_not() {
     let results = clean();
     let recovery = &rto(results, 1).recovery["n1"];
     assert_eq!(recovery.phases_ms["replay"], 187.5);
@@ -123,41 +123,53 @@ fn a_restarted_server_tells_its_own_phases_and_a_paused_one_does_not() {
 }
 
 #[test]
-fn the_lagging_follower_received_one_image() {
+fn the_lagging_follower_received_one_snapshot() {
     let results = clean();
     assert_eq!(fault(results, 4).snapshots_installed, 1);
     assert_eq!(fault(results, 2).snapshots_installed, 0);
 }
 
 #[test]
-fn images_of_changes_are_told_from_whole_ones_and_from_the_log() {
+fn delta_snapshots_full_snapshots_and_the_log_are_distinguished() {
     use results::measure::By;
-    let ways = |results: &Results, id| fault(results, id).returns.clone();
-    let [way] = &ways(clean(), 4)[..] else {
-        panic!("one server came back");
+    let catch_ups = |results: &Results, id| fault(results, id).returns.clone();
+    let [catch_up] = &catch_ups(clean(), 4)[..] else {
+        panic!("one server caught up");
     };
-    assert_eq!((way.by, way.images, way.base), (By::Delta, 1, Some(76_000)));
-    assert_eq!((way.bytes, way.full_bytes), (3_400_000, 68_000_000));
-    assert_eq!(way.ratio, Some(0.05));
-    assert!(ways(clean(), 1).is_empty(), "a restart needs no image");
+    assert_eq!(
+        (catch_up.by, catch_up.images, catch_up.base),
+        (By::Delta, 1, Some(76_000))
+    );
+    assert_eq!(
+        (catch_up.bytes, catch_up.full_bytes),
+        (3_400_000, 68_000_000)
+    );
+    assert_eq!(catch_up.ratio, Some(0.05));
+    assert!(
+        catch_ups(clean(), 1).is_empty(),
+        "a restart needs no snapshot"
+    );
 
     let mut recorded = specimen::recorded();
     for sample in &mut recorded.samples {
         sample.status.snapshots_installed_delta = 0;
         sample.status.snapshot_last_base = 0;
     }
-    let way = &ways(&measure(&recorded), 4)[0];
-    assert_eq!((way.by, way.base), (By::Full, None));
+    let catch_up = &catch_ups(&measure(&recorded), 4)[0];
+    assert_eq!((catch_up.by, catch_up.base), (By::Full, None));
     for sample in &mut recorded.samples {
         sample.status.snapshots_installed = Some(0);
         sample.status.snapshots_installed_total = Some(0);
     }
-    let way = &ways(&measure(&recorded), 4)[0];
-    assert_eq!((way.by, way.bytes, way.ratio), (By::Log, 0, None));
+    let catch_up = &catch_ups(&measure(&recorded), 4)[0];
+    assert_eq!(
+        (catch_up.by, catch_up.bytes, catch_up.ratio),
+        (By::Log, 0, None)
+    );
 }
 
 #[test]
-fn what_servers_do_not_tell_is_not_taken_for_nothing() {
+fn unreported_counters_are_not_treated_as_zero() {
     let mut recorded = specimen::recorded();
     for sample in &mut recorded.samples {
         sample.status = results::observe::ServerStatus {
@@ -171,14 +183,14 @@ fn what_servers_do_not_tell_is_not_taken_for_nothing() {
     assert!(fault(&results, 4).returns.is_empty());
     let rto = fault(&results, 1).rto.as_ref().unwrap();
     assert_eq!(rto.rejoin_ms, None);
-    let told = results.run.not_exercised.join("\n");
-    assert!(told.contains("Images: no server tells"), "{told}");
-    assert!(told.contains("Checkpoints: no server tells"), "{told}");
-    assert!(!told.contains("came back by the log"), "{told}");
+    let gaps = results.run.not_exercised.join("\n");
+    assert!(gaps.contains("Snapshots: no server reports"), "{gaps}");
+    assert!(gaps.contains("Checkpoints: no server reports"), "{gaps}");
+    assert!(!gaps.contains("caught up from the log"), "{gaps}");
 }
 
 #[test]
-fn a_server_whose_data_was_removed_counts_its_images_from_nothing() {
+fn a_wiped_server_counts_its_snapshots_from_zero() {
     let mut recorded = specimen::recorded();
     for record in recorded.faults.iter_mut().filter(|r| r.fault == 4) {
         record.kind = "members".into();
@@ -186,7 +198,7 @@ fn a_server_whose_data_was_removed_counts_its_images_from_nothing() {
     }
     let heal = 46_000 * MS;
     for sample in &mut recorded.samples {
-        // It had received images in its first life.
+        // The node had received snapshots before it was replaced.
         if sample.node == "n5" && sample.time < heal {
             sample.status.snapshots_installed_total = Some(3);
         }
@@ -195,16 +207,17 @@ fn a_server_whose_data_was_removed_counts_its_images_from_nothing() {
 }
 
 #[test]
-fn a_count_that_begins_with_each_process_is_no_smaller_for_what_an_earlier_one_had() {
+fn a_per_process_counter_is_not_offset_by_an_earlier_process() {
     let mut recorded = specimen::recorded();
     let cut = recorded.faults.iter().find(|record| record.fault == 4);
     let cut = cut.unwrap().time;
     for sample in &mut recorded.samples {
         let counted = sample.status.snapshots_installed_total.unwrap_or_default();
-        // An earlier process of the same server had one, too; this one tells none before its first.
-        sample.status.snapshots_installed = match sample.time < cut / 2 {
-            true => Some(1),
-            false => Some(counted).filter(|counted| *counted > 0),
+        // An earlier process of this server also received one. The current process reports no count before its first.
+        sample.status.snapshots_installed = if sample.time < cut / 2 {
+            Some(1)
+        } else {
+            Some(counted).filter(|counted| *counted > 0)
         };
         sample.status.snapshots_installed_total = None;
     }
@@ -232,7 +245,7 @@ fn checkpoints_are_counted_over_the_restarts_of_their_servers() {
     let found = &clean().checkpoints;
     assert!(found.measured);
     let (n1, n4) = (&found.by_node["n1"], &found.by_node["n4"]);
-    // n4 never restarted: one checkpoint every half second. n1 did twice, and lost what was under way.
+    // n4 never restarted and wrote a checkpoint every half second. n1 restarted twice and wrote fewer.
     assert_eq!(n4.written, 125);
     assert!((100..n4.written).contains(&n1.written), "{}", n1.written);
     assert_eq!(n4.write_amplification, Some(2.2));
@@ -241,7 +254,7 @@ fn checkpoints_are_counted_over_the_restarts_of_their_servers() {
     assert_eq!(found.all.bytes_written, sum);
 }
 
-/// With a fault that takes effect 800 ms after the first, whose outage lasts 1,200 ms.
+/// Returns the run with an extra fault that takes effect 800 ms into the first fault's outage of 1,200 ms.
 fn with_an_early_fault() -> Recorded {
     let mut recorded = specimen::recorded();
     let mut early: Vec<FaultRecord> = recorded
@@ -254,7 +267,7 @@ fn with_an_early_fault() -> Recorded {
         record.fault = 6;
         record.time = time * MS;
     }
-    // The first is healed by then: the two don't overlap.
+    // Heal the first fault before that, so that the two do not overlap.
     recorded.faults[2].time = 10_700 * MS;
     recorded.faults[3].time = 10_750 * MS;
     recorded.faults.splice(4..4, early);
@@ -262,7 +275,7 @@ fn with_an_early_fault() -> Recorded {
 }
 
 #[test]
-fn what_the_next_fault_breaks_while_it_is_injected_is_no_outage_of_this_one() {
+fn failures_during_the_next_injection_are_not_attributed_to_this_fault() {
     let mut recorded = with_an_early_fault();
     for probe in &mut recorded.probes {
         if (10_000 * MS..10_780 * MS).contains(&probe.intended) {
@@ -295,7 +308,7 @@ fn service_outages_match_the_three_stoppages() {
     let results = clean();
     let service = &results.availability.service;
     assert_eq!(service.outages.count, 3);
-    // Answers that came at most 250 ms late count as served: the outage ends that much earlier.
+    // Responses that are at most 250 ms late count as served, so each outage ends that much earlier.
     let lengths: Vec<f64> = service
         .outages
         .intervals
@@ -322,7 +335,7 @@ fn open_operations_count_as_unknown() {
 }
 
 #[test]
-fn distributions_are_over_the_faults_for_which_an_rto_is_due() {
+fn distributions_cover_the_faults_that_count_toward_the_rto() {
     let results = clean();
     assert_eq!((results.rto.due, results.rto.measured), (3, 3));
     assert_eq!(results.rto.all.first_success.n, 3);
@@ -345,7 +358,7 @@ fn the_clean_run_passes_every_gate_and_is_valid() {
     assert_eq!(results.valid, Validity::Valid);
 }
 
-/// Changes the clean run and expects exactly this gate to stop it, with the run unknown.
+/// Modifies the run, and asserts that this gate fails and that the verdict is unknown.
 fn stopped_by(gate: &str, change: impl FnOnce(&mut Recorded)) -> Gate {
     let mut recorded = specimen::recorded();
     change(&mut recorded);
@@ -363,12 +376,12 @@ fn too_few_operations_are_unknown() {
 }
 
 #[test]
-fn no_fault_although_asked_for_is_unknown() {
+fn a_run_without_its_requested_faults_is_unknown() {
     let gate = stopped_by("faults-injected", |run| run.faults.clear());
     assert_eq!(gate.reason, "0 of 5 faults asked for took effect");
 }
 
-/// The second fault was intended and came to nothing.
+/// Makes the injection of the second fault fail with this error.
 fn fails(run: &mut Recorded, error: &str) {
     run.faults
         .retain(|r| r.fault != 2 || r.step == Step::Intend);
@@ -379,7 +392,7 @@ fn fails(run: &mut Recorded, error: &str) {
 }
 
 #[test]
-fn a_fault_that_the_end_of_the_run_cut_off_is_none_without_effect() {
+fn a_fault_cancelled_by_the_end_of_the_run_does_not_fail_the_gate() {
     let mut run = specimen::recorded();
     fails(&mut run, RUN_STOPPED);
     let gate = &measure(&run).gates["every-fault-effective"];
@@ -406,7 +419,7 @@ fn a_fault_that_was_not_healed_is_unknown() {
 }
 
 #[test]
-fn a_lag_that_ended_without_an_image_is_unknown() {
+fn a_lag_that_ended_without_a_snapshot_is_unknown() {
     stopped_by("lag-installs-snapshot", |run| {
         for sample in &mut run.samples {
             sample.status.snapshots_installed = Some(0);
@@ -425,7 +438,7 @@ fn a_checker_that_did_not_run_is_unknown() {
         run.verdicts.clear();
         run.run.expected_checks.clear();
     });
-    assert_eq!(gate.reason, "no checker judged the run");
+    assert_eq!(gate.reason, "no checker ran");
 }
 
 #[test]
@@ -434,7 +447,7 @@ fn a_run_without_probes_is_unknown() {
 }
 
 #[test]
-fn a_recovery_that_nobody_watched_is_unknown() {
+fn an_unobserved_recovery_is_unknown() {
     stopped_by("recovery-observed", |run| {
         run.probes.retain(|probe| probe.intended < 50_000 * MS);
     });
@@ -472,7 +485,7 @@ fn lost_writes_are_counted_over_all_ledgers() {
 }
 
 #[test]
-fn no_outage_is_no_time_and_not_its_negative() {
+fn the_total_of_no_outages_is_positive_zero() {
     let mut recorded = specimen::recorded();
     recorded
         .probes
@@ -483,7 +496,7 @@ fn no_outage_is_no_time_and_not_its_negative() {
 }
 
 #[test]
-fn the_timeline_of_a_fault_holds_every_moment_with_its_time_or_its_reason() {
+fn the_timeline_of_a_fault_has_every_milestone_with_a_time_or_a_reason() {
     let results = clean();
     let at = |id, moment| {
         let timeline = &rto(results, id).timeline;
@@ -510,7 +523,7 @@ fn the_timeline_of_a_fault_holds_every_moment_with_its_time_or_its_reason() {
     near(at(3, Moment::FirstOkKept).at_ms, 1_701.0, 0.001);
     near(at(1, Moment::Healed).at_ms, 4_300.0, 0.001);
     near(at(1, Moment::Rejoined).at_ms, 5_000.0, 50.0);
-    // Slower for 800 ms after the outage: throughput and p99 take that long.
+    // Requests are slower for 800 ms after the outage, which delays the recovery of throughput and p99.
     near(at(1, Moment::ThroughputBack).at_ms, 1_950.0, 150.0);
     let ordered = |id| {
         let time = |moment| at(id, moment).at_ms.unwrap();
@@ -528,9 +541,9 @@ fn the_timeline_of_a_fault_holds_every_moment_with_its_time_or_its_reason() {
 }
 
 #[test]
-fn what_clients_catch_up_on_after_an_outage_does_not_make_up_for_it() {
+fn a_burst_after_an_outage_does_not_mask_it() {
     let mut recorded = specimen::recorded();
-    // A burst right after the first outage: twice the usual work, done in no time.
+    // Add a burst of extra operations right after the first outage.
     let outage = 10_000 * MS..11_201 * MS;
     let burst = 11_201 * MS..12_400 * MS;
     let mut added = Vec::new();
@@ -558,22 +571,22 @@ fn what_clients_catch_up_on_after_an_outage_does_not_make_up_for_it() {
 }
 
 #[test]
-fn a_recovery_that_was_cut_off_counts_as_longer_than_those_that_ended() {
+fn a_censored_recovery_counts_as_longer_than_completed_ones() {
     let results = measure(&with_an_early_fault());
     let first = &results.rto.all.first_success;
     assert_eq!((first.n, first.cut_off), (3, 1));
     near(first.p50_ms, 4_001.0, 0.001);
     assert_eq!((first.p95_ms, first.max_ms), (None, None));
-    // One took 4 s, so the longest took no less.
+    // One recovery took 4 s, which is a lower bound on the longest.
     near(first.p95_at_least_ms, 4_001.0, 0.001);
-    // Steady state after the first fault was not reached either; nor is it known when its node had caught up.
+    // The time to steady state after the first fault is censored too.
     assert_eq!(results.rto.all.steady.cut_off, 1);
     assert_eq!(results.rto.all.steady.p95_ms, None);
     assert_eq!(clean().rto.all.steady.cut_off, 0);
 }
 
 #[test]
-fn no_upper_threshold_is_met_by_what_was_cut_off() {
+fn a_censored_value_meets_no_upper_threshold() {
     let expected = [
         ("rto.first_success_p50", "< 5s"),
         ("rto.first_success_p95", "< 5s"),
@@ -592,10 +605,10 @@ fn no_upper_threshold_is_met_by_what_was_cut_off() {
 }
 
 #[test]
-fn results_that_left_out_what_was_cut_off_are_summed_up_anew_when_read() {
+fn old_results_without_censored_values_are_aggregated_again_when_read() {
     let results = measure(&with_an_early_fault());
     let mut old = serde_json::to_value(&results).unwrap();
-    // As an earlier version wrote them: the two that ended, and nothing of the third.
+    // Older versions wrote only the two completed recoveries and omitted the censored one.
     old["rto"]["first_success"] =
         serde_json::json!({"n": 2, "p50_ms": 1501.0, "p95_ms": 4001.0, "max_ms": 4001.0});
     let read = Results::parse(&old.to_string()).unwrap();
@@ -605,7 +618,7 @@ fn results_that_left_out_what_was_cut_off_are_summed_up_anew_when_read() {
 #[test]
 fn a_node_that_had_not_caught_up_is_not_left_out() {
     let mut recorded = specimen::recorded();
-    // n5 lags from 38 s on and is let back at 46 s; it never catches up.
+    // n5 lags from 38 s on and is healed at 46 s, but never catches up.
     for sample in &mut recorded.samples {
         if sample.node == "n5" && sample.time > 38_000 * MS {
             sample.status.applied = Some(1);
@@ -613,7 +626,7 @@ fn a_node_that_had_not_caught_up_is_not_left_out() {
     }
     let rejoin = measure(&recorded).rto.all.rejoin;
     assert_eq!((rejoin.n, rejoin.cut_off, rejoin.max_ms), (5, 1, None));
-    // Until the end of the run, at 63 s.
+    // The bound extends to the end of the run, at 63 s.
     near(rejoin.max_at_least_ms, 17_000.0, 0.001);
 }
 
@@ -633,7 +646,7 @@ fn operations_per_second_are_those_of_the_load_alone() {
     };
     let mut recorded = specimen::recorded();
     let before = recorded.history.events.len();
-    // The final reads: as many again as the load had, in a second.
+    // Add as many final reads as there were operations under load, all within one second.
     let late = recorded
         .history
         .events
@@ -665,7 +678,7 @@ fn latencies_of_probes_are_those_of_the_load_alone() {
 }
 
 #[test]
-fn a_run_that_was_cut_short_is_measured_up_to_there() {
+fn an_interrupted_run_is_measured_up_to_its_last_record() {
     let mut recorded = specimen::recorded();
     let cut = 31_000 * MS;
     recorded.history.events.retain(|event| event.time < cut);
@@ -686,7 +699,7 @@ fn a_run_that_was_cut_short_is_measured_up_to_there() {
         near(rto(&results, 1).first_success_ms, 1_201.0, 0.001);
         assert_eq!(results.rto.all.first_success.n, 2);
     }
-    // What came is not touched, though what follows did not.
+    // Existing marks are preserved, even if later ones are missing.
     recorded.marks.load_end = 30_000 * MS;
     recorded.marks.end = 0;
     recorded.complete_marks();
@@ -698,16 +711,19 @@ fn a_run_that_was_cut_short_is_measured_up_to_there() {
 }
 
 #[test]
-fn a_loss_is_told_by_its_span_however_long_the_client_had_stood_still() {
+fn a_loss_is_reported_by_its_span_regardless_of_client_idle_time() {
     let mut recorded = specimen::recorded();
     let ledger = &mut recorded.ledgers[0];
     (ledger.lost, ledger.lost_seconds, ledger.lost_span_seconds) = (4, 80.0, 0.7);
-    let said = measure(&recorded).rpo.sentence();
-    assert!(said.contains("lost, written within 0.700 s"), "{said}");
+    let description = measure(&recorded).rpo.sentence();
+    assert!(
+        description.contains("lost, written within 0.700 s"),
+        "{description}"
+    );
 }
 
 #[test]
-fn catching_up_is_not_measured_where_servers_do_not_say_how_far_they_are() {
+fn catch_up_is_not_measured_if_servers_do_not_report_their_progress() {
     for commit in [None, Some(5)] {
         let mut recorded = specimen::recorded();
         for sample in &mut recorded.samples {
@@ -718,7 +734,7 @@ fn catching_up_is_not_measured_where_servers_do_not_say_how_far_they_are() {
 }
 
 #[test]
-fn a_store_that_can_t_be_probed_has_a_verdict_and_no_recovery_time() {
+fn a_store_that_cannot_be_probed_has_a_verdict_and_no_recovery_time() {
     let mut recorded = specimen::recorded();
     recorded.probes.clear();
     recorded.run.unprobed = true;
@@ -736,7 +752,7 @@ fn bytes_of_metrics_have_the_units_of_all_other_sizes() {
 }
 
 #[test]
-fn service_is_back_when_the_only_server_that_serves_is() {
+fn service_is_restored_when_the_only_serving_node_recovers() {
     let mut recorded = specimen::recorded();
     for probe in &mut recorded.probes {
         probe.ok &= probe.node == "n1";

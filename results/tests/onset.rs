@@ -1,4 +1,4 @@
-//! How long faults took from their order until they were in force, of the made-up run.
+//! Tests the onset metric, the time from the request for a fault until it took effect, on the synthetic run.
 
 mod specimen;
 
@@ -7,14 +7,14 @@ use results::{Results, measure};
 use specimen::MS;
 
 #[test]
-fn how_long_faults_took_to_be_in_force_is_told_by_kind() {
+fn onset_is_reported_by_kind_of_fault() {
     let mut recorded = specimen::recorded();
     let ordered = |records: &mut Vec<FaultRecord>, id: u32, earlier_ms: u64| {
         let mut steps = records.iter_mut();
         let order = steps.find(|record| record.fault == id && record.step == Step::Intend);
         order.unwrap().time -= earlier_ms * MS;
     };
-    // Of the two kills the second takes 30 ms more than the 12 that all take.
+    // Every fault takes 12 ms. Make the second kill take 30 ms longer.
     ordered(&mut recorded.faults, 5, 30);
     let results = measure(&recorded);
     let kill = &results.onset["kill"];
@@ -28,7 +28,7 @@ fn how_long_faults_took_to_be_in_force_is_told_by_kind() {
 }
 
 #[test]
-fn a_fault_without_its_order_in_the_journal_took_unknown_and_not_no_time() {
+fn onset_is_unknown_not_zero_without_an_intent_record() {
     let mut recorded = specimen::recorded();
     let orders = |record: &FaultRecord| record.step == Step::Intend;
     recorded
@@ -42,7 +42,7 @@ fn a_fault_without_its_order_in_the_journal_took_unknown_and_not_no_time() {
     assert_eq!((pause.took.p50_ms, pause.took.max_ms), (None, None));
     let text = results::table::summary(&results, false);
     let row = |kind: &str| {
-        let (_, table) = text.split_once("in force after").unwrap();
+        let (_, table) = text.split_once("time to take effect").unwrap();
         let line = table.lines().find(|line| line.trim().starts_with(kind));
         line.unwrap()
             .split_whitespace()
@@ -54,7 +54,7 @@ fn a_fault_without_its_order_in_the_journal_took_unknown_and_not_no_time() {
 }
 
 #[test]
-fn results_of_before_are_told_how_long_their_faults_took_by_what_they_have() {
+fn onset_is_recomputed_for_old_results() {
     let results = &measure(&specimen::recorded());
     let mut json = serde_json::to_value(results).unwrap();
     assert_eq!(json["onset"]["kill"]["p50_ms"], 12.0);

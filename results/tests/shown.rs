@@ -1,4 +1,4 @@
-//! What is written and shown of a run: results.json, the terminal, the page, junit.xml.
+//! Tests the outputs of a run: `results.json`, the terminal summary, the HTML report and `junit.xml`.
 
 mod specimen;
 
@@ -52,7 +52,7 @@ fn results_json_has_the_keys_of_the_contract_and_reads_back() {
 }
 
 #[test]
-fn a_run_measured_again_from_its_folder_gives_the_same_results() {
+fn a_run_measured_again_from_its_directory_gives_the_same_results() {
     let root = tempfile::tempdir().unwrap();
     let folder = Folder::create(root.path(), "again", 7).unwrap();
     let recorded = specimen::recorded();
@@ -129,22 +129,22 @@ fn the_page_opens_with_the_verdict_its_reason_and_how_to_repeat_it() {
 }
 
 #[test]
-fn the_page_says_how_a_server_came_back_and_what_checkpoints_cost() {
+fn the_page_shows_how_a_server_caught_up_and_what_checkpoints_cost() {
     let whole = page(&specimen::recorded());
     for text in [
-        "n5 came back by what had changed since index 76,000: 1 image, 3.2 MiB on the wire, 5.0 % of \
-         the 64.8 MiB that full images would have taken.",
+        "n5 caught up with the changes since index 76,000: 1 snapshot, 3.2 MiB transferred, 5.0 % of \
+         the 64.8 MiB that full snapshots would have taken.",
         "<strong>delta</strong>",
         "write amplification",
     ] {
         assert!(whole.contains(text), "{text}");
     }
     let nothing = page(&Recorded::default());
-    assert!(nothing.contains("No server told of the checkpoints that it wrote."));
+    assert!(nothing.contains("No server reported checkpoint statistics."));
 }
 
 #[test]
-fn a_run_recorded_before_servers_told_of_chains_is_read_and_measured() {
+fn old_records_without_checkpoint_chains_are_readable() {
     let old = r#"{"time":5,"node":"n1","up":true,"role":"leader","term":1,"leader":"n1","commit":3,
         "applied":3,"first_index":1,"checkpoint_index":0,"snapshots_installed":0,
         "snapshots_installed_total":0,"recovery_ms":{},"recovery_counts":{},"uptime_ms":9}"#;
@@ -171,6 +171,29 @@ fn a_violation_comes_before_the_recovery() {
 }
 
 #[test]
+fn only_a_valid_check_shows_the_property_that_it_verifies() {
+    const PROPERTY: &str = "There is a total order of all operations that is consistent";
+    for (verdict, is_shown) in [
+        (Verdict::valid(), true),
+        (Verdict::invalid("stale read"), false),
+        (Verdict::unknown("out of time"), false),
+    ] {
+        let mut recorded = Recorded::default();
+        recorded.verdicts.insert("linearizable".into(), verdict);
+        let document = report::run::document(&measure(&recorded), &plots::Plots::default(), "");
+        assert_eq!(document.html().contains(PROPERTY), is_shown);
+        assert_eq!(document.markdown().contains(PROPERTY), is_shown);
+        assert!(!document.terminal(false).contains(PROPERTY));
+    }
+}
+
+#[test]
+fn the_count_of_faults_with_an_rto_has_a_descriptive_column_title() {
+    let page = page(&specimen::recorded());
+    assert!(page.contains(">with RTO</th>") && !page.contains(">due</th>"));
+}
+
+#[test]
 fn recorded_texts_are_shown_and_not_interpreted() {
     let mut recorded = specimen::recorded();
     let verdict = Verdict::unknown("<img onerror=alert(1)>");
@@ -189,7 +212,7 @@ fn a_run_that_recorded_nothing_still_has_a_page() {
 }
 
 #[test]
-fn every_plot_is_a_document_of_its_own_in_both_schemes() {
+fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
     let recorded = specimen::recorded();
     let results: Results = measure(&recorded);
     let plots = plots::draw(&recorded, &results);
@@ -231,7 +254,7 @@ fn every_plot_is_a_document_of_its_own_in_both_schemes() {
 }
 
 #[test]
-fn junit_has_a_case_for_each_check_and_gate_and_tells_violation_from_doubt() {
+fn junit_has_a_case_for_each_check_and_gate_and_distinguishes_invalid_from_unknown() {
     let mut recorded = specimen::recorded();
     let verdict = Verdict::invalid("key 4: read \"a\" < b\nafter c");
     recorded.verdicts.insert("linearizable".into(), verdict);
@@ -251,7 +274,7 @@ fn junit_has_a_case_for_each_check_and_gate_and_tells_violation_from_doubt() {
 }
 
 #[test]
-fn the_page_carries_the_numbers_that_its_pictures_show() {
+fn the_page_embeds_the_data_of_its_plots() {
     let recorded = specimen::recorded();
     let plots = plots::draw(&recorded, &measure(&recorded));
     let series = &plots.series;
@@ -269,7 +292,7 @@ fn the_page_carries_the_numbers_that_its_pictures_show() {
 }
 
 #[test]
-fn counts_by_name_are_a_table_and_moments_in_a_proof_are_times() {
+fn counts_by_name_are_a_table_and_timestamps_in_a_proof_are_times() {
     let mut recorded = specimen::recorded();
     let counts = serde_json::json!({"cas": {"ok": 12_345, "fail": 2}, "read": {"ok": 7}});
     let verdict = Verdict::valid().with("by_f", counts);
@@ -284,7 +307,7 @@ fn counts_by_name_are_a_table_and_moments_in_a_proof_are_times() {
 }
 
 #[test]
-fn what_pictures_hide_on_a_narrow_screen_is_nothing_of_the_tables() {
+fn responsive_plot_classes_do_not_hide_table_content() {
     let page = page(&specimen::recorded());
     for name in ["wide", "narrow"] {
         assert!(page.contains(&format!(".{name}{{display:none}}")), "{name}");

@@ -1,11 +1,11 @@
-//! A part of the made-up run, measured as if it had been a run of its own.
+//! Tests measuring an interval of the synthetic run as if it were a separate run.
 
 mod specimen;
 
 use results::{Stretch, measure};
 
 #[test]
-fn a_fault_is_measured_in_its_stretch_as_in_the_whole_run() {
+fn a_fault_is_measured_in_its_interval_as_in_the_whole_run() {
     let recorded = specimen::recorded();
     let whole = measure(&recorded);
     let mut from = whole.marks.load_start;
@@ -32,7 +32,7 @@ fn a_fault_is_measured_in_its_stretch_as_in_the_whole_run() {
 }
 
 #[test]
-fn a_stretch_counts_what_happened_in_it_and_keeps_the_verdict_of_the_run() {
+fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
     let recorded = specimen::recorded();
     let whole = measure(&recorded);
     let middle = (whole.marks.load_start + whole.marks.load_end) / 2;
@@ -50,7 +50,7 @@ fn a_stretch_counts_what_happened_in_it_and_keeps_the_verdict_of_the_run() {
     ];
     let operations = |results: &results::Results| results.latency.operations["all"].n;
     let both: u64 = halves.iter().map(operations).sum();
-    // Those under way in the middle ended after their stretch.
+    // Operations that were in flight at the midpoint complete outside their interval.
     assert!(both <= operations(&whole) && both + 50 > operations(&whole));
     let bytes = |results: &results::Results| results.checkpoints.all.bytes_written;
     assert!(

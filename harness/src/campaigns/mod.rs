@@ -1,17 +1,17 @@
-//! What makes many runs, and can be interrupted and gone on with.
+//! Campaigns: commands that execute many runs and can be interrupted and resumed.
 //!
-//! | campaign | what it makes | what it keeps |
+//! | campaign | what it runs | what it records |
 //! |---|---|---|
-//! | [`suite`] | the tests of a night | a line of each run, the record of all nights, the seeds that failed |
-//! | [`sweep`] | one test over a grid of settings and faults | a line of each run |
-//! | [`tune`] | runs where the answer could still change | a line of each run |
-//! | [`shrink`] | smaller versions of a run that failed | a line of each run |
-//! | [`bisect`] | one test with several versions of a store | a line of each run |
-//! | `explore` | rounds of crashes at file operations | a line of each round and each finding |
-//! | [`compare`] | two variants in turns | a line of each round |
+//! | [`suite`] | a list of tests | a line per run, the history of all suite runs, the failing seeds |
+//! | [`sweep`] | one test over a grid of settings and faults | a line per run |
+//! | [`tune`] | trials that could still change the recommendation | a line per run |
+//! | [`shrink`] | smaller versions of a failing run | a line per run |
+//! | [`bisect`] | one test against several versions of a store | a line per run |
+//! | `explore` | rounds of crashes at file operations | a line per round and per finding |
+//! | [`compare`] | two variants alternately | a line per round |
 //!
-//! [`merge`] puts those together of which several machines made a [`part`] each. A run counts once its line is on the disk:
-//! whatever ends a campaign, it goes on from there. What they share beyond that is here.
+//! [`merge`] combines campaigns of which several machines ran one [`part`] each. A run counts once its line is on disk,
+//! and an interrupted campaign resumes from those lines. This module holds the code that campaigns share.
 
 pub mod bisect;
 pub mod compare;
@@ -33,20 +33,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::shell;
 
-/// What a run takes besides its load and its quiet period: deploying, healing, judging.
-const AROUND: Duration = Duration::from_secs(5);
+/// Time that a run needs besides its load and its quiet period, for deployment, healing and checking.
+const RUN_OVERHEAD: Duration = Duration::from_secs(5);
 
-/// How long a run takes, as a rule.
+/// Returns the typical duration of a run.
 pub(crate) fn expected_time(spec: &Spec) -> Duration {
-    spec.time.0 + spec.quiet.0 + AROUND + crate::run::prefill::expected_time(spec)
+    spec.time.0 + spec.quiet.0 + RUN_OVERHEAD + crate::run::prefill::expected_time(spec)
 }
 
-/// A time as folders are named by it.
+/// Formats a time for use in a directory name.
 pub fn stamp(time: jiff::Timestamp) -> String {
     time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
-/// The folder of a new sweep or tuning, and the command that goes on with it.
+/// Returns the directory of a new campaign and the command that resumes it.
 pub fn new_folder(
     runs: &Path,
     command: &str,
@@ -55,62 +55,64 @@ pub fn new_folder(
     binary: Option<&Path>,
 ) -> (PathBuf, String) {
     let stamp = stamp(jiff::Timestamp::now());
-    let folder = runs
+    let dir = runs
         .join(command)
         .join(name)
         .join(format!("{stamp}-{seed}"));
-    let resume = command_line(command, &folder, binary);
-    (folder, resume)
+    let resume = command_line(command, &dir, binary);
+    (dir, resume)
 }
 
-/// A command of this program on a file or folder, for a shell.
+/// Returns a shell command line that runs a `shakedown` subcommand on a file or directory.
 pub fn command_line(command: &str, path: &Path, binary: Option<&Path>) -> String {
     let (path, binary) = (path.to_string_lossy(), binary.map(Path::to_string_lossy));
     let flag = binary.iter().flat_map(|binary| ["--binary", binary]);
     shell::command(["shakedown", command, &path].into_iter().chain(flag))
 }
 
-/// Works on a folder until it is dropped; one at a time can.
-pub fn hold(folder: &Path) -> Result<Hold> {
-    let hold = Hold::take(folder).harness_at(folder)?;
-    hold.ok_or("another shakedown works on this")
-        .usage_at(folder)
+/// Locks a directory against other processes until the returned guard is dropped.
+pub fn hold(dir: &Path) -> Result<Hold> {
+    let hold = Hold::take(dir).harness_at(dir)?;
+    hold.ok_or("another shakedown process is using this directory")
+        .usage_at(dir)
 }
 
-/// Figures of two builds are no part of one result. `remedy`: what to do where the program is another than that of the runs
-/// that there are.
+/// Returns an error if the executable differs from that of the existing runs, because metrics of two builds must not be
+/// mixed. `remedy` tells the user what to do.
 pub fn same_program(
-    folder: &Path,
-    begun: &Option<Program>,
+    dir: &Path,
+    original: &Option<Program>,
     now: &Option<Program>,
     remedy: &str,
 ) -> Result<()> {
-    match begun.as_ref().zip(now.as_ref()) {
-        Some((begun, now)) if !begun.is_same(now) => {
-            let why = format!("this began with another program, {begun}, than {now}: {remedy}");
-            Err(why).usage_at(folder)
+    match original.as_ref().zip(now.as_ref()) {
+        Some((original, now)) if !original.is_same(now) => {
+            let why = format!(
+                "this was started with another program ({original}), not with {now}: {remedy}"
+            );
+            Err(why).usage_at(dir)
         }
         _ => Ok(()),
     }
 }
 
-/// Counts runs in a row that could not be made.
+/// Counts consecutive runs that could not be executed.
 #[derive(Debug, Default)]
 pub struct Unmade(u32);
 
 impl Unmade {
-    /// So many in a row are no accident.
-    const MOST: u32 = 3;
+    /// This many consecutive errors indicate a persistent problem.
+    const MAX_CONSECUTIVE: u32 = 3;
 
-    /// Whether it is time to give up, after a run that could be made or could not.
-    pub fn is_too_much(&mut self, made: bool) -> bool {
-        self.0 = if made { 0 } else { self.0 + 1 };
-        self.0 >= Self::MOST
+    /// Records whether a run could be executed, and returns whether the campaign should give up.
+    pub fn is_too_much(&mut self, executed: bool) -> bool {
+        self.0 = if executed { 0 } else { self.0 + 1 };
+        self.0 >= Self::MAX_CONSECUTIVE
     }
 }
 
 impl fmt::Display for Unmade {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} runs in a row could not be made", self.0)
+        write!(f, "{} runs in a row could not be executed", self.0)
     }
 }

@@ -1,4 +1,4 @@
-//! `--part 2/8`: a part of a suite or a sweep, for one machine of several.
+//! `--part 2/8`: the share of a campaign that one of several machines runs.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -7,15 +7,15 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Part {
-    /// Counts from 1.
+    /// Number of this part, starting at 1.
     number: usize,
     of: usize,
 }
 
 impl Part {
-    /// Whether it has what stands at this place, counted from 0. Each place is in exactly one part.
-    pub fn has(self, place: usize) -> bool {
-        place % self.of == self.number - 1
+    /// Returns whether the item at this zero-based index belongs to this part. Each index belongs to exactly one part.
+    pub fn has(self, index: usize) -> bool {
+        index % self.of == self.number - 1
     }
 }
 
@@ -29,7 +29,7 @@ impl FromStr for Part {
         match numbers {
             Some((number, of)) if (1..=of).contains(&number) => Ok(Self { number, of }),
             _ => Err(format!(
-                "{text:?}: expected the part and their number, as 2/8"
+                "{text:?}: expected a part and the number of parts, such as 2/8"
             )),
         }
     }
@@ -60,16 +60,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_place_is_in_one_part() {
+    fn every_index_is_in_exactly_one_part() {
         let parts: Vec<Part> = (1..=3).map(|n| format!("{n}/3").parse().unwrap()).collect();
-        for place in 0..10 {
-            let having = parts.iter().filter(|part| part.has(place));
-            assert_eq!(having.count(), 1, "{place}");
+        for index in 0..10 {
+            let having = parts.iter().filter(|part| part.has(index));
+            assert_eq!(having.count(), 1, "{index}");
         }
     }
 
     #[test]
-    fn what_is_no_part_is_refused() {
+    fn malformed_parts_are_rejected() {
         for text in ["0/3", "4/3", "1", "a/b", "1/0", "-1/3"] {
             assert!(
                 text.parse::<Part>().unwrap_err().contains("as 2/8"),

@@ -1,7 +1,9 @@
-//! All combinations of some values: `vary` in suites and in sweeps, which suites also take by the name of `matrix`.
+//! Expands `vary` in suites and sweeps into all combinations of its values. Suites also accept it under the name
+//! `matrix`.
 //!
-//! `{nemesis: [[kill], [partition]], sync: [always, never]}` gives four. A name is a field of a test, such as `rate` or
-//! `background.rate`, or a setting of the system; `settings.` before it says that it is one.
+//! For example, `{nemesis: [[kill], [partition]], sync: [always, never]}` has four combinations. A name is either a
+//! spec field, such as `rate` or `background.rate`, or a setting of the system. The prefix `settings.` marks it
+//! explicitly as a setting.
 
 use crate::exit::{Failure, Result};
 use crate::spec::{Setting, Spec};
@@ -13,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use systems::System;
 
-/// Names with the values to try, in the order of the file.
+/// The varied names and their values, in file order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Axes(Vec<(String, Vec<Value>)>);
 
@@ -26,7 +28,7 @@ impl Axes {
         self.0.is_empty()
     }
 
-    /// These, with the values of `other` where both have a name, and the rest of `other` behind.
+    /// Returns these axes merged with `other`, whose values win for shared names. New names are appended.
     pub fn overridden(&self, other: &Axes) -> Axes {
         let mut axes = self.clone();
         for (name, values) in &other.0 {
@@ -38,13 +40,13 @@ impl Axes {
         axes
     }
 
-    /// How many combinations there are.
+    /// Returns the number of combinations.
     pub fn count(&self) -> usize {
         let counts = self.0.iter().map(|(_, values)| values.len());
         counts.fold(1, usize::saturating_mul)
     }
 
-    /// The last name changes fastest. One empty combination of no names.
+    /// Returns all combinations, with the last name varying fastest. Without axes, there is one empty combination.
     pub fn combinations(&self) -> Vec<Vec<(&str, &Value)>> {
         let axes = self
             .0
@@ -54,16 +56,16 @@ impl Axes {
     }
 }
 
-/// A value as a setting has it.
+/// Formats a value as the text of a setting.
 pub fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        // What JSON has, YAML has too.
+        // JSON is valid YAML.
         other => serde_json::to_string(other).unwrap_or_default(),
     }
 }
 
-/// Sets settings of the system, and fields of the test: a name that the system documents is its setting.
+/// Applies values to a spec. A name that the system documents is a setting, and any other name is a spec field.
 pub fn apply(
     spec: &mut Spec,
     system: &dyn System,
@@ -82,7 +84,7 @@ pub fn apply(
     Ok(())
 }
 
-/// Sets a field such as `background.rate` to a value as YAML writes it.
+/// Sets a field such as `background.rate` to a value in YAML syntax.
 fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
     let failed = |why: String| Failure::usage(format!("vary: {name}: {why}"));
     let system = spec.system.clone();
@@ -101,23 +103,24 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
         return Err(unknown());
     }
     *spec = serde_yaml::from_value(fields).map_err(|error| {
-        match error.to_string().contains("unknown field") {
-            true => unknown(),
-            false => failed(format!("{value}: {error}")),
+        if error.to_string().contains("unknown field") {
+            unknown()
+        } else {
+            failed(format!("{value}: {error}"))
         }
     })?;
     Ok(())
 }
 
-/// Puts a value into the fields of a test where its name belongs; `false`: it has no place there.
+/// Inserts a value into the fields of a test at the path `name`. Returns `false` if the parent is not a mapping.
 pub fn assign(fields: &mut Mapping, name: &str, value: Value) -> bool {
     let Some((field, inner)) = name.split_once('.') else {
         fields.insert(name.into(), value);
         return true;
     };
-    let place = fields.entry(field.into());
-    let place = place.or_insert_with(|| Value::Mapping(Mapping::new()));
-    let inner = place
+    let slot = fields.entry(field.into());
+    let slot = slot.or_insert_with(|| Value::Mapping(Mapping::new()));
+    let inner = slot
         .as_mapping_mut()
         .map(|map| map.insert(inner.into(), value));
     inner.is_some()
@@ -153,10 +156,10 @@ impl<'de> Deserialize<'de> for Axes {
                         return error("no values; expected a list of values");
                     }
                     if axes.iter().any(|(known, _)| *known == name) {
-                        return error("named twice");
+                        return error("listed twice");
                     }
                     if !values.iter().all_unique() {
-                        return error("a value is there twice");
+                        return error("a value is listed twice");
                     }
                     axes.push((name, values));
                 }
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_nothing_is_refused() {
+    fn an_unknown_name_is_rejected() {
         let refused = |path: &str, value: &str| {
             let failure = set_field(&mut Spec::default(), path, value).expect_err("refused");
             failure.to_string()

@@ -1,6 +1,7 @@
-//! What of the run store may go, and the going of it.
+//! Garbage collection of the run store.
 //!
-//! [`mod@survey`] finds the runs and what speaks for each, [`policy`] decides, and is pure, [`removal`] removes.
+//! [`mod@survey`] finds the runs and the reasons to keep each, [`policy`] decides which to remove, and [`removal`]
+//! removes them.
 
 pub mod policy;
 pub mod removal;

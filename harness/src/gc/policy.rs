@@ -1,7 +1,8 @@
-//! Which runs go.
+//! Decides which runs to remove. This module does no I/O.
 //!
-//! A folder whose run never began goes whatever the rules say. A run stays if anything speaks for it: it goes on, it failed, something refers to it, or a rule keeps it. Of the
-//! others all go, or with a limit of bytes only the oldest, until the store is within it.
+//! A directory whose run never started is removed regardless of the rules. A run is kept if it is in progress, has
+//! failed, is referenced, or matches a retention rule. All other runs are removed. With a size limit, they are removed
+//! oldest first, and only until the store fits.
 
 use super::survey::{Claim, StoredRun};
 use itertools::Itertools;
@@ -10,20 +11,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-/// What is kept besides what is always kept.
+/// Retention rules, which keep runs in addition to those that are always kept.
 #[derive(Clone, Debug, Default)]
 pub struct Rules {
-    /// So many of the newest of each name.
+    /// Keep this many of the newest runs of each name.
     pub last: Option<usize>,
-    /// What is younger.
+    /// Keep runs that are younger than this.
     pub younger: Option<Duration>,
-    /// As much as the store may hold.
+    /// Maximum total size of the store.
     pub bytes: Option<u64>,
-    /// Claims that keep nothing this time.
+    /// Claims to ignore in this collection.
     pub waived: BTreeSet<Claim>,
 }
 
-/// What becomes of a run, and why.
+/// Whether a run is removed, and why.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Decision {
     pub goes: bool,
@@ -46,7 +47,7 @@ impl Decision {
     }
 }
 
-/// One decision for each run, in their order.
+/// Returns a decision for each run, in the same order.
 pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
     let newest_first = Vec::from_iter((0..found.len()).sorted_by_key(|at| found[*at].age));
     let mut decisions = vec![Decision::stays(""); found.len()];
@@ -56,44 +57,46 @@ pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
         if run.empty {
             decisions[*at] = match run.claims.first() {
                 Some(claim) => Decision::stays(claim),
-                None => Decision::goes("it holds no run: that never began"),
+                None => Decision::goes("its run never started"),
             };
             continue;
         }
-        let place = seen.entry(&run.group).or_default();
-        *place += 1;
-        decisions[*at] = of_run(run, *place, rules);
+        let rank = seen.entry(&run.group).or_default();
+        *rank += 1;
+        decisions[*at] = decide_run(run, *rank, rules);
     }
-    if let Some(most) = rules.bytes {
+    if let Some(max_bytes) = rules.bytes {
         let mut held: u64 = found.iter().map(|run| run.bytes).sum();
         for at in newest_first.iter().rev().filter(|at| found[**at].bytes > 0) {
             if found[*at].empty || !decisions[*at].goes {
                 continue;
             }
-            match held > most {
-                true => held -= found[*at].bytes,
-                false => decisions[*at] = Decision::stays("the store is within its limit"),
+            if held > max_bytes {
+                held -= found[*at].bytes
+            } else {
+                decisions[*at] = Decision::stays("the store is within its limit")
             }
         }
     }
     decisions
 }
 
-/// `place`: 1 is the newest of its group.
-fn of_run(run: &StoredRun, place: usize, rules: &Rules) -> Decision {
+/// Decides about one run. `rank` is 1 for the newest run of its group.
+fn decide_run(run: &StoredRun, rank: usize, rules: &Rules) -> Decision {
     if let Some(claim) = run.claims.difference(&rules.waived).next() {
         return Decision::stays(claim);
     }
     match (rules.last, rules.younger) {
-        (Some(last), _) if place <= last => {
+        (Some(last), _) if rank <= last => {
             Decision::stays(format!("one of the newest {last} of its name"))
         }
         (_, Some(younger)) if run.age < younger => {
             Decision::stays(format!("younger than {} days", younger.as_secs() / 86_400))
         }
-        _ => Decision::goes(match run.finished {
-            true => "no rule keeps it",
-            false => "no rule keeps it, and it did not finish",
+        _ => Decision::goes(if run.finished {
+            "no rule keeps it"
+        } else {
+            "no rule keeps it, and it did not finish"
         }),
     }
 }
@@ -117,7 +120,7 @@ mod tests {
         }
     }
 
-    fn gone(found: &[StoredRun], rules: &Rules) -> Vec<String> {
+    fn removed(found: &[StoredRun], rules: &Rules) -> Vec<String> {
         let decisions = decide(found, rules);
         found
             .iter()
@@ -139,31 +142,31 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_of_each_name_and_what_failed_stay() {
+    fn the_newest_run_of_each_name_and_failed_runs_are_kept() {
         let rules = Rules {
             last: Some(1),
             ..Rules::default()
         };
-        assert_eq!(gone(&store(), &rules), ["a/5", "a/10"]);
+        assert_eq!(removed(&store(), &rules), ["a/5", "a/10"]);
     }
 
     #[test]
-    fn what_either_rule_keeps_stays() {
+    fn a_run_is_kept_if_either_rule_matches() {
         let rules = Rules {
             last: Some(1),
             younger: Some(DAY * 6),
             ..Rules::default()
         };
-        assert_eq!(gone(&store(), &rules), ["a/10"]);
+        assert_eq!(removed(&store(), &rules), ["a/10"]);
         let rules = Rules {
             younger: Some(DAY * 6),
             ..Rules::default()
         };
-        assert_eq!(gone(&store(), &rules), ["a/10", "b/7"]);
+        assert_eq!(removed(&store(), &rules), ["a/10", "b/7"]);
     }
 
     #[test]
-    fn what_holds_no_run_goes_and_takes_no_run_s_place() {
+    fn an_empty_directory_is_removed_and_does_not_count_as_a_run() {
         let mut found = store();
         let empty = StoredRun {
             empty: true,
@@ -179,36 +182,36 @@ mod tests {
             bytes: Some(u64::MAX),
             ..Rules::default()
         };
-        assert_eq!(gone(&found, &rules), ["a/0"]);
+        assert_eq!(removed(&found, &rules), ["a/0"]);
         let newest = Rules {
             last: Some(1),
             ..Rules::default()
         };
-        assert_eq!(gone(&found, &newest), ["a/5", "a/10", "a/0"]);
+        assert_eq!(removed(&found, &newest), ["a/5", "a/10", "a/0"]);
     }
 
     #[test]
-    fn a_limit_takes_the_oldest_and_no_more_than_it_must() {
+    fn a_size_limit_removes_the_oldest_runs_and_no_more_than_necessary() {
         let rules = |bytes| Rules {
             bytes: Some(bytes),
             ..Rules::default()
         };
-        assert_eq!(gone(&store(), &rules(600)), [""; 0]);
-        assert_eq!(gone(&store(), &rules(500)), ["a/10"]);
-        assert_eq!(gone(&store(), &rules(350)), ["a/5", "a/10", "b/7"]);
-        // What failed stays even if the limit can't be met.
-        assert_eq!(gone(&store(), &rules(0)).len(), 4);
+        assert_eq!(removed(&store(), &rules(600)), [""; 0]);
+        assert_eq!(removed(&store(), &rules(500)), ["a/10"]);
+        assert_eq!(removed(&store(), &rules(350)), ["a/5", "a/10", "b/7"]);
+        // Failed runs are kept even if the limit cannot be met.
+        assert_eq!(removed(&store(), &rules(0)).len(), 4);
     }
 
     #[test]
-    fn claims_are_waived_only_when_told() {
+    fn claims_are_waived_only_on_request() {
         let mut rules = Rules {
             younger: Some(DAY * 6),
             ..Rules::default()
         };
         rules.waived.insert(Claim::Suite);
-        assert_eq!(gone(&store(), &rules), ["a/10", "b/7", "b/8"]);
+        assert_eq!(removed(&store(), &rules), ["a/10", "b/7", "b/8"]);
         rules.waived.insert(Claim::Failed);
-        assert_eq!(gone(&store(), &rules).len(), 4);
+        assert_eq!(removed(&store(), &rules).len(), 4);
     }
 }

@@ -1,5 +1,5 @@
-//! Removes a run, in an order in which a kill at any moment leaves a run folder: one that did not finish, which the
-//! next collection finds again.
+//! Removes a run directory. Files are deleted in an order such that a crash at any point leaves what looks like an
+//! unfinished run, which the next collection finds again.
 
 use super::survey::StoredRun;
 use crate::exit::{At as _, Result};
@@ -7,20 +7,20 @@ use results::hold::Hold;
 use std::fs;
 use std::io;
 
-/// `false`: it has begun to be worked on since it was surveyed, and stays.
+/// Removes a run. Returns `false` and keeps it if it has been locked since the survey, or if it cannot be healed.
 pub fn remove(run: &StoredRun) -> Result<bool> {
     let path = &run.path;
     let Some(_hold) = Hold::take(path).harness_at(path)? else {
         return Ok(false);
     };
     if !run.finished {
-        // Its processes must not outlive what tells of them.
+        // Stop the run's processes before deleting the records that identify them.
         let healed = nemesis::heal(path)?;
         if !healed.is_clean() {
             return Ok(false);
         }
     }
-    // Without results it counts as one that did not finish, without a spec as no run at all.
+    // Without `results.json` the run counts as unfinished, and without `spec.yaml` it is no longer recognized.
     let last = |name: &std::ffi::OsStr| match name.to_str() {
         Some("results.json") => 0,
         Some("spec.yaml") => 2,
@@ -30,10 +30,13 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
     let mut entries = entries.harness_at(path)?;
     entries.sort_by_key(|entry| last(&entry.file_name()));
     for entry in entries {
-        // A link goes itself; what it points at stays.
-        let removed = entry.file_type().and_then(|kind| match kind.is_dir() {
-            true => fs::remove_dir_all(entry.path()),
-            false => fs::remove_file(entry.path()),
+        // Remove a symlink itself, never its target.
+        let removed = entry.file_type().and_then(|kind| {
+            if kind.is_dir() {
+                fs::remove_dir_all(entry.path())
+            } else {
+                fs::remove_file(entry.path())
+            }
         });
         removed.harness_at(path)?;
     }
@@ -61,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_goes_with_its_files_and_what_links_point_at_stays() {
+    fn removal_deletes_the_files_of_a_run_but_not_symlink_targets() {
         let root = tempfile::tempdir().unwrap();
         let outside = root.path().join("outside");
         fs::create_dir_all(&outside).unwrap();
@@ -78,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_held_stays() {
+    fn a_locked_run_is_not_removed() {
         let root = tempfile::tempdir().unwrap();
         let _hold = Hold::take(root.path()).unwrap();
         assert!(!remove(&found(root.path())).unwrap());

@@ -1,8 +1,8 @@
-//! Finds the runs of a store, and what speaks for keeping each.
+//! Finds the runs in a run store and the reasons to keep each.
 //!
-//! Only folders with a `spec.yaml` of ours are runs; links are not followed. Records of suites and sweeps are not
-//! runs and are never candidates. A folder that was made for a run which never began holds nothing but the harness's log:
-//! it is found too, and told apart.
+//! Only directories with a `spec.yaml` written by shakedown are runs, and symlinks are not followed. The records of
+//! suites and sweeps are never candidates for removal. The directory of a run that never started holds only the harness
+//! log. It is reported too, and marked as empty.
 
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
@@ -19,25 +19,25 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// A run that did not finish and was written to within this may still be going on, whatever its lock says.
-const QUIET: Duration = Duration::from_secs(3_600);
+/// An unfinished run that was modified within this time may still be in progress, even if it is not locked.
+const IDLE_LIMIT: Duration = Duration::from_secs(3_600);
 
-/// A run of the store.
+/// A run in the run store.
 #[derive(Clone, Debug)]
 pub struct StoredRun {
     pub path: PathBuf,
-    /// Runs of one name: of a test of a suite, those of all nights.
+    /// The group for retention: the run's name. The runs of a suite's test form one group across all suite runs.
     pub group: String,
     pub age: Duration,
-    /// What it takes on the disk.
+    /// Disk usage.
     pub bytes: u64,
     pub finished: bool,
-    /// It was made for a run that never began.
+    /// Whether the directory was created for a run that never started.
     pub empty: bool,
     pub claims: BTreeSet<Claim>,
 }
 
-/// What speaks for keeping a run. The first one is told.
+/// A reason to keep a run. If there are several, the first is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Claim {
@@ -52,55 +52,55 @@ pub enum Claim {
 impl fmt::Display for Claim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
-            Claim::GoingOn => "it may be going on",
+            Claim::GoingOn => "it may still be running",
             Claim::Latest => "runs/latest points at it",
             Claim::Failed => "it failed",
-            Claim::Corpus => "a seed that failed refers to it",
+            Claim::Corpus => "a failing seed in the corpus refers to it",
             Claim::Sweep => "it belongs to a sweep or an exploration",
             Claim::Suite => "it belongs to a suite",
         })
     }
 }
 
-/// All runs below `runs`, in the order of their paths.
+/// Returns all runs below `runs`, sorted by path.
 pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
     let root = fs::canonicalize(runs).usage_at(runs)?;
     let latest = fs::canonicalize(root.join("latest")).ok();
     let mut found: Vec<StoredRun> = Vec::new();
-    // What the records of suites say of their runs.
+    // Claims on runs that come from the records of suites.
     let mut claimed: BTreeSet<(PathBuf, Claim)> = BTreeSet::new();
-    // The suites and sweeps above a folder.
+    // The suites and sweeps that contain the current directory.
     let mut above: Vec<(PathBuf, Claim)> = Vec::new();
-    for folder in run_store::folders(&root) {
-        let (folder, contents) = folder?;
-        above.retain(|(place, _)| folder.starts_with(place));
+    for dir in run_store::folders(&root) {
+        let (dir, contents) = dir?;
+        above.retain(|(parent_dir, _)| dir.starts_with(parent_dir));
         match contents {
             Contents::Run => {
-                if let Some(started) = started(&folder) {
-                    found.push(stored(folder, started, false, &root, above.last())?);
+                if let Some(started) = started(&dir) {
+                    found.push(stored(dir, started, false, &root, above.last())?);
                 }
             }
             Contents::Night => {
-                let runs = Night::at(&folder).lines().map_err(Failure::usage)?;
+                let runs = Night::at(&dir).lines().map_err(Failure::usage)?;
                 let red = runs
                     .iter()
                     .filter(|run| run.blame.is_some() || run.missed().next().is_some());
-                claimed.extend(red.map(|run| (folder.join(&run.run), Claim::Failed)));
-                above.push((folder, Claim::Suite));
+                claimed.extend(red.map(|run| (dir.join(&run.run), Claim::Failed)));
+                above.push((dir, Claim::Suite));
             }
-            Contents::Sweep | Contents::Tuning => above.push((folder, Claim::Sweep)),
-            // The rounds of an exploration in a night belong to that night.
-            _ if above.is_empty() && results::explore::Store::is_one(&folder) => {
-                above.push((folder, Claim::Sweep));
+            Contents::Sweep | Contents::Tuning => above.push((dir, Claim::Sweep)),
+            // The rounds of an exploration within a suite run belong to that suite run.
+            _ if above.is_empty() && results::explore::Store::is_one(&dir) => {
+                above.push((dir, Claim::Sweep));
             }
             Contents::Comparison | Contents::Other => {
-                let corpus = read_lines::<Failing>(&folder.join(CORPUS)).map_err(Failure::usage)?;
+                let corpus = read_lines::<Failing>(&dir.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();
-                let runs = failing.map(|one| folder.join(&one.night).join(&one.run));
+                let runs = failing.map(|one| dir.join(&one.night).join(&one.run));
                 claimed.extend(runs.map(|run| (run, Claim::Corpus)));
-                let begun = made_for_nothing(&folder).harness_at(&folder)?;
-                if begun.is_some() {
-                    found.push(stored(folder, begun, true, &root, above.last())?);
+                let start_time = never_started(&dir).harness_at(&dir)?;
+                if start_time.is_some() {
+                    found.push(stored(dir, start_time, true, &root, above.last())?);
                 }
             }
         }
@@ -108,13 +108,13 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
     claimed.extend(latest.map(|latest| (latest, Claim::Latest)));
     for run in found.iter_mut().filter(|run| !run.empty) {
         let claims = [Claim::Latest, Claim::Failed, Claim::Corpus].into_iter();
-        let of_run = claims.filter(|claim| claimed.contains(&(run.path.clone(), *claim)));
-        run.claims.extend(of_run);
+        let run_claims = claims.filter(|claim| claimed.contains(&(run.path.clone(), *claim)));
+        run.claims.extend(run_claims);
     }
     Ok(found)
 }
 
-/// What is known of a run; `above`: the suite or sweep that it belongs to.
+/// Inspects a run. `above` is the suite run or sweep that contains it.
 fn stored(
     path: PathBuf,
     started: Option<Timestamp>,
@@ -129,7 +129,7 @@ fn stored(
     let since = |time: SystemTime| now.duration_since(time).unwrap_or_default();
     let free = Hold::take(&path).harness_at(&path)?.is_some();
     let mut claims = BTreeSet::new();
-    if !free || (!finished && !empty && since(touched) < QUIET) {
+    if !free || (!finished && !empty && since(touched) < IDLE_LIMIT) {
         claims.insert(Claim::GoingOn);
     }
     if finished && !is_harmless(&results) {
@@ -149,7 +149,7 @@ fn stored(
     })
 }
 
-/// The folder of its name, without that of the night.
+/// Returns the retention group of a run: its parent directory, without the component that names the suite run.
 fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
     let parent = run.parent().unwrap_or(root);
     let below = |path: &Path, root: &Path| {
@@ -159,7 +159,7 @@ fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
     match above {
         Some((night, Claim::Suite)) => {
             let suite = night.parent().unwrap_or(night);
-            // The rounds of an exploration lie deeper in the directory of their test.
+            // The rounds of an exploration are nested deeper in the directory of their test.
             let path = below(parent, night);
             let test = path.split('/').next().unwrap_or_default();
             format!("{}/{test}", below(suite, root))
@@ -168,14 +168,14 @@ fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
     }
 }
 
-/// Of a run of ours, when it began, if it says so; none: this is no run of ours.
-fn started(folder: &Path) -> Option<Option<Timestamp>> {
-    let spec = folder.join("spec.yaml");
+/// Returns `None` if the directory is not a shakedown run, and otherwise its start time, if that was recorded.
+fn started(dir: &Path) -> Option<Option<Timestamp>> {
+    let spec = dir.join("spec.yaml");
     if !fs::symlink_metadata(&spec).ok()?.is_file() {
         return None;
     }
     let text = fs::read_to_string(spec).ok()?;
-    // As loosely as possible: other versions have other fields.
+    // Parse as loosely as possible, because other versions write different fields.
     let value: serde_yaml::Value = text::yaml::parse(&text, "spec.yaml").ok()?;
     let ours = value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
     let run = value
@@ -187,30 +187,30 @@ fn started(folder: &Path) -> Option<Option<Timestamp>> {
     )
 }
 
-/// When the run was to begin for which a folder was made, if that is all that it tells: it is named as the folder of a run,
-/// and holds at most the harness's log and empty folders of nodes. Whatever else lies in it is somebody's.
-fn made_for_nothing(folder: &Path) -> std::io::Result<Option<Timestamp>> {
-    let name = folder.file_name().and_then(|name| name.to_str());
-    let Some(begun) = name.and_then(begun) else {
+/// Returns the time in the directory's name if its run never started: it is named like a run directory and holds at
+/// most the harness log and empty subdirectories. Any other file may belong to the user.
+fn never_started(dir: &Path) -> std::io::Result<Option<Timestamp>> {
+    let name = dir.file_name().and_then(|name| name.to_str());
+    let Some(start_time) = name.and_then(start_time) else {
         return Ok(None);
     };
-    let mut waiting = vec![folder.to_owned()];
-    while let Some(path) = waiting.pop() {
+    let mut pending = vec![dir.to_owned()];
+    while let Some(path) = pending.pop() {
         for entry in fs::read_dir(&path)? {
             let entry = entry?;
-            let is_log = path == folder && entry.file_name() == "shakedown.log";
+            let is_log = path == dir && entry.file_name() == "shakedown.log";
             match entry.file_type()? {
-                kind if kind.is_dir() => waiting.push(entry.path()),
+                kind if kind.is_dir() => pending.push(entry.path()),
                 kind if kind.is_file() && is_log => {}
                 _ => return Ok(None),
             }
         }
     }
-    Ok(Some(begun))
+    Ok(Some(start_time))
 }
 
-/// The time in the name of a run's folder: `20261122T000000Z-7`, or `20261122T000000Z-7.2`.
-fn begun(name: &str) -> Option<Timestamp> {
+/// Parses the time in the name of a run directory, such as `20261122T000000Z-7` or `20261122T000000Z-7.2`.
+fn start_time(name: &str) -> Option<Timestamp> {
     let (time, seed) = name.split_once('-')?;
     let plain = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let time = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", time).ok()?;
@@ -218,7 +218,7 @@ fn begun(name: &str) -> Option<Timestamp> {
     seed.split('.').all(plain).then(|| time.timestamp())
 }
 
-/// Whether the results say that nothing wrong was found. What can't be read is kept.
+/// Returns whether the results report no violation. Unreadable results count as a violation, so the run is kept.
 fn is_harmless(results: &Path) -> bool {
     let text = fs::read_to_string(results).unwrap_or_default();
     let value: Option<serde_json::Value> = serde_json::from_str(&text).ok();
@@ -228,13 +228,13 @@ fn is_harmless(results: &Path) -> bool {
     matches!(valid, Some("valid" | "unknown"))
 }
 
-/// Bytes on the disk, and when anything in it was written last.
-fn size(folder: &Path) -> Result<(u64, SystemTime)> {
+/// Returns the disk usage of a directory in bytes, and its latest modification time.
+fn size(dir: &Path) -> Result<(u64, SystemTime)> {
     let (mut bytes, mut touched) = (0, SystemTime::UNIX_EPOCH);
-    let mut waiting = vec![folder.to_owned()];
-    while let Some(path) = waiting.pop() {
+    let mut pending = vec![dir.to_owned()];
+    while let Some(path) = pending.pop() {
         let meta = match fs::symlink_metadata(&path) {
-            // A run that goes on has files that come and go.
+            // Files may disappear while a run is in progress.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
             meta => meta.harness_at(&path)?,
         };
@@ -242,7 +242,7 @@ fn size(folder: &Path) -> Result<(u64, SystemTime)> {
         touched = touched.max(meta.modified().harness_at(&path)?);
         if meta.is_dir() {
             for entry in fs::read_dir(&path).harness_at(&path)? {
-                waiting.push(entry.harness_at(&path)?.path());
+                pending.push(entry.harness_at(&path)?.path());
             }
         }
     }

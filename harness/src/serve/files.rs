@@ -1,4 +1,4 @@
-//! Files as answers: streamed in parts, so that a history of any length takes a few kilobytes of memory.
+//! Serves files in chunks, so that a history of any size needs only a small buffer.
 
 use super::store::Name;
 use axum::body::{Body, Bytes};
@@ -9,26 +9,26 @@ use results::web::POLICY_OF_REPORTS;
 use std::fs::File;
 use std::io::Read as _;
 
-const PART: usize = 64 * 1_024;
-/// For what is shown as text or as a picture.
-const POLICY_OF_FILES: &str =
+const CHUNK_BYTES: usize = 64 * 1_024;
+/// Content security policy for files that are displayed as text or as an image.
+const FILE_POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; sandbox; frame-ancestors 'self'";
 
-/// The first `length` bytes, which is as far as the file had grown when it was opened.
-pub fn answer(name: &Name, file: File, length: u64) -> Response {
+/// Returns a response with the first `length` bytes, which is the size that the file had when it was opened.
+pub fn file_response(name: &Name, file: File, length: u64) -> Response {
     let name = name.to_string();
-    let ending = name.rsplit('.').next().unwrap_or_default();
-    let kind = match ending {
+    let extension = name.rsplit('.').next().unwrap_or_default();
+    let kind = match extension {
         "html" => "text/html; charset=utf-8",
         "svg" => "image/svg+xml",
         "json" => "application/json",
         "zst" => "application/zstd",
-        // Markup of other kinds is shown as it is written.
+        // Any other markup is displayed as plain text.
         _ => "text/plain; charset=utf-8",
     };
-    let policy = match ending {
+    let policy = match extension {
         "html" => POLICY_OF_REPORTS,
-        _ => POLICY_OF_FILES,
+        _ => FILE_POLICY,
     };
     let headers = [
         (header::CONTENT_TYPE, kind),
@@ -38,24 +38,26 @@ pub fn answer(name: &Name, file: File, length: u64) -> Response {
     let download = name
         .starts_with("history.")
         .then_some([(header::CONTENT_DISPOSITION, "attachment")]);
-    (headers, download, Body::from_stream(parts(file, length))).into_response()
+    (headers, download, Body::from_stream(chunks(file, length))).into_response()
 }
 
-fn parts(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result<Bytes>> {
+fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result<Bytes>> {
     stream::try_unfold((file, length), |(mut file, left)| async move {
         if left == 0 {
             return Ok(None);
         }
         let read = tokio::task::spawn_blocking(move || {
-            let mut part = vec![0; PART.min(usize::try_from(left).unwrap_or(PART))];
-            let bytes = file.read(&mut part)?;
-            part.truncate(bytes);
-            std::io::Result::Ok((file, part))
+            let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(left).unwrap_or(CHUNK_BYTES))];
+            let bytes = file.read(&mut chunk)?;
+            chunk.truncate(bytes);
+            std::io::Result::Ok((file, chunk))
         });
-        let (file, part) = read.await.map_err(std::io::Error::other)??;
-        match part.len() as u64 {
-            0 => Err(std::io::Error::other("the file became shorter")),
-            bytes => Ok(Some((Bytes::from(part), (file, left - bytes)))),
+        let (file, chunk) = read.await.map_err(std::io::Error::other)??;
+        match chunk.len() as u64 {
+            0 => Err(std::io::Error::other(
+                "the file was truncated while it was being sent",
+            )),
+            bytes => Ok(Some((Bytes::from(chunk), (file, left - bytes)))),
         }
     })
 }

@@ -1,8 +1,7 @@
-//! What every request has to pass, and what every answer carries.
+//! Middleware that validates every request and adds security headers to every response.
 //!
-//! A page of a stranger, open in the same browser, can send requests to this machine; by a name of its own that
-//! leads here (DNS rebinding) it could even read the answers. So a request must name this machine as it names
-//! itself, and nothing can be changed through any.
+//! A third-party page in the same browser can send requests to this server, and with DNS rebinding it could even read
+//! the responses. Therefore a request must have a loopback host name, and only read-only methods are allowed.
 
 use super::pages;
 use axum::body::Body;
@@ -13,10 +12,10 @@ use axum::middleware::Next;
 use axum::response::Response;
 use results::web::POLICY;
 
-/// Longer addresses are nobody's.
-const ADDRESS_MAX: usize = 16 * 1_024;
+/// Maximum length of a request URI.
+const MAX_URI_BYTES: usize = 16 * 1_024;
 
-const ALWAYS: [(&str, &str); 5] = [
+const SECURITY_HEADERS: [(&str, &str); 5] = [
     ("x-content-type-options", "nosniff"),
     ("referrer-policy", "no-referrer"),
     ("cache-control", "no-store"),
@@ -34,7 +33,7 @@ pub async fn guard(request: Request, next: Next) -> Response {
     if not_allowed {
         headers.insert(header::ALLOW, HeaderValue::from_static("GET, HEAD"));
     }
-    for (name, value) in ALWAYS {
+    for (name, value) in SECURITY_HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
     headers
@@ -47,7 +46,7 @@ fn refusal(request: &Request<Body>) -> Option<(StatusCode, String)> {
     let uri = request.uri();
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let why = format!(
-            "{}: only GET and HEAD are answered, nothing can be changed here",
+            "{}: this server is read-only and accepts only GET and HEAD",
             request.method()
         );
         return Some((StatusCode::METHOD_NOT_ALLOWED, why));
@@ -58,29 +57,26 @@ fn refusal(request: &Request<Body>) -> Option<(StatusCode, String)> {
         .and_then(|host| host.to_str().ok())
         .unwrap_or_default();
     if hosts.next().is_some()
-        || !names_this_machine(host)
-        || uri.host().is_some_and(|host| !names_this_machine(host))
+        || !is_loopback_host(host)
+        || uri.host().is_some_and(|host| !is_loopback_host(host))
     {
-        let why = format!("host {host:?}: open this by 127.0.0.1 or localhost");
+        let why = format!("host {host:?}: use 127.0.0.1 or localhost to open this page");
         return Some((StatusCode::FORBIDDEN, why));
     }
     if uri.path().contains(['%', '\\']) || uri.path().contains("/..") {
-        return Some((
-            StatusCode::NOT_FOUND,
-            "There is nothing with such a name.".into(),
-        ));
+        return Some((StatusCode::NOT_FOUND, "There is no such page.".into()));
     }
-    if uri.to_string().len() > ADDRESS_MAX {
+    if uri.to_string().len() > MAX_URI_BYTES {
         return Some((
             StatusCode::URI_TOO_LONG,
-            "The address is too long: tick fewer runs.".into(),
+            "The URL is too long. Select fewer runs.".into(),
         ));
     }
     None
 }
 
-/// With any port, as a tunnel may change it.
-fn names_this_machine(host: &str) -> bool {
+/// Returns whether `host` is a loopback name. Any port is accepted, because a tunnel may change it.
+fn is_loopback_host(host: &str) -> bool {
     let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => name,
         _ => host,
@@ -92,10 +88,10 @@ fn names_this_machine(host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::names_this_machine;
+    use super::is_loopback_host;
 
     #[test]
-    fn only_names_of_this_machine_are_answered() {
+    fn only_loopback_host_names_are_accepted() {
         for host in [
             "127.0.0.1:80",
             "localhost",
@@ -103,7 +99,7 @@ mod tests {
             "[::1]:8742",
             "[::1]",
         ] {
-            assert!(names_this_machine(host), "{host}");
+            assert!(is_loopback_host(host), "{host}");
         }
         for host in [
             "",
@@ -116,7 +112,7 @@ mod tests {
             "example.org:127.0.0.1",
             "::1",
         ] {
-            assert!(!names_this_machine(host), "{host}");
+            assert!(!is_loopback_host(host), "{host}");
         }
     }
 }

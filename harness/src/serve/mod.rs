@@ -1,17 +1,18 @@
-//! `shakedown serve`: web pages over the runs, for this machine only.
+//! `shakedown serve`: a local, read-only web interface to the run store.
 //!
-//! [`store`] is the only door to files, [`guard`] what every request passes, [`pages`] the way from an address to a
-//! page of [`results::web`]. [`rows`] keeps what is known of each run and [`nights`] of each night,
-//! [`tail`] follows runs that go on, [`writer`]
-//! tells those from interrupted ones, [`files`] streams what is fetched. Nothing is ever written, so there is
-//! nothing to lose and nothing to clean up.
+//! - [`guard`] validates every request, and [`pages`] routes it to a page of [`results::web`].
+//! - [`store`] provides safe access to files, and [`files`] streams them.
+//! - [`rows`] caches a summary of each run, and [`suite_runs`] one of each suite run.
+//! - [`tail`] follows runs in progress, and [`writer`] distinguishes them from interrupted runs.
+//!
+//! The server never writes, so it has no state to lose or to clean up.
 
 mod files;
 mod guard;
-mod nights;
 mod pages;
 mod rows;
 pub mod store;
+mod suite_runs;
 mod tail;
 mod writer;
 
@@ -22,10 +23,10 @@ use store::Store;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// After Ctrl-C, answers that are under way may take so long to end.
-const ENDING: Duration = Duration::from_secs(2);
+/// Time that in-flight responses get to complete after Ctrl-C.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// Where to listen; anything that others could reach is refused.
+/// Parses the listen address. Only loopback addresses are accepted.
 pub fn address(text: &str) -> Result<SocketAddr> {
     let named = match text.strip_prefix("localhost:") {
         Some(port) => format!("127.0.0.1:{port}"),
@@ -36,28 +37,29 @@ pub fn address(text: &str) -> Result<SocketAddr> {
             "--listen {text}: not an address with a port, like 127.0.0.1:8742"
         ))
     })?;
-    match address.ip().is_loopback() {
-        true => Ok(address),
-        false => Err(Failure::usage(format!(
-            "--listen {text}: only loopback addresses are served (127.0.0.1 or [::1]): the pages show whatever the runs \
-             recorded, to anyone who asks. From another machine, use a tunnel: ssh -L {port}:127.0.0.1:{port} HOST",
+    if address.ip().is_loopback() {
+        Ok(address)
+    } else {
+        Err(Failure::usage(format!(
+            "--listen {text}: only loopback addresses are served (127.0.0.1 or [::1]): the pages show everything that the runs \
+             recorded, without authentication. From another machine, use a tunnel: ssh -L {port}:127.0.0.1:{port} HOST",
             port = address.port()
-        ))),
+        )))
     }
 }
 
-/// Serves until Ctrl-C. `began` is told the address.
+/// Serves until Ctrl-C or SIGTERM. `on_listen` is called with the bound address.
 pub async fn serve(
     store: Store,
     address: SocketAddr,
-    began: impl FnOnce(SocketAddr),
+    on_listen: impl FnOnce(SocketAddr),
 ) -> Result<()> {
     let mut interrupts = signal(SignalKind::interrupt())?;
     let mut terminations = signal(SignalKind::terminate())?;
     let listener = TcpListener::bind(address)
         .await
         .map_err(|error| Failure::usage(format!("--listen {address}: {error}")))?;
-    began(listener.local_addr()?);
+    on_listen(listener.local_addr()?);
     let (end, ended) = tokio::sync::oneshot::channel::<()>();
     let server = axum::serve(listener, pages::router(store));
     let server = server.with_graceful_shutdown(async { ended.await.unwrap_or_default() });
@@ -67,7 +69,7 @@ pub async fn serve(
             _ = terminations.recv() => {}
         }
         drop(end);
-        tokio::time::sleep(ENDING).await;
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
         served = server => Ok(served?),

@@ -1,8 +1,8 @@
-//! From addresses to pages: what is asked for is read from the store and given to [`results::web`].
+//! The routes of the server. Each handler reads from the run store and renders a page with [`results::web`].
 
-use super::nights::Nights;
 use super::rows::{self, Rows};
 use super::store::{Id, Listing, Name, Store};
+use super::suite_runs::SuiteRuns;
 use super::tail::Tails;
 use super::{files, guard, writer};
 use crate::campaigns::compare::subject;
@@ -21,12 +21,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Runs of one comparison.
-const COMPARED_MAX: usize = 200;
-/// With longer histories than this together, a comparison goes without the charts that are made of them.
-const HISTORIES_MAX: u64 = 256 << 20;
-/// Without a line for so long, a run whose load is over is being judged.
-const JUDGING: Duration = Duration::from_secs(2);
+/// Maximum number of runs on each side of a comparison.
+const MAX_COMPARED_RUNS: usize = 200;
+/// If the histories together exceed this size, a comparison omits the plots that need them.
+const MAX_HISTORY_BYTES: u64 = 256 << 20;
+/// After its load phase, a run that has written nothing for this long is assumed to be checking its history.
+const IDLE_BEFORE_CHECKING: Duration = Duration::from_secs(2);
 
 type Fields = Query<Vec<(String, String)>>;
 type Site = State<Arc<Shared>>;
@@ -34,9 +34,9 @@ type Site = State<Arc<Shared>>;
 pub struct Shared {
     store: Store,
     rows: Rows,
-    nights: Nights,
+    suite_runs: SuiteRuns,
     tails: Tails,
-    /// Comparisons read much: one at a time.
+    /// Serializes comparisons, because each reads a lot of data.
     comparing: tokio::sync::Mutex<()>,
 }
 
@@ -44,17 +44,17 @@ pub fn router(store: Store) -> Router {
     let shared = Shared {
         store,
         rows: Rows::default(),
-        nights: Nights::default(),
+        suite_runs: SuiteRuns::default(),
         tails: Tails::default(),
         comparing: Default::default(),
     };
     Router::new()
         .route("/", page(runs))
-        .route("/run/{*id}", page(one))
-        .route("/live/{*id}", page(growing))
+        .route("/run/{*id}", page(run_page))
+        .route("/live/{*id}", page(live_run))
         .route("/compare", get(compared))
         .route("/nights", page(nights))
-        .route("/trend", page(over_time))
+        .route("/trend", page(trend_page))
         .route("/collections", page(all_collections))
         .route("/collection/{*id}", page(one_collection))
         .route("/files/{*path}", page(file))
@@ -64,10 +64,10 @@ pub fn router(store: Store) -> Router {
         .with_state(Arc::new(shared))
 }
 
-/// Why an answer is no page of what was asked for.
+/// An error response: its status code and an explanation.
 struct Refusal(StatusCode, String);
 
-type Answer = Result<Response, Refusal>;
+type PageResult = Result<Response, Refusal>;
 
 pub fn refused(status: StatusCode, why: &str) -> Response {
     let title = status.canonical_reason().unwrap_or("Refused");
@@ -79,7 +79,7 @@ fn missing(why: &str) -> Refusal {
 }
 
 fn unreadable(what: &str, error: std::io::Error) -> Refusal {
-    let why = format!("{what} can't be read: {error}");
+    let why = format!("{what} cannot be read: {error}");
     Refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
 }
 
@@ -89,21 +89,21 @@ impl IntoResponse for Refusal {
     }
 }
 
-fn shown(page: String) -> Answer {
+fn html_response(page: String) -> PageResult {
     Ok(Html(page).into_response())
 }
 
-/// The route to a page, which is read and drawn on a thread that may wait for the disk.
-fn page<Asked>(make: fn(&Shared, Asked) -> Answer) -> MethodRouter<Arc<Shared>>
+/// Returns the route for a page, which is read and rendered on a thread that may block.
+fn page<Params>(make: fn(&Shared, Params) -> PageResult) -> MethodRouter<Arc<Shared>>
 where
-    Asked: FromRequestParts<Arc<Shared>> + Send + 'static,
+    Params: FromRequestParts<Arc<Shared>> + Send + 'static,
 {
-    get(move |State(site): Site, asked: Asked| made(move || make(&site, asked)))
+    get(move |State(site): Site, params: Params| render_blocking(move || make(&site, params)))
 }
 
-async fn made(make: impl FnOnce() -> Answer + Send + 'static) -> Answer {
+async fn render_blocking(make: impl FnOnce() -> PageResult + Send + 'static) -> PageResult {
     tokio::task::spawn_blocking(make).await.map_err(|error| {
-        let why = format!("The page could not be made: {error}");
+        let why = format!("The page could not be rendered: {error}");
         Refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
     })?
 }
@@ -115,11 +115,11 @@ impl Shared {
             .map_err(|error| unreadable("The runs", error))?
             .into_iter();
         Ok(all
-            .map(|row| self.nights.complete(&self.store, row))
+            .map(|row| self.suite_runs.complete(&self.store, row))
             .collect())
     }
 
-    fn found_all(&self) -> Result<Listing, Refusal> {
+    fn scan(&self) -> Result<Listing, Refusal> {
         let found = self.store.find();
         found.map_err(|error| unreadable("The runs", error))
     }
@@ -136,20 +136,20 @@ fn field<'a>(fields: &'a [(String, String)], name: &str) -> &'a str {
     found.map_or("", |(_, value)| value)
 }
 
-fn runs(site: &Shared, Query(fields): Fields) -> Answer {
+fn runs(site: &Shared, Query(fields): Fields) -> PageResult {
     let store = site.store.root().display().to_string();
     let filter = list::Filter::of(&fields);
-    shown(list::render(&site.all()?, &filter, &store))
+    html_response(list::render(&site.all()?, &filter, &store))
 }
 
-fn one(site: &Shared, Path(id): Path<String>) -> Answer {
-    // A night links to its explorations as it does to its runs.
+fn run_page(site: &Shared, Path(id): Path<String>) -> PageResult {
+    // A suite run links to its explorations in the same way as to its runs.
     if let Some(id) = Id::parse(&id).filter(|id| site.store.exploration(id).is_some()) {
         return Ok(Redirect::to(&format!("/collection/{id}")).into_response());
     }
     let id = site.found(&id)?;
     let row = site
-        .nights
+        .suite_runs
         .complete(&site.store, site.rows.one(&site.store, &id));
     if row.state == RunState::Live {
         return Ok(Redirect::to(&format!("/live/{id}")).into_response());
@@ -159,15 +159,15 @@ fn one(site: &Shared, Path(id): Path<String>) -> Answer {
         _ => None,
     };
     let files = site.store.files(&id);
-    shown(run::render(&row, results.as_ref(), &files))
+    html_response(run::render(&row, results.as_ref(), &files))
 }
 
-fn growing(site: &Shared, Path(id): Path<String>) -> Answer {
+fn live_run(site: &Shared, Path(id): Path<String>) -> PageResult {
     let id = site.found(&id)?;
     let row = site.rows.one(&site.store, &id);
-    let tail = site.tails.of(&id);
+    let tail = site.tails.get(&id);
     let mut tail = tail.lock();
-    tail.look(&site.store, &id)
+    tail.poll(&site.store, &id)
         .map_err(|error| unreadable("The run", error))?;
     let planned =
         rows::stored(&site.store, &id).map_or(0.0, |stored| stored.spec.time.0.as_secs_f64());
@@ -177,40 +177,40 @@ fn growing(site: &Shared, Path(id): Path<String>) -> Answer {
         bytes: tail.history_bytes,
         bytes_read: tail.history_read(),
     };
-    shown(live::render(&row, &tail.follow, &circumstances))
+    html_response(live::render(&row, &tail.follow, &circumstances))
 }
 
-/// What a run that goes on does, as far as its files tell.
+/// Infers the phase of a run in progress from its files.
 fn phase(store: &Store, id: &Id, newest: u64, planned: f64) -> String {
     let seconds = newest as f64 / 1e9;
-    let quiet = writer::silence(store, id) > JUDGING;
+    let quiet = writer::idle_time(store, id) > IDLE_BEFORE_CHECKING;
     match () {
         () if newest == 0 => "the cluster is being set up",
         () if seconds < planned => "under load",
-        () if quiet => "the load is over, what was recorded is being judged",
-        () => "the load is over, what is left is read",
+        () if quiet => "the load has ended and the history is being checked",
+        () => "the load has ended and the final reads are running",
     }
     .to_owned()
 }
 
-async fn compared(State(site): Site, Query(fields): Fields) -> Answer {
+async fn compared(State(site): Site, Query(fields): Fields) -> PageResult {
     let _turn = site.comparing.lock().await;
     let shared = site.clone();
-    made(move || comparison_of(&shared, &fields)).await
+    render_blocking(move || comparison_of(&shared, &fields)).await
 }
 
-fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
+fn comparison_of(site: &Shared, fields: &[(String, String)]) -> PageResult {
     let wrong = |why: &str| Refusal(StatusCode::BAD_REQUEST, why.into());
-    let found = site.found_all()?;
-    let side = |name: &str| -> Result<Compared, Refusal> {
+    let found = site.scan()?;
+    let side = |name: &str| -> Result<Selection, Refusal> {
         let given = fields.iter().filter(|(field, _)| field == name);
-        let compared = Compared::of(site, &found, given.map(|(_, id)| id.as_str()))?;
+        let compared = Selection::from_ids(site, &found, given.map(|(_, id)| id.as_str()))?;
         match compared.runs.len() {
             0 => Err(wrong(&format!(
-                "No run is ticked as {name}. Go back and tick at least one of each."
+                "No run is selected as {name}. Go back and select at least one for each side."
             ))),
-            n if n > COMPARED_MAX => Err(wrong(&format!(
-                "{n} runs as {name}: at most {COMPARED_MAX}."
+            n if n > MAX_COMPARED_RUNS => Err(wrong(&format!(
+                "{n} runs are selected as {name}. Select at most {MAX_COMPARED_RUNS}."
             ))),
             _ => Ok(compared),
         }
@@ -221,8 +221,8 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
         .iter()
         .chain(&new.runs)
         .filter_map(|id| site.store.metadata(id, "history.jsonl"));
-    let recoveries = lengths.map(|file| file.len()).sum::<u64>() <= HISTORIES_MAX;
-    let read = |compared: &Compared| {
+    let recoveries = lengths.map(|file| file.len()).sum::<u64>() <= MAX_HISTORY_BYTES;
+    let read = |compared: &Selection| {
         let label = match compared.named.as_slice() {
             [one] => one.to_string(),
             [first, .., last] => {
@@ -234,7 +234,7 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
         let paths: Vec<_> = named.filter_map(|id| site.store.folder(id)).collect();
         let mut read = subject::side(&label, &paths, recoveries)
             .map_err(|failure| wrong(&failure.to_string()))?;
-        // As the list names them, not as this machine does.
+        // Show paths relative to the store, as the list of runs does.
         let root = site.store.root().canonicalize().unwrap_or_default();
         let prefix = format!("{}/", root.display());
         for run in &mut read.side.runs {
@@ -248,21 +248,21 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> Answer {
     let (base, new) = (read(&base)?, read(&new)?);
     let mut comparison = subject::compared(base, new, false);
     if !recoveries {
-        comparison.left_out.push("charts of the recoveries: the histories are too long to be read for a page; `shakedown compare --html` draws them".into());
+        comparison.left_out.push("recovery plots: the histories are too large to load for a web page; `shakedown compare --html` draws them".into());
     }
-    shown(comparison::render(&comparison))
+    html_response(comparison::render(&comparison))
 }
 
-/// What was ticked as one side: runs, and folders of runs such as sweeps and suites.
+/// The selection for one side of a comparison: runs, and directories of runs such as sweeps and suites.
 #[derive(Default)]
-struct Compared {
+struct Selection {
     named: Vec<Id>,
-    /// Those named and those in the folders named.
+    /// The selected runs and all runs in the selected directories.
     runs: Vec<Id>,
 }
 
-impl Compared {
-    fn of<'a>(
+impl Selection {
+    fn from_ids<'a>(
         site: &Shared,
         found: &Listing,
         given: impl Iterator<Item = &'a str>,
@@ -286,14 +286,14 @@ impl Compared {
     }
 }
 
-fn over_time(site: &Shared, Query(fields): Fields) -> Answer {
+fn trend_page(site: &Shared, Query(fields): Fields) -> PageResult {
     let (name, metric) = (field(&fields, "name"), field(&fields, "metric"));
-    shown(trend::render(&site.all()?, name, metric))
+    html_response(trend::render(&site.all()?, name, metric))
 }
 
-fn nights(site: &Shared, Query(fields): Fields) -> Answer {
-    let found = site.found_all()?;
-    let read = |id: &Id| site.nights.one(&site.store, id);
+fn nights(site: &Shared, Query(fields): Fields) -> PageResult {
+    let found = site.scan()?;
+    let read = |id: &Id| site.suite_runs.one(&site.store, id);
     let mut folders: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
     for id in found.collections.iter().rev() {
         folders.entry(id.split().0).or_default().push(id);
@@ -310,25 +310,25 @@ fn nights(site: &Shared, Query(fields): Fields) -> Answer {
     };
     let all = folders.get(suite).into_iter().flatten().copied();
     let all: Vec<_> = all.filter_map(read).take(NIGHTS).collect();
-    shown(web::nights::render(&suites, suite, &all))
+    html_response(web::nights::render(&suites, suite, &all))
 }
 
-fn all_collections(site: &Shared, (): ()) -> Answer {
-    let found = site.found_all()?;
+fn all_collections(site: &Shared, (): ()) -> PageResult {
+    let found = site.scan()?;
     let ids = found.collections.iter();
     let all = ids.map(|id| entry(site, id, collection(site, id, &found)));
-    shown(collections::list(all.collect()))
+    html_response(collections::list(all.collect()))
 }
 
-fn one_collection(site: &Shared, Path(id): Path<String>) -> Answer {
-    let found = site.found_all()?;
+fn one_collection(site: &Shared, Path(id): Path<String>) -> PageResult {
+    let found = site.scan()?;
     let id = Id::parse(&id)
         .filter(|id| found.collections.contains(id))
         .ok_or_else(|| {
             missing("There is no such sweep, suite or exploration. It may have been removed.")
         })?;
     let one = collection(site, &id, &found);
-    shown(match (&one.night, id.split().0) {
+    html_response(match (&one.night, id.split().0) {
         (None, _) | (_, "") => entry(site, &id, one).page(),
         (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
     })
@@ -369,7 +369,7 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
         id: id.to_string(),
         kind,
         report,
-        night: site.nights.one(store, id),
+        night: site.suite_runs.one(store, id),
         markdown: ["report.md", "summary.md", "compare.md"]
             .into_iter()
             .find(|name| store.metadata(id, name).is_some()),
@@ -389,13 +389,13 @@ fn exploration_report(site: &Shared, path: &str) -> Option<Response> {
     Some((policy, Html(page)).into_response())
 }
 
-fn file(site: &Shared, Path(path): Path<String>) -> Answer {
+fn file(site: &Shared, Path(path): Path<String>) -> PageResult {
     if let Some(report) = exploration_report(site, &path) {
         return Ok(report);
     }
     let opened = Name::split(&path).and_then(|(id, name)| {
         let (file, metadata) = site.store.open(&id, &name).ok()?;
-        Some(files::answer(&name, file, metadata.len()))
+        Some(files::file_response(&name, file, metadata.len()))
     });
     let removed = || {
         let run = Id::parse(path.strip_suffix("/report.html")?)?;
@@ -412,10 +412,10 @@ fn file(site: &Shared, Path(path): Path<String>) -> Answer {
     };
     opened
         .or_else(removed)
-        .ok_or_else(|| missing("There is no such file, or it is none that is shown."))
+        .ok_or_else(|| missing("There is no such file, or files of this kind are not served."))
 }
 
-async fn asset(Path(name): Path<String>) -> Answer {
+async fn asset(Path(name): Path<String>) -> PageResult {
     let (kind, text) = web::asset(&name).ok_or_else(|| missing("There is no such file."))?;
     Ok(([(header::CONTENT_TYPE, kind)], text).into_response())
 }

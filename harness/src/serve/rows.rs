@@ -1,5 +1,5 @@
-//! What is known of every run of the store. A run is read when its files changed, and kept otherwise, so that a list
-//! of thousands takes no longer than to look at the folders.
+//! A cache with a summary of every run in the store. A run is reloaded only when its files change, so listing thousands
+//! of runs costs little more than scanning their directories.
 
 use super::store::{Id, Store, changed};
 use super::writer;
@@ -11,25 +11,25 @@ use std::collections::HashMap;
 use std::io::{self, Read as _};
 use std::time::SystemTime;
 
-/// Longer documents are not read: no run writes them.
-const DOCUMENT_MAX: u64 = 64 << 20;
+/// Maximum size of a document to read. No run writes larger ones.
+const MAX_DOCUMENT_BYTES: u64 = 64 << 20;
 
 #[derive(Default)]
 pub struct Rows(Mutex<HashMap<Id, (Stamp, Row)>>);
 
-/// How the files were that a row was made of.
+/// The modification times and lengths of the files that a row was built from.
 type Stamp = [Option<(SystemTime, u64)>; 2];
 
 impl Rows {
     pub fn all(&self, store: &Store) -> io::Result<Vec<Row>> {
         let ids = store.find()?.runs;
-        let mut kept = self.0.lock();
-        let mut before = std::mem::take(&mut *kept);
+        let mut cache = self.0.lock();
+        let mut before = std::mem::take(&mut *cache);
         let mut rows = Vec::with_capacity(ids.len());
         for id in ids {
             let (stamp, row) = fresh(store, &id, before.remove(&id));
             rows.push(row.clone());
-            kept.insert(id, (stamp, row));
+            cache.insert(id, (stamp, row));
         }
         Ok(rows)
     }
@@ -47,7 +47,7 @@ fn fresh(store: &Store, id: &Id, before: Option<(Stamp, Row)>) -> (Stamp, Row) {
     });
     match before {
         Some((known, mut row)) if known == stamp => {
-            // Neither of these files changes when a writer is killed, or is slow to begin.
+            // Neither file changes when the writing process is killed or is slow to start.
             if matches!(row.state, State::Live | State::Interrupted) {
                 row.state = unfinished(store, id);
             }
@@ -70,13 +70,14 @@ fn read(store: &Store, id: &Id, has_results: bool) -> Row {
 }
 
 fn unfinished(store: &Store, id: &Id) -> State {
-    match writer::lives(store, id) {
-        true => State::Live,
-        false => State::Interrupted,
+    if writer::is_live(store, id) {
+        State::Live
+    } else {
+        State::Interrupted
     }
 }
 
-/// The results of a run, or why they can't be had.
+/// Reads the results of a run.
 pub fn results(store: &Store, id: &Id) -> Result<Results, String> {
     let text = text(store, id, "results.json")?;
     Results::parse(&text).map_err(|error| format!("results.json: {error}"))
@@ -91,11 +92,14 @@ pub fn text(store: &Store, id: &Id, name: &str) -> Result<String, String> {
     let parsed = super::store::Name::parse(name).expect("a file of a run");
     let failed = |error: io::Error| format!("{name}: {error}");
     let (file, metadata) = store.open(id, &parsed).map_err(failed)?;
-    if metadata.len() > DOCUMENT_MAX {
-        return Err(format!("{name}: {} bytes are too many", metadata.len()));
+    if metadata.len() > MAX_DOCUMENT_BYTES {
+        return Err(format!(
+            "{name}: the file is too large ({} bytes)",
+            metadata.len()
+        ));
     }
     let mut text = String::new();
-    file.take(DOCUMENT_MAX)
+    file.take(MAX_DOCUMENT_BYTES)
         .read_to_string(&mut text)
         .map_err(failed)?;
     Ok(text)

@@ -1,8 +1,8 @@
-//! The one door to files: nothing else of `serve` opens any.
+//! Safe access to the files of the run store. The rest of `serve` opens them only through this module.
 //!
-//! A name from outside becomes an [`Id`] or a [`Name`] first, which hold plain components only. What they lead to is
-//! resolved and must lie below the store, so that a link can't lead out of it. Only files whose names a run, a
-//! sweep or a suite writes are opened, and only regular ones.
+//! An untrusted path is first parsed into an [`Id`] or a [`Name`], which allow only plain components. The path is then
+//! canonicalized and must be inside the store, so that a symlink cannot escape it. Only regular files with names that a
+//! run, a sweep or a suite writes are opened.
 
 use crate::run_store::{self, Contents};
 use itertools::Itertools;
@@ -13,10 +13,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// Longer addresses are nobody's.
-const LENGTH_MAX: usize = 1_024;
+/// Maximum length of an [`Id`].
+const MAX_ID_BYTES: usize = 1_024;
 
-const FILES: [&str; 31] = [
+const SERVED_FILES: [&str; 31] = [
     "report.html",
     "results.json",
     "spec.yaml",
@@ -50,23 +50,23 @@ const FILES: [&str; 31] = [
     "index.html",
 ];
 
-/// A folder below the store: plain components, never empty.
+/// The path of a directory relative to the store. It is never empty and has only plain components.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(String);
 
-/// A file below such a folder, out of those that are shown.
+/// The path of a file relative to such a directory, restricted to the files that may be served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name(String);
 
 impl Id {
-    /// The folder above, and its own name.
+    /// Returns the parent path and the last component.
     pub fn split(&self) -> (&str, &str) {
         self.0.rsplit_once('/').unwrap_or(("", &self.0))
     }
 
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_suffix('/').unwrap_or(text);
-        (text.len() <= LENGTH_MAX && text.split('/').all(plain)).then(|| Self(text.to_owned()))
+        (text.len() <= MAX_ID_BYTES && text.split('/').all(plain)).then(|| Self(text.to_owned()))
     }
 }
 
@@ -75,7 +75,7 @@ impl Name {
         let parts: Vec<&str> = text.split('/').collect();
         let ends = |part: &str, ending: &str| plain(part) && part.ends_with(ending);
         let shown = match parts.as_slice() {
-            [file] => FILES.contains(file),
+            [file] => SERVED_FILES.contains(file),
             ["shrink", "smallest.yaml"] => true,
             ["plots", file] => ends(file, ".svg"),
             ["nodes", node, file] => plain(node) && ends(file, ".log"),
@@ -84,7 +84,8 @@ impl Name {
         shown.then(|| Self(text.to_owned()))
     }
 
-    /// Splits an address into folder and file: the longest folder for which the rest is a file that is shown.
+    /// Splits a URL path into a directory and a file, choosing the longest directory for which the rest is a valid
+    /// name.
     pub fn split(path: &str) -> Option<(Id, Self)> {
         let parts: Vec<&str> = path.split('/').collect();
         (1..=3.min(parts.len().saturating_sub(1))).find_map(|tail| {
@@ -106,19 +107,19 @@ impl fmt::Display for Name {
     }
 }
 
-/// Whether a component can only name an entry of its folder.
+/// Returns whether a path component is safe, so that it can only name an entry of its directory.
 fn plain(part: &str) -> bool {
     let letter = |c: char| c.is_ascii_alphanumeric() || "-_.+=,@".contains(c);
     !part.is_empty() && !part.starts_with('.') && part.chars().all(letter)
 }
 
-/// The folder of the runs. Read only.
+/// Read-only access to the directory that holds the runs.
 #[derive(Clone, Debug)]
 pub struct Store {
     root: PathBuf,
 }
 
-/// What a walk through the store found.
+/// The result of scanning the store.
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
     pub runs: Vec<Id>,
@@ -127,7 +128,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// The runs in a folder.
+    /// Returns the runs below a directory.
     pub fn below(&self, folder: &Id) -> impl Iterator<Item = &Id> {
         let below = format!("{folder}/");
         self.runs
@@ -145,7 +146,7 @@ impl Store {
         &self.root
     }
 
-    /// The folder itself, resolved; `None` where there is none, or it lies elsewhere.
+    /// Returns the canonical path of a directory, or `None` if it does not exist or is outside the store.
     pub fn folder(&self, id: &Id) -> Option<PathBuf> {
         let path = self.inside(Path::new(&id.0))?;
         path.is_dir().then_some(path)
@@ -169,15 +170,16 @@ impl Store {
         let missing = || io::Error::from(io::ErrorKind::NotFound);
         let path = Path::new(&id.0).join(&name.0);
         let path = self.inside(&path).ok_or_else(missing)?;
-        // Before opening: that of a pipe would wait for a writer.
+        // Check before opening, because opening a FIFO would block until it has a writer.
         if !fs::symlink_metadata(&path)?.is_file() {
             return Err(missing());
         }
         let file = File::open(path)?;
         let metadata = file.metadata()?;
-        match metadata.is_file() {
-            true => Ok((file, metadata)),
-            false => Err(missing()),
+        if metadata.is_file() {
+            Ok((file, metadata))
+        } else {
+            Err(missing())
         }
     }
 
@@ -186,15 +188,15 @@ impl Store {
         fs::symlink_metadata(path).ok().filter(Metadata::is_file)
     }
 
-    /// When the last of these files was changed.
+    /// Returns the latest modification time of these files.
     pub fn newest(&self, id: &Id, names: &[&str]) -> Option<SystemTime> {
         let files = names.iter().filter_map(|name| self.metadata(id, name));
         files.map(|file| changed(&file)).max()
     }
 
-    /// The files of a folder that are shown, with their lengths.
+    /// Lists the files of a directory that may be served, with their sizes.
     pub fn files(&self, id: &Id) -> Vec<results::web::run::File> {
-        let mut names: Vec<String> = FILES.iter().map(|name| (*name).to_owned()).collect();
+        let mut names: Vec<String> = SERVED_FILES.iter().map(|name| (*name).to_owned()).collect();
         let Some(folder) = self.folder(id) else {
             return Vec::new();
         };
@@ -211,14 +213,14 @@ impl Store {
         present.collect()
     }
 
-    /// All runs and collections whose names are plain.
+    /// Finds all runs and collections whose paths have only plain components.
     pub fn find(&self) -> io::Result<Listing> {
         let mut found = Listing::default();
         match fs::read_dir(&self.root) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(found),
             read => read.map(drop)?,
         }
-        // A folder may vanish, or be closed to us, while others are looked at.
+        // Ignore directories that disappear during the scan or are not readable.
         for (path, contents) in run_store::folders(&self.root).flatten() {
             let below = path.strip_prefix(&self.root).ok().and_then(Path::to_str);
             match (contents, below.and_then(Id::parse)) {
@@ -240,14 +242,14 @@ impl Store {
     }
 }
 
-/// Plain names in a folder, in order; none if it can't be read.
+/// Returns the sorted plain names in a directory, or nothing if it cannot be read.
 fn entries(folder: &Path) -> impl Iterator<Item = String> + use<> {
     let read = fs::read_dir(folder).into_iter().flatten().flatten();
     let names = read.filter_map(|entry| entry.file_name().into_string().ok());
     names.filter(|name| plain(name)).sorted()
 }
 
-/// When a file was changed last.
+/// Returns the modification time of a file.
 pub fn changed(metadata: &Metadata) -> SystemTime {
     metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH)
 }

@@ -1,4 +1,4 @@
-//! Reads runs as they grow: each look goes on where the last one ended, and reads a bounded part.
+//! Follows runs in progress. Each poll continues where the previous one stopped and reads a bounded amount.
 
 use super::store::{Id, Name, Store};
 use parking_lot::Mutex;
@@ -8,21 +8,21 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Read of one file at one look.
-const BYTES_MAX: u64 = 32 << 20;
-/// A line that is longer is no line of a run.
-const LINE_MAX: usize = 1 << 20;
-/// Runs that are followed at a time; the one that was not looked at for longest goes.
-const RUNS_MAX: usize = 8;
+/// Maximum number of bytes to read from one file in one poll.
+const MAX_POLL_BYTES: u64 = 32 << 20;
+/// Maximum length of an incomplete line to buffer. No run writes longer lines.
+const MAX_LINE_BYTES: usize = 1 << 20;
+/// Maximum number of runs to follow at once. The least recently used one is evicted.
+const MAX_RUNS: usize = 8;
 
-/// The runs that are followed.
+/// The runs that are being followed.
 #[derive(Default)]
 pub struct Tails(Mutex<HashMap<Id, Followed>>);
 
-/// When a run was looked at last, and how far.
+/// The time at which a run was last accessed, and its read state.
 type Followed = (Instant, Arc<Mutex<Tail>>);
 
-/// One of them.
+/// The read state of one run.
 #[derive(Default)]
 pub struct Tail {
     pub follow: Follow,
@@ -34,30 +34,32 @@ pub struct Tail {
 #[derive(Default)]
 struct Reader {
     offset: u64,
-    /// The beginning of a line whose end was not written yet.
+    /// The last line, if it is still incomplete.
     rest: Vec<u8>,
 }
 
 impl Tails {
-    pub fn of(&self, id: &Id) -> Arc<Mutex<Tail>> {
+    pub fn get(&self, id: &Id) -> Arc<Mutex<Tail>> {
         let mut tails = self.0.lock();
-        if !tails.contains_key(id) && tails.len() >= RUNS_MAX {
-            let oldest = tails.iter().min_by_key(|(_, (looked_at, _))| *looked_at);
+        if !tails.contains_key(id) && tails.len() >= MAX_RUNS {
+            let oldest = tails
+                .iter()
+                .min_by_key(|(_, (last_access, _))| *last_access);
             if let Some(oldest) = oldest.map(|(id, _)| id.clone()) {
                 tails.remove(&oldest);
             }
         }
-        let (looked_at, tail) = tails
+        let (last_access, tail) = tails
             .entry(id.clone())
             .or_insert_with(|| (Instant::now(), Arc::default()));
-        *looked_at = Instant::now();
+        *last_access = Instant::now();
         tail.clone()
     }
 }
 
 impl Tail {
-    /// Reads on.
-    pub fn look(&mut self, store: &Store, id: &Id) -> io::Result<()> {
+    /// Reads what has been appended since the last poll.
+    pub fn poll(&mut self, store: &Store, id: &Id) -> io::Result<()> {
         let (follow, history, faults) = (&mut self.follow, &mut self.history, &mut self.faults);
         self.history_bytes = history.read(store, id, "history.jsonl", |line| follow.event(line))?;
         faults.read(store, id, "faults.jsonl", |line| follow.fault(line))?;
@@ -70,7 +72,7 @@ impl Tail {
 }
 
 impl Reader {
-    /// Passes on whole lines; returns the length of the file.
+    /// Calls `line` for each new complete line. Returns the length of the file.
     fn read(
         &mut self,
         store: &Store,
@@ -78,7 +80,7 @@ impl Reader {
         name: &str,
         mut line: impl FnMut(&[u8]),
     ) -> io::Result<u64> {
-        let name = Name::parse(name).expect("files of a run have names that are shown");
+        let name = Name::parse(name).expect("the files of a run have valid names");
         let (mut file, metadata) = match store.open(id, &name) {
             Ok(opened) => opened,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
@@ -86,7 +88,7 @@ impl Reader {
         };
         file.seek(SeekFrom::Start(self.offset))?;
         let mut part = std::mem::take(&mut self.rest);
-        self.offset += file.take(BYTES_MAX).read_to_end(&mut part)? as u64;
+        self.offset += file.take(MAX_POLL_BYTES).read_to_end(&mut part)? as u64;
         let whole = part
             .iter()
             .rposition(|byte| *byte == b'\n')
@@ -95,7 +97,7 @@ impl Reader {
             .split(|byte| *byte == b'\n')
             .filter(|text| !text.is_empty())
             .for_each(&mut line);
-        if part.len() - whole <= LINE_MAX {
+        if part.len() - whole <= MAX_LINE_BYTES {
             self.rest = part.split_off(whole);
         }
         Ok(metadata.len())
@@ -108,18 +110,18 @@ mod tests {
     use std::io::Write as _;
 
     #[test]
-    fn a_line_is_counted_once_its_end_was_written() {
-        let place = tempfile::tempdir().unwrap();
-        let run = place.path().join("test/r1");
+    fn a_line_is_counted_once_it_is_complete() {
+        let tmp = tempfile::tempdir().unwrap();
+        let run = tmp.path().join("test/r1");
         std::fs::create_dir_all(&run).unwrap();
-        let store = Store::new(place.path().to_owned());
+        let store = Store::new(tmp.path().to_owned());
         let id = Id::parse("test/r1").unwrap();
         let mut tail = Tail::default();
-        tail.look(&store, &id).unwrap();
+        tail.poll(&store, &id).unwrap();
         let mut file = std::fs::File::create(run.join("history.jsonl")).unwrap();
         let mut written = |text: &str| {
             file.write_all(text.as_bytes()).unwrap();
-            tail.look(&store, &id).unwrap();
+            tail.poll(&store, &id).unwrap();
             tail.follow.ok
         };
         assert_eq!(
@@ -135,8 +137,8 @@ mod tests {
     fn only_a_few_runs_are_followed_at_a_time() {
         let tails = Tails::default();
         for n in 0..20 {
-            tails.of(&Id::parse(&format!("test/r{n}")).unwrap());
+            tails.get(&Id::parse(&format!("test/r{n}")).unwrap());
         }
-        assert_eq!(tails.0.lock().len(), RUNS_MAX);
+        assert_eq!(tails.0.lock().len(), MAX_RUNS);
     }
 }

@@ -1,7 +1,7 @@
-//! Whether somebody still writes a run.
+//! Determines whether a process is still writing a run.
 //!
-//! A run says in `processes.jsonl` which process writes it: its id in its own namespace, when it started, and in
-//! which boot of the machine. A run that does not say so is taken to go on while its files grow.
+//! `processes.jsonl` identifies the writer by its PID in its own namespace, its start time and the machine's boot ID. A
+//! run without this header is considered live as long as its files keep changing.
 
 use super::store::{Id, Store};
 use serde::Deserialize;
@@ -9,12 +9,12 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::time::Duration;
 
-/// A run that writes nothing for so long and does not say who writes it has no writer.
-const SILENCE: Duration = Duration::from_secs(15);
-/// A run that does: judging takes long and writes nothing, but not this long. A program that makes many runs lives
-/// on after one of them failed.
-const SILENCE_OF_JUDGING: Duration = Duration::from_secs(20 * 60);
-const LINE_MAX: u64 = 4_096;
+/// A run without a header is considered interrupted after writing nothing for this long.
+const MAX_IDLE: Duration = Duration::from_secs(15);
+/// The same limit for a run with a header. Checking can take long without writing anything, but not this long. The
+/// limit is needed because a process that executes many runs outlives one that failed.
+const MAX_IDLE_WHILE_CHECKING: Duration = Duration::from_secs(20 * 60);
+const MAX_HEADER_BYTES: u64 = 4_096;
 
 #[derive(Deserialize)]
 struct Header {
@@ -23,21 +23,21 @@ struct Header {
     started: u64,
 }
 
-/// Whether the run, which has no results, has a writer.
-pub fn lives(store: &Store, id: &Id) -> bool {
-    let quiet = silence(store, id);
-    // Looking for a process takes long: not for every old run.
-    if quiet >= SILENCE_OF_JUDGING {
+/// Returns whether a run without results is still being written.
+pub fn is_live(store: &Store, id: &Id) -> bool {
+    let quiet = idle_time(store, id);
+    // Searching `/proc` is slow, so skip it for old runs.
+    if quiet >= MAX_IDLE_WHILE_CHECKING {
         return false;
     }
     match header(store, id) {
-        Some(header) => header.lives(),
-        None => quiet < SILENCE,
+        Some(header) => header.is_live(),
+        None => quiet < MAX_IDLE,
     }
 }
 
-/// Since the last change of what a run writes.
-pub fn silence(store: &Store, id: &Id) -> Duration {
+/// Returns the time since the run last modified one of its files.
+pub fn idle_time(store: &Store, id: &Id) -> Duration {
     let files = [
         "spec.yaml",
         "history.jsonl",
@@ -47,7 +47,7 @@ pub fn silence(store: &Store, id: &Id) -> Duration {
         "shakedown.log",
     ];
     let newest = store.newest(id, &files);
-    // A clock that was set back makes the newest file one of the future: that is not long ago.
+    // If the clock was set back, the modification time is in the future, which counts as recent.
     newest.map_or(Duration::MAX, |time| time.elapsed().unwrap_or_default())
 }
 
@@ -55,14 +55,14 @@ fn header(store: &Store, id: &Id) -> Option<Header> {
     let name = super::store::Name::parse("processes.jsonl")?;
     let (file, _) = store.open(id, &name).ok()?;
     let mut line = String::new();
-    BufReader::new(file.take(LINE_MAX))
+    BufReader::new(file.take(MAX_HEADER_BYTES))
         .read_line(&mut line)
         .ok()?;
     serde_json::from_str(&line).ok()
 }
 
 impl Header {
-    fn lives(&self) -> bool {
+    fn is_live(&self) -> bool {
         let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
         boot.trim() == self.boot
             && fs::read_dir("/proc")
@@ -76,7 +76,8 @@ impl Header {
                 })
     }
 
-    /// Whether a folder of `/proc` is that of the process: its id is that of the innermost namespace.
+    /// Returns whether a directory in `/proc` is that of the writer. The recorded PID is that of the innermost
+    /// namespace.
     fn is(&self, process: &std::path::Path) -> bool {
         let read = |file: &str| fs::read_to_string(process.join(file)).unwrap_or_default();
         let stat = testbed::process::stat::parse(&read("stat"));

@@ -61,7 +61,7 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
     );
     for (good, bad, why) in [
         ("HEAD", "HEAD~4", "must come before"),
-        ("v9", "HEAD", "v9: no commit"),
+        ("v9", "HEAD", "v9: not a commit"),
     ] {
         let (code, _, stderr) = bisect(good, bad);
         assert!(code == 254 && stderr.contains(why), "{stderr}");

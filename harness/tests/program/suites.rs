@@ -73,7 +73,7 @@ fn every_shipped_suite_passes_its_own_checks() {
             "{} needs stores that are not installed, such as etcd and redis-server",
             file.file_name().unwrap().display()
         );
-        if only_installed && code == 254 && stderr.contains("tests: there is none") {
+        if only_installed && code == 254 && stderr.contains("tests: there are no tests to run") {
             skip(&too_few_stores);
             continue;
         }
@@ -268,7 +268,7 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     let output = running.wait_with_output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(2), "{stdout}");
-    assert!(stdout.contains("were not made"), "{stdout}");
+    assert!(stdout.contains("were not executed"), "{stdout}");
     assert!(stdout.contains("--resume"), "{stdout}");
     let suite_run = suite_run(&place, "quick");
     assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
@@ -284,7 +284,7 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
     // Less than the shortest run is expected to take.
     let (code, stdout, stderr) = place.run(&[&args[..], &["2s"]].concat());
     assert_eq!(code, 2, "{stderr}");
-    assert!(stdout.contains("no run was made"), "{stdout}");
+    assert!(stdout.contains("no run was executed"), "{stdout}");
     for _ in 0..2 {
         let (code, _, stderr) = place.run(&[&args[..], &["8s"]].concat());
         assert_eq!(code, 0, "{stderr}");

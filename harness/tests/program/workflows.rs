@@ -81,7 +81,7 @@ fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -
         );
     }
     let page = fs::read_to_string(second.join("public/index.html")).unwrap();
-    assert!(page.contains(", 2 nights."), "{page}");
+    assert!(page.contains(", 2 suite runs."), "{page}");
     let links = page
         .split("href=\"")
         .skip(1)

@@ -1,8 +1,8 @@
-//! The measures of a run as single numbers with names: what thresholds, comparisons and trends speak of.
+//! The named metrics of a run, which thresholds, comparisons and trends refer to.
 //!
-//! A name is a path like `rto.steady_p95`; [`ALL`] lists them with their unit and what is better. A number
-//! that a run does not have (no fault of that kind, no ledger) is `None`, never 0. One that something cut off has a
-//! bound and no number: see [`Metric::reading`].
+//! A name is a path such as `rto.steady_p95`. [`ALL`] lists the metrics with their units and directions. A metric that
+//! a run did not measure, for example because it had no ledger, is `None`, never 0. A censored metric has only a lower
+//! bound: see [`Metric::reading`].
 
 use crate::amounts::{count, duration};
 use crate::analysis::measure::{CheckpointFigures, Lane, Quantiles, Results, Rpo};
@@ -10,21 +10,21 @@ use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
 use std::fmt;
 
-/// One number of a run.
+/// A named scalar that is derived from the results of a run.
 pub struct Metric {
     pub name: &'static str,
     pub unit: Unit,
     pub better: Better,
-    /// What it is, in one sentence without a full stop.
+    /// A one-sentence definition without a final period.
     pub help: &'static str,
     source: Source,
 }
 
-/// Where it comes from.
+/// The function that extracts a metric from the results.
 enum Source {
-    /// What is known exactly or not at all.
+    /// A value that is either exact or missing.
     Number(fn(&Results) -> Option<f64>),
-    /// What may have been cut off.
+    /// A value that may be censored.
     Reading(fn(&Results) -> Option<Reading>),
 }
 
@@ -35,14 +35,14 @@ pub enum Unit {
     Bytes,
     Count,
     PerSecond,
-    /// Of 1.
+    /// A fraction, where 1 is 100 %.
     Ratio,
     /// Seconds of lost work.
     Seconds,
 }
 
 impl Unit {
-    /// An amount in it, as thresholds are written.
+    /// Returns an example value in the syntax of thresholds.
     pub fn example(self) -> &'static str {
         match self {
             Unit::Time | Unit::Seconds => "5s",
@@ -60,7 +60,7 @@ pub enum Better {
     Higher,
 }
 
-/// By name: it is the only one of its name.
+/// Compares by name, because names are unique.
 impl PartialEq for Metric {
     fn eq(&self, other: &Self) -> bool {
         self.name == other.name
@@ -74,12 +74,12 @@ impl fmt::Debug for Metric {
 }
 
 impl Metric {
-    /// The number, where it is known.
+    /// Returns the exact value, or `None` if it is missing or censored.
     pub fn of(&self, results: &Results) -> Option<f64> {
         self.reading(results)?.exact()
     }
 
-    /// The number, or what it is at least.
+    /// Returns the exact value or a lower bound.
     pub fn reading(&self, results: &Results) -> Option<Reading> {
         match self.source {
             Source::Number(number) => number(results).map(Reading::Exactly),
@@ -107,7 +107,7 @@ const fn lower(
     }
 }
 
-/// What may be known only to be at least so much.
+/// Defines a metric of which only a lower bound may be known.
 const fn bounded(
     name: &'static str,
     unit: Unit,
@@ -123,8 +123,8 @@ const fn bounded(
     }
 }
 
-/// A duration that the end of its observation may have cut off.
-const fn waited(
+/// Defines a duration that may be censored.
+const fn censored_time(
     name: &'static str,
     help: &'static str,
     reading: fn(&Results) -> Option<Reading>,
@@ -144,37 +144,53 @@ const fn higher(
     }
 }
 
-/// A figure with its unit.
+/// Returns the note that must accompany a table of these metrics if it includes the latency of probes, whose names do not
+/// show that they are measured differently from the other latencies.
+pub(crate) fn probe_latency_note<'a>(
+    mut names: impl Iterator<Item = &'a str>,
+) -> Option<&'static str> {
+    const NOTE: &str = "latency.write_* is measured by probes from their scheduled send time (open loop), so it can exceed \
+        latency.max. The other latencies are measured by clients, which wait for each response (closed loop).";
+    names
+        .any(|name| name.starts_with("latency.write_"))
+        .then_some(NOTE)
+}
+
+/// Formats a value with its unit.
 pub fn value(value: f64, unit: Unit) -> String {
     match unit {
-        // An empty sum is -0.
+        // Adding 0.0 turns the -0.0 of an empty sum into 0.0.
         Unit::Time => duration(value + 0.0),
         Unit::Bytes => bytes(value),
-        Unit::Count => match value.fract() == 0.0 && value >= 0.0 {
-            true => count(value as u64),
-            false => format!("{value:.1}"),
-        },
+        Unit::Count => {
+            if value.fract() == 0.0 && value >= 0.0 {
+                count(value as u64)
+            } else {
+                format!("{value:.1}")
+            }
+        }
         Unit::PerSecond => format!("{value:.1}/s"),
         Unit::Ratio => format!("{value:.4}"),
         Unit::Seconds => format!("{value:.3} s"),
     }
 }
 
-/// The same of what may only be known to be at least so much.
+/// Like [`value`], but prefixes a lower bound with `≥`.
 pub fn reading(reading: Reading, unit: Unit) -> String {
     let bound = if reading.is_exact() { "" } else { "≥ " };
     format!("{bound}{}", value(reading.known(), unit))
 }
 
-/// In a sentence, by the name of its metric.
+/// Formats a reading of the named metric for use in a sentence.
 pub fn said(reading: Reading, metric: &str) -> String {
     let known = match Metric::by_name(metric) {
         Some(metric) => value(reading.known(), metric.unit),
         None => reading.known().to_string(),
     };
-    match reading.is_exact() {
-        true => known,
-        false => format!("at least {known}"),
+    if reading.is_exact() {
+        known
+    } else {
+        format!("at least {known}")
     }
 }
 
@@ -197,14 +213,15 @@ fn load_seconds(results: &Results) -> Option<f64> {
     Some(results.load_seconds()).filter(|seconds| *seconds > 0.0)
 }
 
-/// Of the service's outages, if there were probes to see them.
+/// Returns a statistic of the service's outages, or `None` if there were no probes.
 fn outage(results: &Results, of: fn(&Lane) -> f64) -> Option<Reading> {
     let service = &results.availability.service;
     let ms = of(service);
     (service.probes > 0).then_some(Reading::new(ms, service.outages.goes_on()))
 }
 
-/// What was too short for the probes to see counts as the time between two of them.
+/// Returns the median time to the first success after a leader kill. An outage too short to observe counts as one probe
+/// interval.
 fn after_leader_kills(results: &Results) -> Option<Reading> {
     let kills = results.faults.iter().filter(|fault| {
         fault.kind == "kill" && fault.targets.len() == 1 && fault.role.starts_with("leader")
@@ -221,7 +238,7 @@ fn after_leader_kills(results: &Results) -> Option<Reading> {
     censored::quantile(&Vec::from_iter(readings), median)
 }
 
-/// Of the durability ledgers; a bound where not all were read in the end.
+/// Returns a statistic of the durability ledgers, which is a lower bound if the final reads missed some lists.
 fn lost(results: &Results, of: fn(&Rpo) -> f64) -> Option<Reading> {
     let rpo = &results.rpo;
     rpo.measured
@@ -233,149 +250,151 @@ fn checkpoints(results: &Results) -> Option<&CheckpointFigures> {
     checkpoints.measured.then_some(&checkpoints.all)
 }
 
-/// In the order in which they are shown.
+/// All metrics, in display order.
 pub const ALL: &[Metric] = &[
     higher(
         "throughput.ok",
         Unit::PerSecond,
-        "successful operations in a second of load",
+        "successful operations per second of the load phase",
         |r| Some(operations(r)?.n as f64 / load_seconds(r)?),
     ),
     lower(
         "latency.p50",
         Unit::Time,
-        "median latency of successful operations",
+        "median latency of successful client operations (closed loop)",
         |r| Some(operations(r)?.p50_ms),
     ),
     lower(
         "latency.p99",
         Unit::Time,
-        "99th percentile of the latency of successful operations",
+        "99th percentile latency of successful client operations (closed loop)",
         |r| Some(operations(r)?.p99_ms),
     ),
     lower(
         "latency.p99_9",
         Unit::Time,
-        "99.9th percentile of the latency of successful operations",
+        "99.9th percentile latency of successful client operations (closed loop)",
         |r| Some(operations(r)?.p99_9_ms),
     ),
     lower(
         "latency.max",
         Unit::Time,
-        "longest latency of a successful operation",
+        "maximum latency of successful client operations (closed loop)",
         |r| Some(operations(r)?.max_ms),
     ),
     lower(
         "latency.write_p50",
         Unit::Time,
-        "median latency of successful writes of the probes, from the intended send",
+        "median latency of successful probe writes (open loop: timed from the scheduled send)",
         |r| Some(probed_writes(r)?.p50_ms),
     ),
     lower(
         "latency.write_p99",
         Unit::Time,
-        "99th percentile of the latency of successful writes of the probes",
+        "99th percentile latency of successful probe writes (open loop: timed from the scheduled send)",
         |r| Some(probed_writes(r)?.p99_ms),
     ),
     higher(
         "availability.served",
         Unit::Ratio,
-        "probes served of all",
+        "fraction of the probes that were served",
         |r| r.availability.service.ratio,
     ),
     higher(
         "availability.up",
         Unit::Ratio,
-        "share of the time that was no outage",
+        "fraction of the time outside outages",
         |r| r.availability.service.up_ratio,
     ),
-    waited("outage.longest", "longest outage of the service", |r| {
+    censored_time("outage.longest", "longest outage of the service", |r| {
         outage(r, |service| service.outages.longest_ms)
     }),
-    waited("outage.total", "all outages of the service together", |r| {
-        outage(r, |service| service.outages.total_ms)
-    }),
-    waited(
+    censored_time(
+        "outage.total",
+        "total duration of all service outages",
+        |r| outage(r, |service| service.outages.total_ms),
+    ),
+    censored_time(
         "rto.leader_kill_p50",
-        "median time from the kill of the leader alone to the first success",
+        "median time from killing only the leader to the first success",
         after_leader_kills,
     ),
-    waited(
+    censored_time(
         "rto.first_success_p50",
         "median time from a fault to the first success, on any connection",
         |r| r.rto.all.first_success.p50(),
     ),
-    waited(
+    censored_time(
         "rto.first_success_p95",
         "95th percentile of the time from a fault to the first success",
         |r| r.rto.all.first_success.p95(),
     ),
-    waited(
+    censored_time(
         "rto.first_success_max",
         "longest time from a fault to the first success",
         |r| r.rto.all.first_success.max(),
     ),
-    waited(
+    censored_time(
         "rto.first_success_kept_p95",
-        "the same on connections that were open before the fault",
+        "95th percentile of the time to the first success on connections opened before the fault",
         |r| r.rto.all.first_success_kept.p95(),
     ),
-    waited(
+    censored_time(
         "rto.first_success_new_p95",
-        "the same on connections that were opened after the fault",
+        "95th percentile of the time to the first success on connections opened after the fault",
         |r| r.rto.all.first_success_new.p95(),
     ),
-    waited(
+    censored_time(
         "rto.first_write_p95",
         "95th percentile of the time from a fault to the first acknowledged write",
         |r| r.rto.all.first_write.p95(),
     ),
-    waited(
+    censored_time(
         "rto.detect_p50",
-        "median time until a server was seen to notice a fault",
+        "median time until a server detected a fault",
         |r| r.rto.all.detect.p50(),
     ),
-    waited(
+    censored_time(
         "rto.elect_p50",
-        "median time from then until a new leader was seen",
+        "median time from detection until a new leader was observed",
         |r| r.rto.all.elect.p50(),
     ),
-    waited(
+    censored_time(
         "rto.steady_p50",
-        "median time until throughput and p99 were those before the fault",
+        "median time until throughput and p99 returned to their baseline",
         |r| r.rto.all.steady.p50(),
     ),
-    waited(
+    censored_time(
         "rto.steady_p95",
-        "95th percentile of the time until throughput and p99 were those before the fault",
+        "95th percentile of the time until throughput and p99 returned to their baseline",
         |r| r.rto.all.steady.p95(),
     ),
-    waited(
+    censored_time(
         "rto.rejoin_p50",
-        "median time from the healing until the nodes that were hit had caught up",
+        "median time from the heal until the fault's targets had caught up",
         |r| r.rto.all.rejoin.p50(),
     ),
-    waited(
+    censored_time(
         "rto.rejoin_p95",
-        "95th percentile of the time until the nodes that were hit had caught up",
+        "95th percentile of the time from the heal until the fault's targets had caught up",
         |r| r.rto.all.rejoin.p95(),
     ),
     lower(
         "rto.censored",
         Unit::Count,
-        "faults after which no success came before the next one or the end",
+        "faults after which no probe succeeded before the next fault or the end of the run",
         |r| Some(r.rto.all.censored as f64),
     ),
     bounded(
         "rpo.lost",
         Unit::Count,
-        "acknowledged writes that were gone afterwards",
+        "acknowledged writes that were lost",
         |r| lost(r, |rpo| rpo.lost as f64),
     ),
     bounded(
         "rpo.lost_seconds",
         Unit::Seconds,
-        "time of the last acknowledged write minus that of the last surviving one",
+        "time from the last surviving write to the last acknowledged one",
         |r| lost(r, |rpo| rpo.lost_seconds),
     ),
     bounded(
@@ -387,22 +406,22 @@ pub const ALL: &[Metric] = &[
     lower(
         "checkpoints.write_amplification",
         Unit::Ratio,
-        "bytes of checkpoints written for a byte changed",
+        "checkpoint bytes written per byte changed",
         |r| r.checkpoints.all.write_amplification,
     ),
     lower(
         "checkpoints.bytes",
         Unit::Bytes,
-        "bytes of checkpoints written by all servers",
+        "checkpoint bytes written by all servers",
         |r| Some(checkpoints(r)?.bytes_written as f64),
     ),
     lower(
         "checkpoints.longest_pause",
         Unit::Time,
-        "longest time that taking a checkpoint stopped a server",
+        "longest time for which a checkpoint paused a server",
         |r| Some(checkpoints(r)?.longest_pause_us / 1e3),
     ),
-    higher("ops.ok", Unit::Count, "operations that happened", |r| {
+    higher("ops.ok", Unit::Count, "successful operations", |r| {
         Some(r.ops.ok as f64)
     }),
     lower(
@@ -428,5 +447,14 @@ mod tests {
         }
         assert!(Metric::by_name("rpo.lost").is_some());
         assert!(Metric::by_name("rpo.found").is_none());
+    }
+
+    #[test]
+    fn every_latency_states_whether_probes_or_clients_measure_it() {
+        for metric in ALL.iter().filter(|m| m.name.starts_with("latency.")) {
+            let has_note = probe_latency_note([metric.name].into_iter()).is_some();
+            let source = if has_note { "probe" } else { "client" };
+            assert!(metric.help.contains(source), "{}", metric.name);
+        }
     }
 }

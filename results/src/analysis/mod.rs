@@ -1,4 +1,4 @@
-//! What records come to: measures of a run, and conclusions from many runs.
+//! Analysis of records: the metrics of a single run, and statistical conclusions from many runs.
 
 pub mod compare;
 pub mod explore;

@@ -1,47 +1,49 @@
-//! Controlled trials, as tunings, comparisons and sweeps make them.
+//! Controlled trials, as used by tunings, comparisons and sweeps.
 //!
-//! Trials come in *rounds*. A round has each variant once, all with one [`seed`], in a random [`order`]: whatever the machine
-//! does meanwhile hits all variants alike (Abedi and Brecht, ICPE 2017). Two variants are held against each other within each
-//! round, which gives an [`Effect`]; rounds go on until that [is settled](Effect::is_settled) or the time is over.
+//! Trials run in *rounds*. A round runs each variant once, with the same [`seed`] and in a random [`order`], so that
+//! changes in the machine's performance affect all variants equally (Abedi and Brecht, ICPE 2017). Comparing two
+//! variants within each round gives an [`Effect`]. Rounds continue until the effect [is settled](Effect::is_settled) or
+//! the time is up.
 
 use crate::analysis::statistics::random::Random;
 use crate::analysis::statistics::{mean, student, variance};
 use serde::{Deserialize, Serialize};
 
-/// Of the interval of an effect. More than the usual 95 %, since a page has several, and they are looked at again and again.
+/// Confidence level of an effect's interval. It exceeds the usual 95 % because a report has several effects, and they
+/// are tested repeatedly.
 pub const CONFIDENCE: f64 = 0.99;
-/// Fewer pairs tell nothing, and fewer than the second number settle nothing.
+/// Minimum number of pairs to estimate an effect. Settling one takes at least [`ENOUGH`].
 pub const FEWEST: usize = 3;
 pub const ENOUGH: usize = 8;
-/// A difference of less than this share of the measure does not matter, however sure it is.
+/// A difference below this fraction of the metric is negligible, even if it is statistically significant.
 const NEGLIGIBLE: f64 = 0.05;
-/// A difference is known well enough if its interval reaches no further than this share of it.
+/// A difference is precise enough if the half-width of its interval is at most this fraction of it.
 const PRECISE: f64 = 0.15;
 
-/// Of all trials of a round; short enough to be typed.
+/// Returns the seed of all trials of a round, which is short enough to type.
 pub fn seed(campaign: u64, round: u32) -> u64 {
     Random::new(campaign ^ (u64::from(round) << 32)).next_u64() % 1_000_000_000
 }
 
-/// The variants in the order in which a round has them.
+/// Returns the variants in the order in which a round runs them.
 pub fn order<T>(campaign: u64, round: u32, variants: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut variants = Vec::from_iter(variants);
     Random::new(seed(campaign, round)).shuffle(&mut variants);
     variants
 }
 
-/// What changing one thing does to one measure.
+/// The effect of changing one factor on one metric.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Effect {
-    /// What was changed, and its two values.
+    /// The factor that was changed. `from` and `to` are its two values.
     pub of: String,
     pub from: String,
     pub to: String,
-    /// The measure, with its unit: `recovery_ms`.
+    /// The metric, including its unit, such as `recovery_ms`.
     pub on: String,
-    /// Its mean with `from`, over the pairs that count.
+    /// Mean of the metric with `from`, over the pairs that remain after trimming.
     pub before: f64,
-    /// How much more it is with `to`, and the interval of that.
+    /// Increase of the metric with `to`. `low` and `high` are its confidence interval.
     pub difference: f64,
     pub low: f64,
     pub high: f64,
@@ -52,19 +54,19 @@ pub struct Effect {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Finding {
-    /// The interval is without zero, and the difference is large enough to matter.
+    /// The interval excludes zero, and the difference is large enough to matter.
     Differs,
-    /// All of the interval is near zero.
+    /// The whole interval is close to zero.
     Negligible,
-    /// No difference was shown, but one that matters could still hide in the interval.
+    /// No difference was shown, but the interval still includes differences that would matter.
     NotShown,
 }
 
 impl Effect {
-    /// From the measure with both values in each round. `resolution`: smaller differences can't be told.
+    /// Estimates an effect from one pair of measurements per round. Differences below `resolution` cannot be detected.
     ///
-    /// The difference is the mean of those of the pairs without the highest and the lowest fifth (Tukey and McLaughlin 1963),
-    /// so that a second election or a stall of the machine neither makes an effect nor hides one.
+    /// The estimate is the 20 % trimmed mean of the paired differences (Tukey and McLaughlin 1963), so that an extra
+    /// election or a machine stall neither creates nor hides an effect.
     pub fn of(
         [of, from, to]: [&str; 3],
         on: &str,
@@ -88,7 +90,7 @@ impl Effect {
         );
         let (difference, left) = (mean(kept)?, kept.len() as f64);
         let error = (variance(&winsorised)? * (n - 1) as f64 / (left * (left - 1.0))).sqrt();
-        let reach = error * student::quantile(0.5 + CONFIDENCE / 2.0, left - 1.0);
+        let half_width = error * student::quantile(0.5 + CONFIDENCE / 2.0, left - 1.0);
         let before = mean(&befores[trimmed..n - trimmed])?;
         let margin = (NEGLIGIBLE * before.abs()).max(resolution);
         Some(Self {
@@ -98,12 +100,12 @@ impl Effect {
             on: on.to_owned(),
             before,
             difference,
-            low: difference - reach,
-            high: difference + reach,
+            low: difference - half_width,
+            high: difference + half_width,
             pairs: n,
             finding: match difference.abs() {
-                size if size > reach && size >= margin => Finding::Differs,
-                size if size + reach <= 2.0 * margin => Finding::Negligible,
+                size if size > half_width && size >= margin => Finding::Differs,
+                size if size + half_width <= 2.0 * margin => Finding::Negligible,
                 _ => Finding::NotShown,
             },
         })
@@ -113,18 +115,18 @@ impl Effect {
         self.finding == Finding::Differs
     }
 
-    /// How large the difference can be, in either direction.
+    /// Returns the largest absolute difference within the interval.
     pub fn at_most(&self) -> f64 {
         self.low.abs().max(self.high.abs())
     }
 
-    /// The ends of an interval that is without zero, without their sign: `350 ms to 450 ms`.
+    /// Formats the absolute bounds of an interval that excludes zero: `350 ms to 450 ms`.
     pub fn range(&self, amount: impl Fn(f64) -> String) -> String {
-        let least = self.low.abs().min(self.high.abs());
-        format!("{} to {}", amount(least), amount(self.at_most()))
+        let smallest = self.low.abs().min(self.high.abs());
+        format!("{} to {}", amount(smallest), amount(self.at_most()))
     }
 
-    /// Whether more rounds would tell nothing that matters.
+    /// Returns whether further rounds would add no useful information.
     pub fn is_settled(&self) -> bool {
         self.pairs >= ENOUGH
             && match self.finding {
@@ -139,7 +141,7 @@ impl Effect {
 mod tests {
     use super::*;
 
-    /// On a machine that gets slower, and stalls now and then.
+    /// Simulates trials on a machine that gets slower over time and stalls occasionally.
     fn effect(random: &mut Random, pairs: usize, more: f64) -> Effect {
         let mut take = |round: usize| {
             let stall = if random.below(20) == 0 { 900.0 } else { 0.0 };
@@ -150,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_holds_the_true_difference_as_often_as_it_says() {
+    fn the_interval_has_its_nominal_coverage() {
         let mut random = Random::new(1);
         for pairs in [3, 8, 30] {
             let effects = (0..2_000).map(|_| effect(&mut random, pairs, 200.0));
@@ -174,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sure_but_tiny_does_not_matter() {
+    fn a_significant_but_tiny_difference_is_negligible() {
         let effect = Effect::of(["a", "1", "2"], "ms", &[(1_000.0, 1_010.0); 10], 1.0).unwrap();
         assert_eq!(
             (effect.finding, effect.at_most()),

@@ -1,4 +1,4 @@
-//! What the check `backups` reports beside its verdict.
+//! The metrics that the `backups` check reports in addition to its verdict.
 
 use checker::Verdict;
 use serde::{Deserialize, Serialize};
@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 #[serde(default)]
 #[non_exhaustive]
 pub struct BackupFigures {
-    /// Backups that reported success, and the incremental ones among them.
+    /// Number of backups that reported success. `incremental` is how many of them were incremental.
     pub taken: u64,
     pub incremental: u64,
-    /// Attempts that failed, which faults may well cause.
+    /// Number of failed attempts. Faults are expected to cause some.
     pub failed: u64,
-    /// Total size and duration of those that were taken.
+    /// Total size of the successful backups. `seconds` is their total duration.
     pub bytes: u64,
     pub seconds: f64,
     pub losses: Vec<LossFigures>,
 }
 
-/// One loss of everything.
+/// One loss of all data, followed by a restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -28,19 +28,19 @@ pub struct LossFigures {
     pub fault: u32,
     /// The backup that was restored.
     pub backup: u32,
-    /// From the start of that backup until the loss.
+    /// Time from the start of that backup until the loss.
     pub backup_age_s: f64,
     /// Acknowledged appends that the backup lacks. `None` if it was not restored, or there were no appends.
     pub lost_writes: Option<u64>,
-    /// From the acknowledgement of the first of them until the loss.
+    /// Time from the acknowledgement of the first lost append until the loss.
     pub lost_seconds: Option<f64>,
 }
 
 impl BackupFigures {
-    /// The name of the check, which is also the key of these figures in its details.
+    /// The name of the check, which is also the key of these metrics in its details.
     pub const DETAIL: &str = "backups";
 
-    /// Returns the figures of a run that has taken backups.
+    /// Returns the metrics of a run that has taken backups.
     pub fn from_checks(checks: &BTreeMap<String, Verdict>) -> Option<Self> {
         let figures = checks.get(Self::DETAIL)?.details.get(Self::DETAIL)?;
         Self::deserialize(figures).ok()

@@ -1,12 +1,12 @@
-//! The folder of what makes many runs and can be gone on with: a sweep, a tuning, or a night of a suite.
+//! The directory of a resumable campaign: a sweep, a tuning, or a suite run.
 //!
-//! | file | what | written |
+//! | file | content | written |
 //! |---|---|---|
-//! | `sweep.yaml`, `tune.yaml` | what was asked for, as resolved | once, first |
-//! | `sweep.json`, `tune.json`, `suite.json` | the [`Header`] | before anything runs, and when it is given another target or more time |
-//! | `repeats.jsonl`, `trials.jsonl`, `suite.jsonl` | a line per run | as each run ends |
-//! | `runs/`; in a night the folders of its tests | the folders of the runs | by the runs |
-//! | `results.json`, `report.html` and others | what it says | anew whenever it ends |
+//! | `sweep.yaml`, `tune.yaml` | the resolved spec | once, first |
+//! | `sweep.json`, `tune.json`, `suite.json` | the [`Header`] | before the first run, and when the target or time changes |
+//! | `repeats.jsonl`, `trials.jsonl`, `suite.jsonl` | a line per run | as each run finishes |
+//! | `runs/`, or a directory per test in a suite run | the run directories | by the runs |
+//! | `results.json`, `report.html` and others | the reports | whenever the campaign stops |
 
 use super::folder::{Result, io_error, read_document, replace, write_document};
 use super::lines::{Lines, read_lines};
@@ -15,11 +15,11 @@ use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// What is settled before anything runs.
+/// The configuration of a campaign, which is fixed before the first run.
 pub trait Header: Serialize + DeserializeOwned {
-    /// Of its file, without `.json`.
+    /// Name of the header file, without `.json`.
     const NAME: &'static str;
-    /// The file that grows by a line with each run.
+    /// Name of the file to which a line is appended for each run.
     const LINES: &'static str;
     type Line: Serialize + DeserializeOwned;
 }
@@ -30,17 +30,17 @@ pub struct Campaign<H: Header> {
 }
 
 impl<H: Header> Campaign<H> {
-    /// Begins in a folder that must be new.
+    /// Creates a campaign in a directory, which must not hold one yet.
     pub fn create(path: &Path, spec: &str, header: &H) -> Result<Self> {
         std::fs::create_dir_all(path).map_err(io_error("create", path))?;
         replace(&Self::spec(path), spec.as_bytes())?;
         let campaign = Self::at(path);
-        // Last: a folder with it is whole.
+        // Write the header last, because its presence marks the directory as complete.
         campaign.settle(header)?;
         Ok(campaign)
     }
 
-    /// The one in this folder. Nothing is looked at yet.
+    /// Returns a handle for the campaign in this directory, without accessing the disk.
     pub fn at(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
@@ -48,7 +48,7 @@ impl<H: Header> Campaign<H> {
         }
     }
 
-    /// Whether a folder has one.
+    /// Returns whether a directory holds a campaign of this kind.
     pub fn is_one(path: &Path) -> bool {
         header(path, H::NAME).is_file()
     }
@@ -61,7 +61,7 @@ impl<H: Header> Campaign<H> {
         &self.path
     }
 
-    /// Where the runs are.
+    /// Returns the directory that holds the runs.
     pub fn runs(&self) -> PathBuf {
         self.path.join("runs")
     }
@@ -70,7 +70,7 @@ impl<H: Header> Campaign<H> {
         self.path.join("report.html")
     }
 
-    /// Writes the header: for the first time, or with another target or more time.
+    /// Writes the header, either initially or after the target or the time has changed.
     pub fn settle(&self, settled: &H) -> Result<()> {
         write_document(&header(&self.path, H::NAME), settled)
     }
@@ -79,7 +79,7 @@ impl<H: Header> Campaign<H> {
         read_document(&header(&self.path, H::NAME))
     }
 
-    /// Once this returns, the run counts, whatever happens.
+    /// Appends the line of a run and syncs it. Once this returns, the run is durably recorded.
     pub fn append(&self, line: &H::Line) -> Result<()> {
         let lines = match self.lines.get() {
             Some(lines) => lines,
@@ -92,12 +92,12 @@ impl<H: Header> Campaign<H> {
         lines.sync()
     }
 
-    /// Of all runs that count. Reads only, so that it can be done while runs go on.
+    /// Returns the lines of all recorded runs. It does not write, so it is safe while the campaign is running.
     pub fn lines(&self) -> Result<Vec<H::Line>> {
         Ok(read_lines(&self.path.join(H::LINES))?.items)
     }
 
-    /// Puts a whole document in place.
+    /// Atomically writes a file in the campaign's directory.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
         replace(&self.path.join(name), text.as_bytes())
     }

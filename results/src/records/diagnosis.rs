@@ -1,4 +1,5 @@
-//! What helps to find the cause of a violation: the first node that was seen to be wrong, and the errors that clients saw.
+//! Evidence for finding the cause of a violation: the first node that was observed in a bad state, and the errors that
+//! clients saw.
 //!
 //! Both are stored in `results.json` as details of a check.
 
@@ -7,19 +8,19 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The first node that was seen to be wrong. Times are milliseconds since the start of the run.
+/// The first node that was observed in a bad state. Times are milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Suspect {
     pub node: String,
-    /// A clause that follows the node's name: `exited unexpectedly`.
+    /// A clause that follows the node's name, such as `exited unexpectedly`.
     pub description: String,
-    /// 0 if the node was never verified.
+    /// The last time at which the node was verified, or 0 if it never was.
     pub last_good_ms: f64,
     pub first_bad_ms: f64,
     /// Numbers of the faults that were in force between these two times.
     pub faults: Vec<u32>,
-    /// These faults and the node's log, in the order of time.
+    /// These faults and the node's log lines, in chronological order.
     pub timeline: Vec<TimelineEntry>,
 }
 
@@ -28,7 +29,7 @@ pub struct Suspect {
 pub struct TimelineEntry {
     pub time_ms: f64,
     pub kind: EntryKind,
-    /// `fault 3`, `n2` or `server.log:212`.
+    /// The origin of the entry, such as `fault 3`, `n2` or `server.log:212`.
     pub source: String,
     pub text: String,
 }
@@ -38,16 +39,16 @@ pub struct TimelineEntry {
 #[non_exhaustive]
 pub enum EntryKind {
     Fault,
-    /// What the harness saw of the node.
+    /// A state of the node that the harness observed.
     State,
-    /// The first log line with a certain error.
+    /// The first log line with a particular error.
     Error,
     /// Any other log line.
     #[serde(other)]
     Log,
 }
 
-/// A distinct error of clients. Times are milliseconds since the start of the run.
+/// A distinct error that clients saw. Times are milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClientError {
@@ -63,10 +64,10 @@ pub struct ClientError {
 }
 
 impl Suspect {
-    /// Its key among the details of the check that saw the node.
+    /// The key of the suspect in the details of the check that observed the node.
     pub const DETAIL: &str = "first_wrong_node";
 
-    /// Takes times in nanoseconds.
+    /// Creates a suspect from times in nanoseconds.
     pub fn new(node: &str, description: &str, last_good: u64, first_bad: u64) -> Self {
         Self {
             node: node.to_owned(),
@@ -84,14 +85,14 @@ impl Suspect {
             .insert(Self::DETAIL.into(), serde_json::json!(self));
     }
 
-    /// Returns the suspect of a run, with the name of the check that saw it.
+    /// Returns the suspect of a run, with the name of the check that observed it.
     pub fn find(checks: &BTreeMap<String, Verdict>) -> Option<(&str, Self)> {
         find_detail(checks, Self::DETAIL)
     }
 }
 
 impl TimelineEntry {
-    /// Takes the time in nanoseconds.
+    /// Creates an entry from a time in nanoseconds.
     pub fn new(time: u64, kind: EntryKind, source: &str, text: &str) -> Self {
         Self {
             time_ms: milliseconds(time),
@@ -111,7 +112,8 @@ impl ClientError {
     /// The key of the list among the details of the check `stats`.
     pub const DETAIL: &str = "client_errors";
 
-    /// Takes the time of the first occurrence in nanoseconds. [`note`](Self::note) counts it.
+    /// Creates an error that first occurred at `time`, in nanoseconds. Call [`note`](Self::note) to count that
+    /// occurrence.
     pub fn new(error: String, time: u64) -> Self {
         Self {
             error,
@@ -123,7 +125,7 @@ impl ClientError {
         }
     }
 
-    /// Counts an occurrence that is no earlier than the others.
+    /// Counts an occurrence. Occurrences must be counted in chronological order.
     pub fn note(&mut self, time: u64, node: Option<&str>, is_probe: bool) {
         self.operations += u64::from(!is_probe);
         self.probes += u64::from(is_probe);

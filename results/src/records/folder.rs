@@ -1,9 +1,8 @@
-//! The run folder: `<root>/<name>/<utc-time>-<seed>/`, with `<root>/latest` linking to the newest.
+//! The directory of a run: `<root>/<name>/<utc-time>-<seed>/`. `<root>/latest` links to the newest one.
 //!
-//! Records grow line by line and each line is handed to the kernel at once, so a killed harness loses
-//! nothing that it had recorded. Documents (results, report, plots) are written beside their place and
-//! renamed, so a reader sees the old one, the new one or none, never a part. A folder without
-//! `results.json` is a run that did not finish.
+//! Records are appended line by line without user-space buffering, so a killed harness loses nothing that it has
+//! recorded. Documents (results, report, plots) are written to a temporary file and renamed, so a reader never sees a
+//! partial one. A directory without `results.json` belongs to a run that did not finish.
 
 use crate::records::lines::{Lines, Read, read_lines};
 use crate::records::suite::Night;
@@ -17,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The system's own words follow: no space left, permission denied, ...
+    /// An I/O error, followed by the operating system's message.
     #[error("cannot {verb} {}: {source}", path.display())]
     Io {
         verb: &'static str,
@@ -35,22 +34,22 @@ pub enum Error {
         path: PathBuf,
         source: serde_json::Error,
     },
-    #[error("run name {0:?} cannot name a folder: use letters, digits, `-`, `_` and `.`")]
+    #[error("run name {0:?} is not a valid directory name: use letters, digits, `-`, `_` and `.`")]
     Name(String),
-    #[error("{} is not a run folder: it has neither spec.yaml nor a history", .0.display())]
+    #[error("{} is not a run directory: it has neither spec.yaml nor a history", .0.display())]
     NotARun(PathBuf),
 }
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// One run's place on disk.
+/// The directory of one run.
 #[derive(Clone, Debug)]
 pub struct Folder {
     path: PathBuf,
 }
 
 impl Folder {
-    /// Makes the folder of a new run and points `latest` at it.
+    /// Creates the directory of a new run and points `latest` at it.
     pub fn create(root: &Path, name: &str, seed: u64) -> Result<Self> {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
         Self::create_at(root, name, &format!("{time}-{seed}"))
@@ -70,12 +69,12 @@ impl Folder {
         Ok(Self { path })
     }
 
-    /// Opens the folder of an earlier run; `path` may be the `latest` link.
+    /// Opens the directory of an existing run. `path` may be the `latest` link.
     pub fn open(path: &Path) -> Result<Self> {
         let path = fs::canonicalize(path).map_err(io_error("open", path))?;
         let folder = Self { path };
         let known = [folder.spec(), folder.history(), folder.history_compressed()];
-        if known.iter().any(|file| file.exists()) && !holds_nights(&folder.path) {
+        if known.iter().any(|file| file.exists()) && !holds_suite_runs(&folder.path) {
             Ok(folder)
         } else {
             Err(Error::NotARun(folder.path))
@@ -130,7 +129,7 @@ impl Folder {
         self.path.join("shakedown.log")
     }
 
-    /// The folder for a node's logs; made when asked for.
+    /// Returns the directory for a node's logs, creating it if necessary.
     pub fn node(&self, node: &str) -> Result<PathBuf> {
         let path = self.path.join("nodes").join(node);
         fs::create_dir_all(&path).map_err(io_error("create", &path))?;
@@ -179,7 +178,7 @@ impl Folder {
     }
 }
 
-/// Makes a folder of this name. Two that begin within a second get a number, never each other's folder.
+/// Creates a new directory. If the name is taken, as when two runs start in the same second, a number is appended.
 pub(crate) fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
     let numbered = (2..).map(|attempt| format!("{name}.{attempt}"));
     for name in std::iter::once(name.to_owned()).chain(numbered) {
@@ -190,28 +189,28 @@ pub(crate) fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
             Err(error) => return Err(io_error("create", &path)(error)),
         }
     }
-    unreachable!("numbers don't end")
+    unreachable!("the sequence of names is infinite")
 }
 
-/// Puts a whole document in place: written beside it, synced, renamed.
+/// Atomically replaces a file: writes a temporary file next to it, syncs that, and renames it.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".tmp");
-    let beside = PathBuf::from(beside);
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
     let write = || -> io::Result<()> {
-        let mut file = File::create(&beside)?;
+        let mut file = File::create(&temporary)?;
         file.write_all(bytes)?;
         file.sync_all()?;
-        fs::rename(&beside, path)
+        fs::rename(&temporary, path)
     };
     write().map_err(|source| {
-        // What was there before stays; a half-written neighbour only takes space.
-        let _ = fs::remove_file(&beside);
+        // The old file is intact, and the partial temporary file would only waste space.
+        let _ = fs::remove_file(&temporary);
         io_error("write", path)(source)
     })
 }
 
-/// Puts a value in place as JSON.
+/// Atomically writes a value as JSON.
 pub(crate) fn write_document(path: &Path, value: &impl Serialize) -> Result<()> {
     let mut text = serde_json::to_string_pretty(value).map_err(|source| Error::Document {
         path: path.to_owned(),
@@ -229,8 +228,8 @@ pub(crate) fn read_document<T: DeserializeOwned>(path: &Path) -> Result<T> {
     })
 }
 
-/// Whether this is the folder of a suite, whose record of all nights has the name of a run's history.
-fn holds_nights(path: &Path) -> bool {
+/// Returns whether this is the directory of a suite, whose `history.jsonl` has the same name as a run's history.
+fn holds_suite_runs(path: &Path) -> bool {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let mut paths = entries.map(|entry| entry.path());
     !path.join("spec.yaml").exists() && paths.any(|path| Night::is_one(&path))
@@ -238,10 +237,10 @@ fn holds_nights(path: &Path) -> bool {
 
 fn point_latest(root: &Path, target: &Path) -> Result<()> {
     let link = root.join("latest");
-    let beside = root.join(format!(".latest-{}", std::process::id()));
-    let _ = fs::remove_file(&beside);
-    std::os::unix::fs::symlink(target, &beside).map_err(io_error("link", &beside))?;
-    fs::rename(&beside, &link).map_err(io_error("link", &link))
+    let temporary = root.join(format!(".latest-{}", std::process::id()));
+    let _ = fs::remove_file(&temporary);
+    std::os::unix::fs::symlink(target, &temporary).map_err(io_error("link", &temporary))?;
+    fs::rename(&temporary, &link).map_err(io_error("link", &link))
 }
 
 pub(crate) fn io_error(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
@@ -268,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_follows_the_newest_run_and_equal_stems_get_their_own_folder() {
+    fn latest_follows_the_newest_run_and_equal_names_get_separate_directories() {
         let root = tempfile::tempdir().unwrap();
         let first = Folder::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
         let second = Folder::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
@@ -294,17 +293,20 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_is_no_run_is_refused_by_name() {
+    fn a_directory_without_a_run_is_rejected() {
         let root = tempfile::tempdir().unwrap();
         let error = Folder::open(root.path()).unwrap_err().to_string();
-        assert!(error.contains("is not a run folder"), "{error}");
+        assert!(error.contains("is not a run directory"), "{error}");
     }
 
     #[test]
-    fn a_suite_with_its_record_of_all_nights_is_no_run() {
+    fn a_suite_directory_with_a_history_is_not_a_run() {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("history.jsonl"), "{}\n").unwrap();
-        assert!(Folder::open(root.path()).is_ok(), "a history alone is one");
+        assert!(
+            Folder::open(root.path()).is_ok(),
+            "a history alone makes a run"
+        );
         fs::create_dir(root.path().join("n")).unwrap();
         fs::write(root.path().join("n/suite.json"), "{}").unwrap();
         let error = Folder::open(root.path()).unwrap_err();
@@ -312,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_last_line_costs_only_itself() {
+    fn a_torn_last_line_does_not_affect_other_lines() {
         let root = tempfile::tempdir().unwrap();
         let folder = Folder::create(root.path(), "cut", 1).unwrap();
         let lines = folder.append_probes().unwrap();
@@ -350,7 +352,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let folder = Folder::create(root.path(), "full", 1).unwrap();
         folder.write_report("old").unwrap();
-        // A folder where the neighbour file should go makes the write fail on any machine, root or not.
+        // A directory in place of the temporary file makes the write fail on any machine, even for root.
         fs::create_dir(folder.path().join("report.html.tmp")).unwrap();
         let error = folder.write_report("new").unwrap_err().to_string();
         assert!(error.contains("report.html"), "{error}");

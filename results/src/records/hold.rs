@@ -1,21 +1,21 @@
-//! A folder that is worked on: a lock that ends with the program that took it, however that ends.
+//! An exclusive lock on a directory, which the kernel releases when the owning process exits for any reason.
 
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 
-/// While this lives, [`Hold::take`] of the same folder gives none, here or in another program.
+/// A lock guard. While it exists, [`Hold::take`] returns `None` for the same directory, in this or any other process.
 #[derive(Debug)]
 pub struct Hold {
-    _folder: File,
+    _dir: File,
 }
 
 impl Hold {
-    /// `None`: the folder is held already.
-    pub fn take(folder: &Path) -> io::Result<Option<Self>> {
-        let file = File::open(folder)?;
+    /// Locks a directory, or returns `None` if it is already locked.
+    pub fn take(dir: &Path) -> io::Result<Option<Self>> {
+        let file = File::open(dir)?;
         match file.try_lock() {
-            Ok(()) => Ok(Some(Self { _folder: file })),
+            Ok(()) => Ok(Some(Self { _dir: file })),
             Err(TryLockError::WouldBlock) => Ok(None),
             Err(TryLockError::Error(error)) => Err(error),
         }
@@ -27,12 +27,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_held_until_its_holder_is_gone() {
-        let folder = tempfile::tempdir().unwrap();
-        let first = Hold::take(folder.path()).unwrap();
+    fn a_directory_is_locked_until_the_guard_is_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = Hold::take(dir.path()).unwrap();
         assert!(first.is_some());
-        assert!(Hold::take(folder.path()).unwrap().is_none());
+        assert!(Hold::take(dir.path()).unwrap().is_none());
         drop(first);
-        assert!(Hold::take(folder.path()).unwrap().is_some());
+        assert!(Hold::take(dir.path()).unwrap().is_some());
     }
 }

@@ -1,4 +1,4 @@
-//! Files of one JSON object a line, which grow while others read them, and whose writers may be killed.
+//! Append-only JSON Lines files that can be read while they grow, and that tolerate a killed writer.
 
 use crate::records::folder::{Error, Result, io_error};
 use parking_lot::Mutex;
@@ -9,24 +9,24 @@ use std::io::{self, Read as _, Write as _};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
-/// A file of one JSON object a line, open for appending. Shared by reference between writers.
+/// A JSON Lines file that is open for appending. Several writers can share it by reference.
 pub struct Lines<T> {
     path: PathBuf,
     file: Mutex<File>,
     of: PhantomData<fn(&T)>,
 }
 
-/// What a file of lines held.
+/// The contents of a JSON Lines file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Read<T> {
     pub items: Vec<T>,
-    /// The file ended in the middle of a line (its writer was killed); everything before it was read.
+    /// Whether the file ended in an incomplete line, because its writer was killed. All earlier lines were read.
     pub truncated: bool,
 }
 
 impl<T: Serialize> Lines<T> {
-    /// Opens for appending. A torn last line, left by a killed writer, is cut off first, so that it
-    /// can't swallow the next one.
+    /// Opens a file for appending. A torn last line from a killed writer is truncated first, so that it cannot corrupt
+    /// the next line.
     pub fn open(path: PathBuf) -> Result<Self> {
         let file = OpenOptions::new()
             .create(true)
@@ -42,7 +42,7 @@ impl<T: Serialize> Lines<T> {
         })
     }
 
-    /// Appends one line in a single write: once this returns, the line outlives this process.
+    /// Appends one line in a single write. Once this returns, the line survives a crash of this process.
     pub fn append(&self, item: &T) -> Result<()> {
         let mut line = serde_json::to_vec(item).map_err(|source| Error::Document {
             path: self.path.clone(),
@@ -53,15 +53,15 @@ impl<T: Serialize> Lines<T> {
         file.write_all(&line).map_err(io_error("write", &self.path))
     }
 
-    /// Waits until what was appended is on the disk itself.
+    /// Flushes the appended lines to stable storage.
     pub fn sync(&self) -> Result<()> {
         let file = self.file.lock();
         file.sync_data().map_err(io_error("sync", &self.path))
     }
 }
 
-/// Reads a file of lines. A missing file holds nothing; a last line without its end is left out and
-/// reported; any other line that cannot be understood is an error that names it.
+/// Reads a JSON Lines file. A missing file counts as empty. An incomplete last line is omitted and reported as
+/// `truncated`. Any other malformed line is an error that includes its line number.
 pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<Read<T>> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
@@ -101,7 +101,7 @@ fn cut_torn_line(file: &File) -> io::Result<()> {
     Ok(())
 }
 
-/// Length of the part that ends with a line's end.
+/// Returns the length of the prefix that consists of complete lines.
 fn complete_length(bytes: &[u8]) -> usize {
     bytes
         .iter()

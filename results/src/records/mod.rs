@@ -1,4 +1,4 @@
-//! What is kept, and where: the folders of runs, suites, sweeps and tunings, and the lines that grow in them.
+//! The on-disk records: the directories of runs, suites, sweeps, tunings and explorations, and the files in them.
 
 pub mod backups;
 pub mod campaign;

@@ -1,8 +1,9 @@
-//! Numbers of which some are only known to be at least so much: durations that had not ended when their observation did.
+//! Measurements that may be right-censored: if a duration had not ended when observation stopped, only a lower bound is
+//! known.
 
 use serde::{Deserialize, Serialize};
 
-/// A number as far as it is known.
+/// An exact value or a lower bound.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reading {
@@ -12,26 +13,27 @@ pub enum Reading {
 
 impl Reading {
     pub fn new(value: f64, at_least: bool) -> Self {
-        match at_least {
-            true => Reading::AtLeast(value),
-            false => Reading::Exactly(value),
+        if at_least {
+            Reading::AtLeast(value)
+        } else {
+            Reading::Exactly(value)
         }
     }
 
-    /// As files keep it: the number, or else its bound, each under a name of its own.
+    /// Creates a reading from its stored form, in which the exact value and the lower bound are separate fields.
     pub fn of(exactly: Option<f64>, at_least: Option<f64>) -> Option<Self> {
         let exactly = exactly.map(Reading::Exactly);
         exactly.or(at_least.map(Reading::AtLeast))
     }
 
-    /// The number, or what it is at least.
+    /// Returns the exact value or the lower bound.
     pub fn known(self) -> f64 {
         match self {
             Reading::Exactly(value) | Reading::AtLeast(value) => value,
         }
     }
 
-    /// `None`: only a bound is known.
+    /// Returns the exact value, or `None` if only a lower bound is known.
     pub fn exact(self) -> Option<f64> {
         match self {
             Reading::Exactly(value) => Some(value),
@@ -43,28 +45,28 @@ impl Reading {
         self.exact().is_some()
     }
 
-    /// Whether it is certain to be no more than a limit.
+    /// Returns whether the value is certainly at most `limit`.
     pub fn is_within(self, limit: f64) -> bool {
         self.exact().is_some_and(|value| value <= limit)
     }
 
-    /// Whether it is certain to be more than the other.
+    /// Returns whether the value is certainly greater than `other`.
     pub fn exceeds(self, other: Self) -> bool {
         match (self, other) {
             (_, Reading::AtLeast(_)) => false,
             (Reading::Exactly(a), Reading::Exactly(b)) => a > b,
-            // Cut off then, it took longer.
+            // A duration that was censored at `a` is strictly longer than `a`.
             (Reading::AtLeast(a), Reading::Exactly(b)) => a >= b,
         }
     }
 
-    /// What was cut off comes last, since nothing is known of how much longer it took.
+    /// Orders censored values after all exact ones, because they may be arbitrarily large.
     pub(crate) fn order(self, other: Self) -> std::cmp::Ordering {
         let ended_first = other.is_exact().cmp(&self.is_exact());
         ended_first.then(self.known().total_cmp(&other.known()))
     }
 
-    /// The same in another unit.
+    /// Applies a function, such as a unit conversion, to the value or the bound.
     pub fn map(self, of: impl FnOnce(f64) -> f64) -> Self {
         match self {
             Reading::Exactly(value) => Reading::Exactly(of(value)),

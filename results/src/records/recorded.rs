@@ -1,4 +1,4 @@
-//! Everything that a run recorded, put together for measuring and showing.
+//! Everything that a run recorded, as the input for metrics and reports.
 
 use checker::history::faults::FaultRecord;
 use checker::history::observed::{Probe, Sample};
@@ -14,10 +14,10 @@ pub struct Recorded {
     pub history: History,
     pub faults: Vec<FaultRecord>,
     pub probes: Vec<Probe>,
-    /// In the order of their time.
+    /// Status samples, in chronological order.
     pub samples: Vec<Sample>,
     pub marks: Marks,
-    /// By name of the checker.
+    /// Verdicts by checker name.
     pub verdicts: BTreeMap<String, Verdict>,
     pub ledgers: Vec<LedgerFigures>,
     pub method: Method,
@@ -27,21 +27,21 @@ pub struct Recorded {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Program {
-    /// Its file, or the command of `shakedown` that it is.
+    /// Path of the executable, or the `shakedown` subcommand for a built-in server.
     pub path: String,
-    /// Of its file; 0 for a part of `shakedown`.
+    /// Size of the executable, or 0 for a built-in server.
     pub bytes: u64,
-    /// In hexadecimal digits: of its file, as `sha256sum` prints it, or of the sources of a part of `shakedown`.
+    /// Hexadecimal hash of the executable, as `sha256sum` prints it, or of the sources of a built-in server.
     pub sha256: String,
 }
 
 impl Program {
-    /// Whether it is the same program, wherever it lies.
+    /// Returns whether both are the same program, regardless of their paths.
     pub fn is_same(&self, other: &Program) -> bool {
         self.sha256 == other.sha256
     }
 
-    /// The beginning of the hash: enough to tell builds apart.
+    /// Returns a prefix of the hash that is long enough to distinguish builds.
     pub fn short(&self) -> &str {
         self.sha256.get(..12).unwrap_or(&self.sha256)
     }
@@ -59,7 +59,7 @@ impl fmt::Display for Program {
     }
 }
 
-/// What was run: known before anything is measured.
+/// The configuration and the circumstances of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Run {
@@ -70,60 +70,62 @@ pub struct Run {
     pub workload: String,
     /// Names of the faults that the schedule draws from.
     pub nemesis: Vec<String>,
-    /// `netns`, `loopback`, ...
+    /// Name of the environment, such as `netns` or `loopback`.
     pub environment: String,
     pub nodes: Vec<String>,
-    /// Of shakedown.
+    /// Version of shakedown.
     pub version: String,
-    /// UTC, RFC 3339.
+    /// Start time in UTC, in RFC 3339 format.
     pub started: String,
     /// The command line that repeats the run.
     pub repeat: String,
-    /// What the servers ran, if the system has any.
+    /// The server program, if the system has servers.
     pub program: Option<Program>,
-    /// The machine: name and value, in the order to show.
+    /// Facts about the machine, as names and values in display order.
     pub machine: Vec<(String, String)>,
-    /// What the run could have exercised and did not, one sentence each.
+    /// What the run could have exercised but did not, one sentence each.
     pub not_exercised: Vec<String>,
-    /// The largest folder of a node when the run ended: data and logs.
+    /// Size of the largest node directory at the end of the run, including data and logs.
     pub data_bytes: Option<u64>,
-    /// What went otherwise than planned, one sentence each.
+    /// Deviations from the plan, one sentence each.
     pub remarks: Vec<String>,
-    /// Servers' logs that could not be brought from their machines, and why: they were not searched.
+    /// Server logs that could not be downloaded and were therefore not searched, with the reasons.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_logs: Vec<String>,
-    /// What clients were told and could not understand: with any of it, the history proves nothing.
+    /// Responses that clients could not parse. If there are any, the history is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub misunderstood: Vec<String>,
-    /// Names of the checkers that were to judge the run.
+    /// Names of the checkers that were expected to check the run.
     pub expected_checks: Vec<String>,
-    /// How many faults the schedule was to inject; 0: a run without faults.
+    /// Number of faults in the schedule, which is 0 for a run without faults.
     pub faults_asked: u32,
-    /// Fewer completed operations than this make the run's verdict unknown.
+    /// Minimum number of successful operations. With fewer, the verdict is unknown.
     pub operations_floor: u64,
-    /// Longest time in seconds from a server's start to its first answer; 0 in runs of before.
+    /// Maximum time in seconds from a server's start to its first response. It is 0 in older runs.
     #[serde(default)]
     pub answers_within_s: f64,
-    /// Seconds after which an answer is late; 0 in runs of before.
+    /// Number of seconds after which a response counts as late. It is 0 in older runs.
     #[serde(default)]
     pub late_after_s: f64,
-    /// How many clients there were at a time; 0 in runs of before. See [`Run::asked`].
+    /// Number of concurrent clients. It is 0 in older runs. See [`Run::asked`].
     #[serde(default)]
     pub clients: u64,
-    /// Of a run with fewer clients than nodes: the first process of the final reads, which have a client for each node.
+    /// The first process number of the final reads, which use one client per node. Set only if the run had fewer
+    /// clients than nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_readers_from: Option<u64>,
-    /// Helper programs that could not run, by name, with their last words: what was tested is not what was described.
+    /// Helper programs that failed, by name, with their last output. If there are any, the system was not tested as
+    /// described.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_helpers: BTreeMap<String, String>,
-    /// The system has no operation that a probe could use.
+    /// Whether the run had no probes, because the system has no suitable operation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unprobed: bool,
 }
 
 impl Run {
-    /// The node whose server a process of the history asked. Clients are dealt to the nodes in turn, and one that goes on
-    /// under a new process number stays with its own.
+    /// Returns the node to which a process of the history sent its requests. Clients are assigned to nodes round-robin,
+    /// and a client keeps its node when it gets a new process number.
     pub fn asked(&self, process: u64) -> Option<&str> {
         let nodes = self.nodes.len() as u64;
         let client = match self.final_readers_from {
@@ -135,72 +137,72 @@ impl Run {
     }
 }
 
-/// The moments that divide a run. 0: it had not come when the run ended.
+/// The boundaries between the phases of a run. 0 means that the run ended before reaching that boundary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Marks {
-    /// Clients began.
+    /// The clients started.
     pub load_start: u64,
-    /// Clients of the main phase stopped; the schedule of faults had ended.
+    /// The fault schedule had ended and the clients of the load phase stopped.
     pub load_end: u64,
     /// All faults were healed.
     pub all_healed: u64,
-    /// The quiet period was over, the final reads began.
+    /// The quiet period ended and the final reads started.
     pub finale_start: u64,
     pub end: u64,
 }
 
-/// What a durability ledger found: the source of the RPO.
+/// The findings of a durability ledger, from which the RPO is computed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LedgerFigures {
     pub name: String,
-    /// Writes that clients were told had happened.
+    /// Number of acknowledged writes.
     pub acknowledged: u64,
-    /// Of these, missing in the final reads.
+    /// Number of acknowledged writes that were missing in the final reads.
     pub lost: u64,
-    /// Time of the last acknowledged write minus time of the last surviving one; 0 if none was lost.
+    /// Time from the last surviving write to the last acknowledged one, or 0 if none was lost.
     pub lost_seconds: f64,
-    /// Time of the last lost write minus time of the first; 0 if fewer than two were lost.
+    /// Time from the first lost write to the last, or 0 if fewer than two were lost.
     pub lost_span_seconds: f64,
-    /// Writes whose outcome the clients never learnt, and how many of them survived.
+    /// Number of writes with an unknown outcome. `unacknowledged_survived` is how many of them survived.
     pub unacknowledged: u64,
     pub unacknowledged_survived: u64,
 }
 
-/// For fields that earlier versions did not write.
+/// Serde predicate that omits a count when it is zero, for fields that older versions did not write.
 pub(crate) fn is_zero(n: &u64) -> bool {
     *n == 0
 }
 
-/// How things are measured: intervals in nanoseconds, thresholds as ratios. Stored with the results,
-/// because a number without its resolution says nothing.
+/// The measurement parameters: intervals in nanoseconds and thresholds as ratios. They are stored with the results,
+/// because a number cannot be interpreted without its resolution.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Method {
-    /// Between two probes of one lane (node and connection kind): the resolution of outages and RTO.
+    /// Interval between the probes for one node and kind of connection. This is the resolution of outages and the RTO.
     pub probe_interval: u64,
-    /// Between two status samples of one server: the resolution of detect, elect and rejoin.
+    /// Interval between the status samples of one server. This is the resolution of detection, election and rejoin
+    /// times.
     pub sample_interval: u64,
-    /// An answer later than this after its intended time counts as an outage until it came.
+    /// A probe counts as not served if its response arrives more than this long after its scheduled time.
     pub late: u64,
-    /// Availability is judged in windows of this length...
+    /// Length of the windows in which availability is evaluated.
     pub window: u64,
-    /// ...and a window with a success ratio under this is part of an outage.
+    /// A window whose success ratio is below this is part of an outage.
     pub threshold: f64,
-    /// An outage belongs to a fault if it began at most this long after the fault took effect.
+    /// An outage is attributed to a fault if it started at most this long after the fault took effect.
     pub attribution: u64,
-    /// Steady: for this long...
+    /// Length of the window for which steady state must hold.
     pub hold: u64,
-    /// ...throughput at least this share of the baseline...
+    /// Minimum throughput in steady state, as a fraction of the baseline.
     pub steady_throughput: f64,
-    /// ...and p99 at most this multiple of the baseline's.
+    /// Maximum p99 latency in steady state, as a multiple of the baseline.
     pub steady_p99: f64,
 }
 
 impl Marks {
-    /// What the records themselves tell, for a run that ended before its marks were stored: all of it
-    /// counts as load.
+    /// Infers the marks from the records of a run that ended before they were stored. The whole history counts as load.
     pub fn of(history: &History, faults: &[FaultRecord]) -> Self {
         let times = || history.events.iter().map(|event| event.time);
         let load_end = times().max().unwrap_or_default();
@@ -219,14 +221,14 @@ impl Marks {
 }
 
 impl Recorded {
-    /// What a node's server said of itself, whenever it answered.
+    /// Returns the samples in which a node's server responded.
     pub fn status_of(&self, node: &str) -> impl DoubleEndedIterator<Item = &Sample> + Clone {
         let samples = self.samples.iter();
         samples.filter(move |sample| sample.up && sample.node == node)
     }
 
-    /// The lists in which a ledger is kept, and those of them that were not read in the end, as its checker counted them:
-    /// what is lost of these is not known.
+    /// Returns the number of lists in a ledger and how many of them the final reads missed, as its checker counted
+    /// them. Losses in unread lists are unknown.
     pub(crate) fn lists(&self, ledger: &LedgerFigures) -> (u64, u64) {
         let verdict = self.verdicts.get(&ledger.name);
         let count = |name: &str| verdict?.details.get(name)?.as_u64();
@@ -236,8 +238,8 @@ impl Recorded {
         )
     }
 
-    /// A run that was cut short lacks the marks that had not come yet: they are put where its records end, so that it can
-    /// be measured up to there. Marks that did come stay as they are.
+    /// Sets the marks that an interrupted run did not reach to the end of its records, so that it can be measured up to
+    /// that point. Existing marks are not changed.
     pub fn complete_marks(&mut self) {
         let marks = &mut self.marks;
         if marks.end > 0 {

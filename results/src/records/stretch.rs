@@ -1,19 +1,21 @@
-//! A stretch of a run as if it had been a run of its own: for runs that serve several purposes, one after the other.
+//! An interval of a run that is measured as if it were a separate run. Sweeps use this to measure several cells in one
+//! run.
 //!
-//! What came before it is left out of everything that is counted, but still tells how old things were: samples of the
-//! servers go back to the beginning of the run. The final reads belong to every stretch, since they say what is left of it.
+//! Earlier events are excluded from all counts, but status samples go back to the start of the run, because they show
+//! the age of the servers' state. The final reads belong to every interval, because they show which of its writes
+//! survived.
 
 use crate::records::recorded::{Marks, Recorded};
 use checker::{History, Phase};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
-/// Times are nanoseconds since the start of the run.
+/// An interval of a run. Times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stretch {
     pub from: u64,
     pub to: u64,
-    /// The numbers of its first and its last fault; absent where it has none.
+    /// The numbers of the first and the last fault in the interval, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faults: Option<(u32, u32)>,
 }
@@ -24,7 +26,7 @@ impl Stretch {
             .is_some_and(|(first, last)| (first..=last).contains(&fault))
     }
 
-    /// What was recorded of it. The verdicts are those of the whole run; so are the ledgers.
+    /// Extracts the records of this interval. The verdicts and ledgers remain those of the whole run.
     pub fn of(&self, whole: &Recorded) -> Recorded {
         let (from, to) = (self.from, self.to);
         let records = whole.faults.iter().filter(|record| self.has(record.fault));
@@ -52,17 +54,17 @@ impl Stretch {
         }
     }
 
-    /// The operations that began in it, and the final reads.
+    /// Returns the operations that were invoked in this interval, and the final reads.
     fn history(&self, whole: &Recorded) -> History {
-        let finale = whole.marks.finale_start;
+        let final_reads = whole.marks.finale_start;
         let mut open = HashSet::new();
         let events = whole.history.events.iter().filter(|event| {
             let begins = event.phase == Phase::Invoke;
             if !begins {
                 return open.remove(&event.process);
             }
-            let belongs =
-                (self.from..self.to).contains(&event.time) || (finale > 0 && event.time >= finale);
+            let belongs = (self.from..self.to).contains(&event.time)
+                || (final_reads > 0 && event.time >= final_reads);
             belongs && open.insert(event.process)
         });
         History {

@@ -1,23 +1,24 @@
-//! How the effect of a setting on recovery is said.
+//! Formats the effect of a setting on recovery time.
 
 use crate::amounts::duration;
 use crate::analysis::trials::{Effect, Finding};
 use crate::report::document::{Rows, code};
 
-pub(super) const HOW_TO_READ: &str = "Each row rests on pairs of trials that differ in this setting alone and were made in \
-    random order. The true difference lies in the range with 99 % confidence. Less than 5 % of a recovery counts as none.";
+pub(super) const HOW_TO_READ: &str = "Each row is based on pairs of trials that differ only in this setting and ran in \
+    random order. The range is the 99 % confidence interval. A difference below 5 % of the recovery time counts as none.";
 
-/// A value of a setting, which may be empty or have blanks.
+/// Formats the value of a setting, quoting it if it is empty or could be misread as a number with a unit.
 pub(super) fn value(text: &str) -> String {
-    match text.is_empty() || text.contains(' ') && text.starts_with(|c: char| c.is_ascii_digit()) {
-        true => format!("\"{text}\""),
-        false => text.to_owned(),
+    if text.is_empty() || text.contains(' ') && text.starts_with(|c: char| c.is_ascii_digit()) {
+        format!("\"{text}\"")
+    } else {
+        text.to_owned()
     }
 }
 
-/// `400 ms longer (350 ms to 450 ms)`.
+/// Describes an effect, for example as `400 ms longer (350 ms to 450 ms)`.
 pub(super) fn finding(effect: &Effect) -> String {
-    let most = duration(effect.at_most());
+    let bound = duration(effect.at_most());
     match effect.finding {
         Finding::Differs => format!(
             "{} {} ({})",
@@ -29,8 +30,10 @@ pub(super) fn finding(effect: &Effect) -> String {
             },
             effect.range(duration)
         ),
-        Finding::Negligible => format!("no difference that matters (at most {most})"),
-        Finding::NotShown => format!("no difference seen; one of more than {most} would have been"),
+        Finding::Negligible => format!("no difference that matters (at most {bound})"),
+        Finding::NotShown => {
+            format!("no difference seen; one above {bound} would have been detected")
+        }
     }
 }
 

@@ -1,12 +1,12 @@
-//! `junit.xml` for build servers, of a run and of a suite's night.
+//! Writes `junit.xml` for CI servers, for a single run or a suite run.
 //!
-//! Servers that hold the file against a schema refuse it whole for one attribute that they don't know. So there is one
-//! writer, and it writes what the strictest of them, the xunit plugin of Jenkins (`junit-10.xsd`), allows: of `testsuites`
-//! name, tests, failures, errors and time, of `testsuite` also skipped and timestamp, of `testcase` classname, name and
-//! time.
+//! Servers that validate the file against a schema reject all of it if one attribute is unknown. There is therefore a
+//! single writer, which emits only what the strictest schema allows, that of the Jenkins xUnit plugin (`junit-10.xsd`):
+//! `testsuites` has name, tests, failures, errors and time; `testsuite` also has skipped and timestamp; and `testcase`
+//! has classname, name and time.
 //!
-//! Of a run there is one test case per check and per gate: an unknown verdict and a gate that was not passed are errors, a
-//! violation is a failure.
+//! A single run has one test case per check and per gate. A violation is a failure. An unknown verdict or a failed gate
+//! is an error.
 
 use crate::analysis::measure::Results;
 use checker::Validity;
@@ -14,11 +14,11 @@ use itertools::Itertools;
 use std::fmt::Write;
 use text::shown::xml as escape;
 
-/// One file: a group of test cases.
+/// One JUnit file, with a single group of test cases.
 #[derive(Default)]
 pub(crate) struct Document {
     pub name: String,
-    /// UTC, RFC 3339.
+    /// Start time in UTC, in RFC 3339 format.
     pub started: Option<String>,
     pub seconds: f64,
     pub properties: Vec<(&'static str, String)>,
@@ -26,22 +26,22 @@ pub(crate) struct Document {
 }
 
 pub(crate) struct Case {
-    /// What build servers group by.
+    /// The `classname`, by which CI servers group test cases.
     pub class: String,
     pub name: String,
     pub seconds: Option<f64>,
-    /// None: passed.
+    /// The problem, or `None` if the test case passed.
     pub problem: Option<Problem>,
-    /// What is said of it in any case.
+    /// Text for `system-out`, which is written regardless of the outcome.
     pub output: String,
 }
 
 pub(crate) struct Problem {
     pub severity: Severity,
-    /// A word of our own: `violation`, `threshold`.
+    /// The `type` attribute, such as `violation` or `threshold`.
     pub kind: &'static str,
     pub message: String,
-    /// The message with more lines; empty: the message alone. GitLab shows nothing but this.
+    /// The detailed message. If it is empty, `message` is used. GitLab shows only this text.
     pub text: String,
 }
 
@@ -111,12 +111,13 @@ impl Case {
         if !self.output.is_empty() {
             inner.push(format!("<system-out>{}</system-out>", lines(&self.output)));
         }
-        match inner.is_empty() {
-            true => format!("{head}/>\n"),
-            false => format!(
+        if inner.is_empty() {
+            format!("{head}/>\n")
+        } else {
+            format!(
                 "{head}>\n      {}\n    </testcase>\n",
                 inner.join("\n      ")
-            ),
+            )
         }
     }
 }
@@ -219,8 +220,8 @@ pub(crate) mod tests {
         ("skipped", &["type", "message"]),
     ];
 
-    /// That build servers with a schema take it.
-    pub(crate) fn assert_strict_servers_take(xml: &str) {
+    /// Asserts that CI servers which validate against the schema accept the file.
+    pub(crate) fn assert_matches_schema(xml: &str) {
         let tags = xml
             .split('<')
             .skip(1)
@@ -231,7 +232,7 @@ pub(crate) mod tests {
             let (element, attributes) = tag.split_once(' ').unwrap_or((tag, ""));
             let known = ALLOWED.iter().find(|(name, _)| *name == element);
             let (_, allowed) = known.unwrap_or_else(|| panic!("<{element}> is unknown"));
-            // Every second part is a value.
+            // Splitting at the quotes alternates between names and values.
             for name in attributes
                 .split('"')
                 .step_by(2)
@@ -244,14 +245,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_run_has_a_case_for_each_check_and_gate_that_strict_servers_take() {
+    fn a_run_has_a_schema_valid_case_for_each_check_and_gate() {
         let mut results = crate::measure(&crate::Recorded::default());
         results.run.name = "a<b".into();
         let verdict = Verdict::invalid("read \"x\" & \u{1b}[31m");
         results.checks.insert("linearizable".into(), verdict);
         results.checks.insert("stats".into(), Verdict::unknown("?"));
         let xml = render(&results);
-        assert_strict_servers_take(&xml);
+        assert_matches_schema(&xml);
         assert!(xml.contains("<testsuite name=\"a&lt;b\""), "{xml}");
         let failed = "<failure message=\"read &quot;x&quot; &amp; \u{fffd}[31m\">read ";
         assert!(xml.contains(failed), "{xml}");

@@ -1,9 +1,9 @@
-//! How results are said.
+//! Presentation of results.
 //!
-//! Each kind of result (a run, a suite's night, a sweep, a tuning, a comparison) has one function that makes a [`document`]
-//! of it, which can be written for a terminal, as Markdown and as a page that works offline. [`junit`] is for build servers.
-//! [`plots`] has the pictures of what was measured, [`explanation`] those of why a history is invalid, [`web`] has the pages of
-//! `shakedown serve`.
+//! Each kind of result (a run, a suite run, a sweep, a tuning, a comparison) has one function that builds a
+//! [`document`], which can be rendered for a terminal, as Markdown or as a self-contained HTML page. [`junit`] writes
+//! files for CI servers. [`plots`] draws the metrics, [`explanation`] shows why a history is invalid, and [`web`] has
+//! the pages of `shakedown serve`.
 
 pub mod compare;
 pub mod document;

@@ -1,10 +1,10 @@
-//! A long run made of a short one, over and over: as much load, as many faults, as many minutes as wanted.
+//! Builds an arbitrarily long run by repeating a short one.
 
 use checker::ProcessId;
 use results::Recorded;
 
-/// The run `times` times, one after the other. Faults get numbers of their own, clients new processes, and the
-/// servers' terms and indices go on where they were.
+/// Concatenates `times` copies of a run. Each copy has new fault and process numbers, and continues the servers' terms
+/// and indexes.
 pub fn repeated(short: &Recorded, times: u64) -> Recorded {
     let length = short.marks.load_end;
     let faults = short

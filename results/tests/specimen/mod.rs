@@ -1,15 +1,15 @@
-//! A made-up run of 60 s with five faults whose recoveries are known by construction.
+//! A synthetic run of 60 s with five faults whose recovery times are known by construction.
 //!
 //! | fault | t0 | served again | healed from | caught up |
 //! |---|---|---|---|---|
 //! | 1 kill of the leader n1 | 10 s | +1,200 ms | +4,000 ms | 1,000 ms after that |
-//! | 2 pause of the follower n3 | 20 s | never away | +3,000 ms | 400 ms |
+//! | 2 pause of the follower n3 | 20 s | no outage | +3,000 ms | 400 ms |
 //! | 3 partition of the leader n2 | 28 s | +1,500 ms (kept: +1,700 ms) | +5,000 ms | 600 ms |
-//! | 4 lag of the follower n5 | 38 s | never away | +8,000 ms | 1,000 ms, by InstallSnapshot |
+//! | 4 lag of the follower n5 | 38 s | no outage | +8,000 ms | 1,000 ms, by InstallSnapshot |
 //! | 5 kill of n1, n2 and n3, a majority | 50 s | +4,000 ms | +3,000 ms | 1,200 ms |
 //!
-//! A probe that waits while the service is away is answered 1 ms after it is back, so the first
-//! success comes 1 ms after the table's time.
+//! A probe that is waiting during an outage gets its response 1 ms after the outage ends, so the first success comes 1
+//! ms after the time in the table.
 
 use checker::history::Header;
 use checker::history::faults::{FaultRecord, Step};
@@ -28,10 +28,10 @@ struct Known {
     leader: &'static str,
     hit: (bool, bool),
     t0: u64,
-    /// After t0: until nobody is served, on new and on kept connections; 0: always served.
+    /// Length of the outage on new and on kept connections. 0 means no outage.
     back: (u64, u64),
     heal: u64,
-    /// After the heal.
+    /// Time from the start of the heal until it is confirmed.
     healed: u64,
     caught_up: u64,
     proof: &'static str,
@@ -105,7 +105,7 @@ const FAULTS: [Known; 5] = [
     },
 ];
 
-/// Leaders by time: from when, who, and in which term.
+/// The start time, node and term of each leader.
 const LEADERS: [(u64, &str, u64); 4] = [
     (0, "n1", 2),
     (11_200, "n2", 3),
@@ -243,8 +243,8 @@ fn faults() -> Vec<FaultRecord> {
     records
 }
 
-/// When the service is back, if it is away at this time for this kind of connection.
-fn away_until(time: u64, connection: Connection) -> Option<u64> {
+/// Returns the end of the outage, if this kind of connection has one at this time.
+fn outage_end(time: u64, connection: Connection) -> Option<u64> {
     FAULTS.iter().find_map(|known| {
         let back = match connection {
             Connection::New => known.back.0,
@@ -256,7 +256,7 @@ fn away_until(time: u64, connection: Connection) -> Option<u64> {
     })
 }
 
-/// The fault that keeps this node from answering at this time.
+/// Returns the fault that keeps this node from responding at this time.
 fn hit_by(node: &str, time: u64) -> Option<&'static Known> {
     FAULTS.iter().find(|known| {
         let until = known.t0 + known.heal + known.healed;
@@ -270,7 +270,7 @@ fn probes() -> Vec<Probe> {
         for (offset, connection) in [(0, Connection::Kept), (1, Connection::New)] {
             for (count, time) in (1_000..62_000).step_by(20).enumerate() {
                 let at = time + 2 * n as u64 + offset;
-                let (took, error) = match (hit_by(node, at), away_until(at, connection)) {
+                let (took, error) = match (hit_by(node, at), outage_end(at, connection)) {
                     (Some(known), _) if known.kind == "kill" => (1, Some("connect: refused")),
                     (Some(_), _) => (300, Some("timeout")),
                     (None, Some(back)) if back - at < 300 => (back - at + 1, None),
@@ -304,7 +304,7 @@ fn samples() -> Vec<Sample> {
     for time in (0..63_000).step_by(50) {
         let known_leader = LEADERS.iter().rev().find(|(from, ..)| *from <= time);
         let (_, leader, term) = *known_leader.unwrap();
-        let away = away_until(time, Connection::New);
+        let outage = outage_end(time, Connection::New);
         let commit = 2 * time;
         for node in NODES {
             if hit_by(node, time).is_some() {
@@ -314,8 +314,8 @@ fn samples() -> Vec<Sample> {
                 });
                 continue;
             }
-            // Somebody notices 400 ms before the service is back; until then all name the old leader.
-            let noticed = away.is_some_and(|back| time + 400 >= back);
+            // The fault is detected 400 ms before the outage ends. Until then, all servers report the old leader.
+            let noticed = outage.is_some_and(|back| time + 400 >= back);
             let lagging = FAULTS.iter().rev().find(|known| {
                 known.targets.contains(&node)
                     && (known.t0..known.t0 + known.heal + known.caught_up).contains(&time)
@@ -328,7 +328,7 @@ fn samples() -> Vec<Sample> {
                 .iter()
                 .rev()
                 .find(|k| k.kind == "kill" && k.targets.contains(&node) && time >= k.t0 + k.heal);
-            // Counters begin anew with the server.
+            // Counters reset when the server restarts.
             let own = restarted.map_or(time, |k| time - k.t0 - k.heal);
             let lag = &FAULTS[3];
             let installed =
@@ -336,7 +336,7 @@ fn samples() -> Vec<Sample> {
             let status = ServerStatus {
                 role: match () {
                     () if noticed && node == "n4" => "candidate".into(),
-                    () if away.is_none() && node == leader => "leader".into(),
+                    () if outage.is_none() && node == leader => "leader".into(),
                     () => "follower".into(),
                 },
                 term: if noticed { term + 1 } else { term },
@@ -352,7 +352,8 @@ fn samples() -> Vec<Sample> {
                 snapshot_last_bytes: installed * 3_400_000,
                 snapshot_last_full_bytes: installed * 68_000_000,
                 snapshot_last_base: installed * 76_000,
-                // A checkpoint every 1,000 entries: ten small files become one, ten of those the next full one.
+                // There is a checkpoint every 1,000 entries. Ten small files are merged into one, and ten of those into
+                // a full one.
                 checkpoint_chain: 1 + commit / 1_000 % 10 + commit / 10_000 % 10,
                 checkpoints_written: Some(own / 500),
                 checkpoint_bytes_written: own / 500 * 1_540_000,
@@ -399,7 +400,7 @@ fn sample(time: u64, node: &str) -> Sample {
     }
 }
 
-/// Twenty clients, each with about 130 operations/s; slower for a while after an outage.
+/// Returns the events of twenty clients with about 130 operations/s each, which slow down for a while after an outage.
 fn events() -> Vec<Event> {
     let mut events: Vec<(u64, u64, Phase, Op)> = Vec::new();
     let mut noise = Noise(7);
@@ -426,13 +427,13 @@ fn events() -> Vec<Event> {
             let tail = if noise.below(30) == 0 { 4_000_000 } else { 0 };
             let usual =
                 1_200_000 + noise.below(1_500_000) + tail + if settle { 9_000_000 } else { 0 };
-            let away = away_until(at / MS, Connection::New);
-            let done = match away {
+            let outage = outage_end(at / MS, Connection::New);
+            let done = match outage {
                 Some(back) if back * MS - at >= 300 * MS => at + 300 * MS,
                 Some(back) => back * MS + usual,
                 None => at + usual,
             };
-            let phase = match away {
+            let phase = match outage {
                 Some(back) if back * MS - at >= 300 * MS => Phase::Info(Reason::new("timeout")),
                 _ if matches!(op, Op::Cas { .. }) && noise.below(3) == 0 => {
                     Phase::Fail(Reason::new("cas-mismatch"))
@@ -465,7 +466,7 @@ fn events() -> Vec<Event> {
         .collect()
 }
 
-/// A small fixed generator, so that the specimen is the same everywhere.
+/// A small deterministic random number generator, so that the run is the same on every machine.
 struct Noise(u64);
 
 impl Noise {

@@ -1,4 +1,4 @@
-//! Made-up violations of every kind that pages show, to look at and to hold pictures against.
+//! Synthetic violations of every kind that reports can explain, for examples and snapshot tests.
 
 use checker::explain::{Anomaly, cycles, explain_all};
 use checker::history::NemesisEvent;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 const MS: u64 = 1_000_000;
 
-/// A judged and explained history.
+/// A history that has been checked and explained.
 pub struct Case {
     pub name: &'static str,
     pub model: &'static str,
@@ -20,7 +20,7 @@ pub struct Case {
     pub verdicts: BTreeMap<String, Verdict>,
 }
 
-/// All kinds.
+/// Returns one case of each kind.
 pub fn all() -> Vec<Case> {
     vec![
         stale_read(),
@@ -47,7 +47,7 @@ pub fn stale_read() -> Case {
     script.at(1_412, 6, Phase::Invoke, read(7));
     script.at(1_413, 6, value(41), read(7));
     script.nemesis(1_900, "heal-partition", 1, &["n1"]);
-    script.judged("stale-read", "register")
+    script.checked("stale-read", "register")
 }
 
 pub fn lost_write() -> Case {
@@ -59,7 +59,7 @@ pub fn lost_write() -> Case {
     script.nemesis(2_950, "heal-kill", 1, &["n2"]);
     script.at(3_400, 5, Phase::Invoke, read(3));
     script.at(3_401, 5, Phase::Ok(Ret::Value(Value::Nil)), read(3));
-    script.judged("lost-write", "register")
+    script.checked("lost-write", "register")
 }
 
 pub fn split_brain_cas() -> Case {
@@ -72,7 +72,7 @@ pub fn split_brain_cas() -> Case {
     script.at(420, 1, done(), cas(1, 5, 6));
     script.at(431, 2, done(), cas(1, 5, 7));
     script.noise(500, 40);
-    script.judged("split-brain-cas", "cas-register")
+    script.checked("split-brain-cas", "cas-register")
 }
 
 pub fn read_of_a_failed_write() -> Case {
@@ -85,10 +85,10 @@ pub fn read_of_a_failed_write() -> Case {
     script.at(716, 2, refused, write(2, 9));
     script.at(720, 3, Phase::Invoke, read(2));
     script.at(722, 3, value(9), read(2));
-    script.judged("read-of-a-failed-write", "register")
+    script.checked("read-of-a-failed-write", "register")
 }
 
-/// An acknowledged write between two of unknown outcome, and reads that no order of them explains.
+/// Two writes with unknown outcomes, followed by reads that no order of the writes explains.
 pub fn unknown_outcomes() -> Case {
     let mut script = Script::default();
     let unknown = || Phase::Info(Reason::new("timeout"));
@@ -103,10 +103,10 @@ pub fn unknown_outcomes() -> Case {
     script.at(51, 4, value(2), read(4));
     script.at(60, 5, Phase::Invoke, read(4));
     script.at(61, 5, value(1), read(4));
-    script.judged("unknown-outcomes", "register")
+    script.checked("unknown-outcomes", "register")
 }
 
-/// Two cas succeed from one value; each needs all that came before.
+/// Two cas operations succeed from the same value, at the end of a long chain that both depend on.
 pub fn long_order() -> Case {
     let mut script = Script::default();
     let mut ms = 10;
@@ -120,7 +120,7 @@ pub fn long_order() -> Case {
         step(&mut script, 1 + from as u64 % 4, cas(6, from, from + 1));
     }
     step(&mut script, 7, cas(6, 29, 30));
-    script.judged("long-order", "cas-register")
+    script.checked("long-order", "cas-register")
 }
 
 pub fn g_single() -> Case {
@@ -179,7 +179,7 @@ pub fn lost_element() -> Case {
     present.retain(|n| *n != 6);
     script.at(300, 2, Phase::Invoke, all());
     script.at(305, 2, Phase::Ok(Ret::List(present)), all());
-    script.judged_by("lost-element", "set-full", vec![Box::new(Lost)])
+    script.checked_by("lost-element", "set-full", vec![Box::new(Lost)])
 }
 
 pub fn unbalanced_bank() -> Case {
@@ -204,10 +204,10 @@ pub fn unbalanced_bank() -> Case {
     script.at(29, 2, done(), transfer(0, 1, 5));
     script.at(40, 3, Phase::Invoke, all());
     script.at(41, 3, balances([45, 35, 20]), all());
-    script.judged_by("unbalanced-bank", "bank", vec![Box::new(Total)])
+    script.checked_by("unbalanced-bank", "bank", vec![Box::new(Total)])
 }
 
-/// Events in the order in which they are written down.
+/// A builder for a history, which keeps events in the order in which they are added.
 #[derive(Default)]
 struct Script(History);
 
@@ -238,7 +238,7 @@ impl Script {
         });
     }
 
-    /// Operations on another key that are as they should be.
+    /// Adds valid operations on an unrelated key.
     fn noise(&mut self, from_ms: u64, count: i64) {
         for n in 0..count {
             let ms = from_ms + 2 * n as u64;
@@ -256,17 +256,17 @@ impl Script {
         index
     }
 
-    fn judged(self, name: &'static str, model: &'static str) -> Case {
+    fn checked(self, name: &'static str, model: &'static str) -> Case {
         let checkers = checkers_for(model).expect("a known model");
-        self.judged_by(name, model, checkers)
+        self.checked_by(name, model, checkers)
     }
 
     fn transactions(self, name: &'static str, anomaly: Json) -> Case {
         let checker = Cycle(anomaly);
-        self.judged_by(name, "list-append", vec![Box::new(checker)])
+        self.checked_by(name, "list-append", vec![Box::new(checker)])
     }
 
-    fn judged_by(
+    fn checked_by(
         self,
         name: &'static str,
         model: &'static str,
@@ -285,7 +285,7 @@ impl Script {
     }
 }
 
-/// An element that was added is not in a later read.
+/// A checker that reports an added element that is missing from a later read.
 struct Lost;
 
 impl Checker for Lost {
@@ -307,7 +307,7 @@ impl Checker for Lost {
                 let (added, read) = (add.invocation, read.invocation);
                 return Verdict::invalid(format!(
                     "element {value} of set s is lost: the add of process {} (index {}) was acknowledged, \
-                     then process {} (index {}) read the set without it and nobody saw it after that",
+                     then process {} (index {}) read the set without it and no later read contained it",
                     added.process, added.index, read.process, read.index
                 ))
                 .with("operations", json!([added.index, read.index]));
@@ -317,7 +317,7 @@ impl Checker for Lost {
     }
 }
 
-/// All accounts together hold 100.
+/// A checker that requires the balances to add up to 100.
 struct Total;
 
 impl Checker for Total {
@@ -340,7 +340,7 @@ impl Checker for Total {
             if total != 100 {
                 let event = operation.invocation;
                 return Verdict::invalid(format!(
-                    "process {} (index {}) read accounts that hold {total} together instead of 100",
+                    "process {} (index {}) read accounts that total {total} instead of 100",
                     event.process, event.index
                 ))
                 .with("operations", json!([event.index]));
@@ -350,7 +350,7 @@ impl Checker for Total {
     }
 }
 
-/// One anomaly, as long as the history shows it.
+/// A checker that reports one fixed anomaly if the history contains it.
 struct Cycle(Json);
 
 impl Checker for Cycle {

@@ -1,6 +1,8 @@
-//! Finds the first bad one of several [`versions`] of a store. [`belief`] decides what to run; this runs it.
+//! Finds the first bad one among several [`versions`] of a store. [`belief`] chooses the version to test, and this
+//! module builds and runs it.
 //!
-//! Each run is a `shakedown test` of its own, since a session may live in a namespace without the network that builds need.
+//! Each run is a separate `shakedown test` process, because a session may enter a namespace without the network access
+//! that builds need.
 
 pub mod belief;
 pub mod versions;
@@ -26,39 +28,39 @@ use testbed::files::remove_folder;
 use tokio::process::Command;
 use versions::Version;
 
-/// A version is skipped after so many runs in a row that said nothing.
-const SILENT_MOST: u32 = 3;
-/// With so many versions skipped and none tested, it is the test or the build that is wrong.
-const SKIPPED_MOST: usize = 3;
+/// A version is skipped after this many consecutive inconclusive runs.
+const MAX_INCONCLUSIVE_RUNS: u32 = 3;
+/// If this many versions are skipped before any has been tested, the test or the build command is presumably wrong.
+const MAX_SKIPPED_VERSIONS: usize = 3;
 
 pub struct Bisection {
     pub versions: Vec<Version>,
-    /// The command of a shell that builds a version.
+    /// Shell command that builds a version.
     pub build: Option<String>,
-    /// The file of the test; none: the default test.
+    /// Path of the test spec, or `None` for the default test.
     pub spec: Option<PathBuf>,
-    /// Only violations of these count; empty: any.
+    /// Only violations of these checks count. If empty, any violation counts.
     pub checks: BTreeSet<String>,
     pub folder: PathBuf,
-    /// No run is begun after this.
+    /// No new run starts after this much time.
     pub time: Option<Duration>,
 }
 
-/// A run that said something: a line of `bisect.jsonl`.
+/// A conclusive run, stored as a line of `bisect.jsonl`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trial {
-    /// Its place among the versions.
+    /// Index of the tested version.
     pub version: usize,
     pub failed: bool,
     pub reason: String,
     pub run: PathBuf,
 }
 
-/// Or why there is none.
-type Made<T> = std::result::Result<T, String>;
+/// A value, or the reason why it could not be produced.
+type Attempted<T> = std::result::Result<T, String>;
 
 impl Trial {
-    fn count_in(&self, belief: &mut Belief) {
+    fn record_in(&self, belief: &mut Belief) {
         if let Some(tally) = belief.versions.get_mut(self.version) {
             tally.failed += u32::from(self.failed);
             tally.passed += u32::from(!self.failed);
@@ -67,41 +69,41 @@ impl Trial {
 }
 
 impl Bisection {
-    /// Goes on from what its folder holds. All runs that said something.
+    /// Runs the bisection, resuming from the trials in its directory. Returns all conclusive runs.
     pub async fn run(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
         fs::create_dir_all(&self.folder).usage_at(&self.folder)?;
         let _hold = super::hold(&self.folder)?;
-        remove_folder(&self.clone_folder())?;
+        remove_folder(&self.clone_dir())?;
         let trials = self.search(belief, progress).await;
-        remove_folder(&self.clone_folder())?;
+        remove_folder(&self.clone_dir())?;
         trials
     }
 
     async fn search(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
-        let (interrupt, begun) = (Interrupt::listen()?, Instant::now());
+        let (interrupt, started) = (Interrupt::listen()?, Instant::now());
         let path = self.folder.join("bisect.jsonl");
         let mut trials: Vec<Trial> = read_lines(&path).usage_at(&self.folder)?.items;
         let lines = Lines::open(path)?;
-        trials.iter().for_each(|trial| trial.count_in(belief));
-        let mut silent = vec![0; self.versions.len()];
+        trials.iter().for_each(|trial| trial.record_in(belief));
+        let mut inconclusive = vec![0; self.versions.len()];
         while let Some(at) = belief
             .next()
-            .filter(|_| self.time.is_none_or(|time| begun.elapsed() < time))
+            .filter(|_| self.time.is_none_or(|time| started.elapsed() < time))
         {
-            let (made, weight) = match self.program(at, progress, &interrupt).await? {
+            let (outcome, weight) = match self.program(at, progress, &interrupt).await? {
                 Ok(program) => (self.test(at, &program, &interrupt).await?, 1),
-                Err(why) => (Err(why), SILENT_MOST),
+                Err(why) => (Err(why), MAX_INCONCLUSIVE_RUNS),
             };
             if interrupt.happened() {
                 break;
             }
             let name = &self.versions[at].name;
-            match made {
+            match outcome {
                 Ok(trial) => {
-                    silent[at] = 0;
+                    inconclusive[at] = 0;
                     lines.append(&trial)?;
                     lines.sync()?;
-                    trial.count_in(belief);
+                    trial.record_in(belief);
                     let ended = if trial.failed { "fails" } else { "passes" };
                     trials.push(trial);
                     let suspect = self.versions.get(belief.first_failed());
@@ -114,12 +116,17 @@ impl Bisection {
                 }
                 Err(why) => {
                     progress.note(&format!("{name}: {why}"));
-                    silent[at] += weight;
-                    belief.versions[at].skipped = (silent[at] >= SILENT_MOST).then_some(why);
+                    inconclusive[at] += weight;
+                    belief.versions[at].skipped =
+                        (inconclusive[at] >= MAX_INCONCLUSIVE_RUNS).then_some(why);
                 }
             }
             if trials.is_empty()
-                && silent.iter().filter(|n| **n >= SILENT_MOST).count() >= SKIPPED_MOST
+                && inconclusive
+                    .iter()
+                    .filter(|n| **n >= MAX_INCONCLUSIVE_RUNS)
+                    .count()
+                    >= MAX_SKIPPED_VERSIONS
             {
                 break;
             }
@@ -127,17 +134,17 @@ impl Bisection {
         Ok(trials)
     }
 
-    fn clone_folder(&self) -> PathBuf {
+    fn clone_dir(&self) -> PathBuf {
         self.folder.join(".clone")
     }
 
-    /// Built the first time.
+    /// Returns the path of a version's executable, building it on first use.
     async fn program(
         &self,
         at: usize,
         progress: &Progress,
         interrupt: &Interrupt,
-    ) -> Result<Made<PathBuf>> {
+    ) -> Result<Attempted<PathBuf>> {
         let version = &self.versions[at];
         let Some(build) = &self.build else {
             return Ok(Ok(std::path::absolute(&version.name)?));
@@ -156,10 +163,10 @@ impl Bisection {
             .env("SHAKEDOWN_VERSION", &version.id)
             .env("SHAKEDOWN_PROGRAM", &program);
         if version.is_commit {
-            versions::check_out(&version.id, &self.clone_folder())?;
-            command.current_dir(self.clone_folder());
+            versions::check_out(&version.id, &self.clone_dir())?;
+            command.current_dir(self.clone_dir());
         }
-        let status = finish(command.stdout(file.try_clone()?).stderr(file), interrupt)
+        let status = run_to_completion(command.stdout(file.try_clone()?).stderr(file), interrupt)
             .await?
             .status;
         Ok(match (status.success(), program.is_file()) {
@@ -167,7 +174,9 @@ impl Bisection {
                 "the build failed ({status}); see {}",
                 log.display()
             )),
-            (true, false) => Err("the build left no file at $SHAKEDOWN_PROGRAM".to_owned()),
+            (true, false) => {
+                Err("the build did not create a file at $SHAKEDOWN_PROGRAM".to_owned())
+            }
             (true, true) => {
                 File::create(&built).harness_at(&built)?;
                 Ok(program)
@@ -175,7 +184,12 @@ impl Bisection {
         })
     }
 
-    async fn test(&self, at: usize, program: &Path, interrupt: &Interrupt) -> Result<Made<Trial>> {
+    async fn test(
+        &self,
+        at: usize,
+        program: &Path,
+        interrupt: &Interrupt,
+    ) -> Result<Attempted<Trial>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([
             "test",
@@ -190,7 +204,7 @@ impl Bisection {
             .arg("--runs")
             .arg(&self.folder)
             .args(&self.spec);
-        let output = finish(
+        let output = run_to_completion(
             command.stdout(Stdio::piped()).stderr(Stdio::piped()),
             interrupt,
         )
@@ -203,10 +217,10 @@ impl Bisection {
             Results::parse(&String::from_utf8_lossy(&output.stdout)),
             run,
         ) else {
-            let said = String::from_utf8_lossy(&output.stderr);
+            let stderr_text = String::from_utf8_lossy(&output.stderr);
             return Ok(Err(format!(
-                "no run could be made: {}",
-                said.trim().trim_start_matches("shakedown: ")
+                "the run failed to start: {}",
+                stderr_text.trim().trim_start_matches("shakedown: ")
             )));
         };
         let mut invalid = invalid_checks(&results).into_iter();
@@ -217,7 +231,7 @@ impl Bisection {
                 .get(check)
                 .is_some_and(|verdict| verdict.valid == Validity::Valid)
         };
-        // Another bug of an old version says nothing of this one.
+        // A different bug in an old version is no evidence about the bug that is being bisected.
         let passed = results.valid == Validity::Valid
             || (results.valid == Validity::Invalid
                 && self.checks.iter().all(is_valid)
@@ -225,7 +239,7 @@ impl Bisection {
         let reason = match &failed {
             Some(check) => format!("{check}: {}", results.checks[check].reason),
             None if passed => results.reason,
-            None => return Ok(Err(format!("the run proved nothing: {}", results.reason))),
+            None => return Ok(Err(format!("the run was inconclusive: {}", results.reason))),
         };
         Ok(Ok(Trial {
             version: at,
@@ -236,8 +250,8 @@ impl Bisection {
     }
 }
 
-/// Runs a command to its end; an interrupt is passed on to it and to all that it started.
-async fn finish(command: &mut Command, interrupt: &Interrupt) -> Result<Output> {
+/// Runs a command to completion. An interrupt is forwarded to its whole process group.
+async fn run_to_completion(command: &mut Command, interrupt: &Interrupt) -> Result<Output> {
     let child = command.stdin(Stdio::null()).process_group(0).spawn()?;
     let group = child.id().map(|id| Pid::from_raw(id as i32));
     let mut ended = std::pin::pin!(child.wait_with_output());
@@ -246,7 +260,7 @@ async fn finish(command: &mut Command, interrupt: &Interrupt) -> Result<Output> 
         () = interrupt.comes() => {}
     }
     if let Some(group) = group {
-        // It may have ended just now.
+        // The process may have exited in the meantime.
         let _ = killpg(group, Signal::SIGTERM);
     }
     Ok(ended.await?)

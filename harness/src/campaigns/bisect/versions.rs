@@ -1,4 +1,4 @@
-//! The versions of a bisection: programs, or releases and commits that a command builds.
+//! Resolves the versions to bisect: executables, or releases and commits that a build command turns into executables.
 
 use crate::exit::{At as _, Failure, Result};
 use crate::run::program;
@@ -7,14 +7,14 @@ use std::process::Command;
 
 #[derive(Clone, Debug)]
 pub struct Version {
-    /// For people.
+    /// Display name.
     pub name: String,
-    /// What the build is told; of a program, the hash of its file.
+    /// The identifier that is passed to the build command. For an executable, this is the hash of the file.
     pub id: String,
     pub is_commit: bool,
 }
 
-/// The oldest first. Two commits stand for all from one to the other.
+/// Resolves version names, oldest first. Two commits are expanded to the whole range between them.
 pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
     let named = |name: &String, id, is_commit| Version {
         name: name.clone(),
@@ -51,7 +51,7 @@ pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
             .map(|(name, id)| named(name, id.clone(), true))
             .collect()),
         (_, Some(at)) if commits.iter().any(Option::is_some) => Err(Failure::usage(format!(
-            "{}: no commit of this repository, as the others are",
+            "{}: not a commit of this repository, unlike the other versions",
             names[at]
         ))),
         _ => Ok(names
@@ -61,7 +61,7 @@ pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
     }
 }
 
-/// Along first parents: a branch that was merged counts as its merge.
+/// Lists the commits from `good` to `bad` along first parents, so a merged branch counts as its merge commit.
 fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
     let here = Path::new(".");
     if good == bad || git(here, &["merge-base", "--is-ancestor", good, bad]).is_err() {
@@ -69,10 +69,14 @@ fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
             "the good commit must come before the bad one, and be an ancestor of it",
         ));
     }
-    let log = |how: &[&str]| {
+    let log = |options: &[&str]| {
         git(
             here,
-            &[&["log", "--no-show-signature", "--format=%H %h %s"], how].concat(),
+            &[
+                &["log", "--no-show-signature", "--format=%H %h %s"],
+                options,
+            ]
+            .concat(),
         )
     };
     let first = log(&["-1", good])?;
@@ -90,7 +94,7 @@ fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
         .collect())
 }
 
-/// In a clone, which is made the first time: the user's own files are not touched.
+/// Checks out a commit in a separate clone, created on first use, so that the user's working tree is not touched.
 pub fn check_out(commit: &str, clone: &Path) -> Result<()> {
     if !clone.exists() {
         let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
@@ -115,19 +119,20 @@ pub fn check_out(commit: &str, clone: &Path) -> Result<()> {
     .map(drop)
 }
 
-fn git(folder: &Path, args: &[&str]) -> Result<String> {
+fn git(dir: &Path, args: &[&str]) -> Result<String> {
     let output = Command::new("git")
         .args(args)
-        .current_dir(folder)
+        .current_dir(dir)
         .output()
         .harness_at(Path::new("git"))?;
     let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(Failure::harness(format!(
+    if output.status.success() {
+        Ok(text(&output.stdout))
+    } else {
+        Err(Failure::harness(format!(
             "git {}: {}",
             args.join(" "),
             text(&output.stderr)
-        ))),
+        )))
     }
 }

@@ -1,7 +1,7 @@
-//! Makes two variants alike in all that was not asked to differ.
+//! Makes two variants identical in everything except what is being compared.
 //!
-//! A test adapts to its system: it leaves out faults that can't be had, and takes the workloads that are served. In a
-//! comparison, what one side has to do without, both do.
+//! A test adapts to its system: it omits unsupported faults and uses the workloads that the system supports. In a
+//! comparison, anything that one side has to omit is omitted on both sides.
 
 use super::interleaved::Pair;
 use crate::exit::{Failure, Result};
@@ -10,16 +10,16 @@ use crate::spec::{Span, Spec};
 use nemesis::{Kind, PlannedFault, Target};
 use std::time::Duration;
 
-/// Before the first fault.
+/// Time before the first fault.
 const LEAD_MS: u64 = 2_500;
-/// How long a leader stays dead, which must be enough for another to take over, and how long other faults last.
+/// How long a killed leader stays down, which must be long enough for a failover. Other faults last `OTHER_MS`.
 const KILL_MS: u64 = 2_000;
 const OTHER_MS: u64 = 1_000;
 const PAUSE_MS: u64 = 1_200;
-/// Of a run without kills, unless a time is given.
-const USUAL_TIME: Duration = Duration::from_secs(20);
+/// Default duration of a run without kills.
+const DEFAULT_DURATION: Duration = Duration::from_secs(20);
 
-/// Changes the specs of both, and says what they do without. `keep_time`: the user has given one.
+/// Aligns both specs and returns a sentence for each omission. `keep_time` is set if the user has specified a duration.
 pub fn make_alike(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
     let Pair { a, b } = pair;
     let (ours, theirs) = (a.checked()?, b.checked()?);
@@ -28,30 +28,28 @@ pub fn make_alike(pair: &mut Pair, environment: &str, keep_time: bool) -> Result
     if a.nemesis == b.nemesis && a.schedule.is_empty() && b.schedule.is_empty() {
         let mut kinds = ours.kinds.clone();
         for side in [&ours, &theirs] {
-            let (had, missing) = side.faults_in(environment)?;
-            kinds.retain(|kind| had.contains(kind));
+            let (supported, missing) = side.faults_in(environment)?;
+            kinds.retain(|kind| supported.contains(kind));
             let name = side.system.name();
-            left_out.extend(
-                missing
-                    .iter()
-                    .map(|why| format!("on both sides, as {name} can't have it, the fault {why}")),
-            );
+            left_out.extend(missing.iter().map(|why| {
+                format!("on both sides, because {name} does not support it, the fault {why}")
+            }));
         }
         left_out.dedup();
         a.nemesis = kinds.iter().map(Kind::to_string).collect();
         b.nemesis.clone_from(&a.nemesis);
         if !keep_time {
-            // Each kind once, and the leader a second time.
+            // Leave time for each kind of fault once, and for a second leader kill.
             let faults = faults(a, 0)?;
             let end = faults
                 .get(kinds.len())
                 .or(faults.last())
                 .map(|last| end_ms(last).div_ceil(1_000));
             let fitted = Spec {
-                time: Span(end.map_or(USUAL_TIME, Duration::from_secs)),
+                time: Span(end.map_or(DEFAULT_DURATION, Duration::from_secs)),
                 ..a.clone()
             };
-            // Slow loads need their time to be judged at all.
+            // A test with a low rate needs its full duration to reach `min_ops`.
             let suffices = |spec: &Spec| spec.rate * fitted.time.0.as_secs() >= 2 * spec.min_ops;
             if suffices(a) && suffices(b) && prepare::plan(&fitted, &kinds, 0).is_ok() {
                 (a.time, b.time) = (fitted.time, fitted.time);
@@ -68,7 +66,7 @@ pub fn make_alike(pair: &mut Pair, environment: &str, keep_time: bool) -> Result
         );
         if a.workloads.is_empty() {
             return Err(Failure::usage(
-                "--ab: the usual workloads of the two differ; give both the same --workload",
+                "--ab: the variants have no default workload in common; pass the same --workload to both",
             ));
         }
         b.workloads.clone_from(&a.workloads);
@@ -84,8 +82,10 @@ pub fn make_alike(pair: &mut Pair, environment: &str, keep_time: bool) -> Result
     Ok(left_out)
 }
 
-/// The faults of a run with kills: the leader is killed, then each other kind comes once, and so on for as long as there is time.
-/// So every pair of runs has a recovery to compare. None for a run without kills, whose seed draws them as usual.
+/// Returns the fault schedule of a run with kills: a leader kill, then each other kind once, repeated while time
+/// remains. This gives every pair of runs a recovery to compare.
+///
+/// A run without kills keeps its own schedule. If that is empty, its faults are drawn from the seed as usual.
 pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
     let mut kinds: Vec<Kind> = spec.nemesis.iter().flat_map(|name| name.parse()).collect();
     if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
@@ -111,7 +111,7 @@ pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
                     duration_ms: KILL_MS,
                     ..drawn
                 },
-                // Those that last until they have had their effect take longer.
+                // Faults that must last until they have had their effect keep their longer duration.
                 _ if drawn.duration_ms >= 2 * OTHER_MS => drawn,
                 _ => PlannedFault {
                     duration_ms: OTHER_MS,
@@ -137,7 +137,7 @@ mod tests {
     use crate::campaigns::compare::interleaved::Variant;
 
     #[test]
-    fn what_one_side_can_not_have_both_do_without_and_every_run_kills_its_leader() {
+    fn unsupported_faults_are_omitted_on_both_sides_and_every_run_kills_its_leader() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("small.yaml");
         let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, leads: {text: a}}}, \
@@ -154,7 +154,7 @@ mod tests {
         let mut pair = Pair { a, b };
         let left_out = make_alike(&mut pair, "netns", false).unwrap();
         assert!(
-            left_out.len() == 1 && left_out[0].contains("small can't have it, the fault lag"),
+            left_out.len() == 1 && left_out[0].contains("small does not support it, the fault lag"),
             "{left_out:?}"
         );
         assert_eq!(

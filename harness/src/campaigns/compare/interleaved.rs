@@ -1,8 +1,8 @@
-//! Runs of two variants in turns, so that what the machine does meanwhile hits both alike.
+//! Runs two variants alternately, so that changes in the machine's performance affect both equally.
 //!
-//! Each round runs both variants with one seed, in random order. Runs lie in `a` and `b` below the folder of the comparison;
-//! `rounds.json` has what was asked for, and `rounds.jsonl` a line for each round that has both runs. Whatever ends a
-//! comparison, it goes on from there.
+//! Each round runs both variants with the same seed, in random order. The runs are stored in the subdirectories `a` and
+//! `b` of the comparison. `rounds.json` holds the configuration, and `rounds.jsonl` has a line for each completed
+//! round. An interrupted comparison resumes from these files.
 
 use super::{alike, subject};
 use crate::campaigns::{expected_time, same_program};
@@ -20,16 +20,17 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Unless a time is given, rounds beyond the least that a verdict needs are made only within this.
-const USUAL_TIME: Duration = Duration::from_secs(600);
-/// The chance of a false alarm where there are enough pairs for it: less than usual, as they are looked at after each round.
+/// Default time budget. Rounds beyond the minimum needed for a verdict run only within it.
+const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
+/// Significance level once there are enough pairs. It is stricter than usual because the result is tested after every
+/// round.
 const ALPHA: f64 = 0.02;
 
-/// One of the two: flags of `shakedown test` and what they came to.
+/// One side of the comparison: flags of `shakedown test` and the spec that they resolve to.
 #[derive(Serialize, Deserialize)]
 pub struct Variant {
     pub flags: String,
-    /// Its name is `a` or `b`.
+    /// The resolved spec, named `a` or `b`.
     pub spec: Spec,
     pub binary: Option<PathBuf>,
 }
@@ -40,23 +41,23 @@ pub struct Pair {
     pub b: Variant,
 }
 
-/// What is settled before anything runs.
+/// The configuration of a comparison, which is fixed before the first run.
 #[derive(Serialize, Deserialize)]
 pub struct Rounds {
     pub pair: Pair,
-    /// Of the first round; they count up.
+    /// Seed of the first round. Each further round increments it.
     pub seed: u64,
-    /// What the user has fixed: the number of rounds, or the seconds that they may take.
+    /// Number of rounds, if the user has specified it. Likewise, `budget_s` is the user's time limit in seconds.
     pub repeats: Option<u32>,
     pub budget_s: Option<f64>,
     pub programs: [Option<Program>; 2],
-    /// What both sides do without, one sentence each.
+    /// What is omitted on both sides, one sentence each.
     pub left_out: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
 pub struct Round {
-    /// Of `a` and `b`, below the folder of the comparison.
+    /// Directories of the runs of `a` and `b`, relative to that of the comparison.
     pub runs: [PathBuf; 2],
     pub seconds: f64,
 }
@@ -80,50 +81,43 @@ impl Pair {
         Ok([self.a.checked()?.program()?, self.b.checked()?.program()?])
     }
 
-    /// What decides on the environment: the variant that has servers, if only one has.
+    /// Returns the variant that determines the environment: the one with servers, if only one has any.
     pub fn decisive(&self) -> Result<Checked> {
         let [env, other] = [&self.a, &self.b].map(|variant| &variant.spec.env);
         if env != other {
             return Err(Failure::usage(format!(
-                "--ab: env {env} and {other}: both must run in the same"
+                "--ab: env {env} and {other} differ; both variants must run in the same environment"
             )));
         }
         let (a, b) = (self.a.checked()?, self.b.checked()?);
-        Ok(match a.system.servers().is_some() {
-            true => a,
-            false => b,
-        })
+        Ok(if a.system.servers().is_some() { a } else { b })
     }
 
-    /// Makes so many rounds, and keeps nothing but their runs; ends early when the user interrupts.
+    /// Runs `repeats` rounds and stores only their runs. Stops early if the user interrupts.
     pub async fn run(
         &self,
         session: &Session,
         repeats: u32,
         first_seed: u64,
-        folder: &Path,
+        dir: &Path,
     ) -> Result<()> {
         for round in 0..repeats {
-            if self
-                .round(session, round, first_seed, folder)
-                .await?
-                .is_none()
-            {
+            if self.round(session, round, first_seed, dir).await?.is_none() {
                 break;
             }
         }
         Ok(())
     }
 
-    /// `None` if it was interrupted.
+    /// Runs one round. Returns `None` if it was interrupted.
     async fn round(
         &self,
         session: &Session,
         round: u32,
         first_seed: u64,
-        folder: &Path,
+        dir: &Path,
     ) -> Result<Option<Round>> {
-        let (seed, began) = (first_seed.wrapping_add(round.into()), Instant::now());
+        let (seed, started) = (first_seed.wrapping_add(round.into()), Instant::now());
         let mut runs = [PathBuf::new(), PathBuf::new()];
         for (variant, run) in trials::order(
             first_seed,
@@ -143,9 +137,7 @@ impl Pair {
                 spec.name,
                 variant.flags
             ));
-            let judged = session
-                .run(spec, seed, variant.binary.clone(), folder)
-                .await?;
+            let judged = session.run(spec, seed, variant.binary.clone(), dir).await?;
             progress.note(&format!(
                 "{}: {}",
                 judged.results.valid, judged.results.reason
@@ -156,46 +148,50 @@ impl Pair {
             if session.interrupt().happened() {
                 return Ok(None);
             }
-            *run = judged.folder.path().strip_prefix(folder)?.to_owned();
+            *run = judged.folder.path().strip_prefix(dir)?.to_owned();
         }
         Ok(Some(Round {
             runs,
-            seconds: began.elapsed().as_secs_f64(),
+            seconds: started.elapsed().as_secs_f64(),
         }))
     }
 }
 
 impl Rounds {
-    /// How many rounds are planned, and how long they take.
+    /// Describes how many rounds are planned and how long they will take.
     pub fn estimate(&self) -> String {
         let round = expected_time(&self.pair.a.spec) + expected_time(&self.pair.b.spec);
-        let (least, most) = (self.repeats.unwrap_or(ENOUGH as u32), self.budget());
+        let (min_rounds, max_time) = (self.repeats.unwrap_or(ENOUGH as u32), self.budget());
         let time = crate::spec::Span::whole_seconds;
         let planned = format!(
-            "{least} rounds of two runs take about {}",
-            time(round * least)
+            "{min_rounds} rounds of two runs take about {}",
+            time(round * min_rounds)
         );
         match self.budget_s {
-            Some(_) if most < round * least => {
-                format!("{planned}; {} may be too short for a verdict", time(most))
+            Some(_) if max_time < round * min_rounds => {
+                format!(
+                    "{planned}; {} may be too short for a verdict",
+                    time(max_time)
+                )
             }
-            _ if self.repeats.is_some() || most < round * least => planned,
+            _ if self.repeats.is_some() || max_time < round * min_rounds => planned,
             _ => format!(
-                "{planned}; while recovery is undecided more follow, for {} at most",
-                time(most)
+                "{planned}; more follow while the recovery result is inconclusive, for up to {}",
+                time(max_time)
             ),
         }
     }
 
     fn budget(&self) -> Duration {
-        self.budget_s.map_or(USUAL_TIME, Duration::from_secs_f64)
+        self.budget_s
+            .map_or(DEFAULT_BUDGET, Duration::from_secs_f64)
     }
 
-    /// Until recovery is decided, the time is over, or it is interrupted.
+    /// Runs rounds until the recovery result is conclusive, the time is up, or the user interrupts.
     pub async fn run(&self, session: &Session, store: &Store) -> Result<()> {
         while !session.interrupt().happened() && self.wants_more(store)? {
-            for (begun, now) in self.programs.iter().zip(self.pair.programs()?) {
-                same_program(store.path(), begun, &now, "begin a new comparison")?;
+            for (original, now) in self.programs.iter().zip(self.pair.programs()?) {
+                same_program(store.path(), original, &now, "start a new comparison")?;
             }
             let number = store.lines()?.len() as u32;
             if let Some(round) = self
@@ -227,7 +223,7 @@ impl Rounds {
         Ok(recovery.is_some_and(|effect| effect.finding == Finding::NotShown))
     }
 
-    /// Of the whole rounds. `recoveries`: with what is read from the histories.
+    /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
     pub fn comparison(&self, store: &Store, recoveries: bool) -> Result<Comparison> {
         let done = store.lines()?;
         let side = |at: usize, variant: &Variant| {
@@ -248,10 +244,10 @@ impl Rounds {
         );
         comparison.left_out.extend_from_slice(&self.left_out);
         for (side, variant) in [("base", &self.pair.a), ("new", &self.pair.b)] {
-            let said = results::amounts::assigned(&variant.checked()?.settings(), ", ");
+            let assignments = results::amounts::assigned(&variant.checked()?.settings(), ", ");
             comparison
                 .conditions
-                .insert(format!("settings of {side}"), said);
+                .insert(format!("settings of {side}"), assignments);
         }
         Ok(comparison)
     }

@@ -1,8 +1,8 @@
-//! Comparisons: which runs are meant, what is known of them, and runs made in turns.
+//! Selects, loads and produces the runs of a comparison.
 //!
-//! [`subject`] reads runs into the sides of a comparison, [`origin`] tells what each was made for, [`interleaved`] makes
-//! the runs of an A/B comparison, which [`alike`] gives the same faults;
-//! what follows from them is [`results::compare`].
+//! [`subject`] loads runs into the two sides, and [`origin`] determines the purpose of each run. [`interleaved`]
+//! executes an A/B comparison, whose variants [`alike`] gives the same faults. The statistics are in
+//! [`results::compare`].
 
 pub mod alike;
 pub mod interleaved;

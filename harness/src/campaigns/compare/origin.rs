@@ -1,5 +1,7 @@
-//! What a run was made for. Runs of a sweep are told apart by their scenario and settings, not by the number of their
-//! cell or by how long chance let them last; of a suite's runs only those count that were not chosen for what they do.
+//! Determines which campaign a run belongs to, and whether it may be compared.
+//!
+//! Runs of a sweep are identified by their scenario and settings, not by their cell number or their random duration.
+//! Among the runs of a suite, only the planned ones count, because reruns and corpus seeds were selected for failing.
 
 use crate::exit::{Failure, Result};
 use crate::run_store::Contents;
@@ -9,23 +11,23 @@ use results::sweep::{Cell, Store, Sweep};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// Runs lie at most so deep below the sweep or the night that they belong to.
-const DEPTH: usize = 4;
+/// Maximum depth of a run's directory below that of its sweep or suite run.
+const MAX_DEPTH: usize = 4;
 
-/// What one run was made for.
+/// The purpose of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Origin {
-    /// Itself, or a test of a suite.
+    /// A standalone run, or a planned test of a suite.
     Own,
     /// A cell of a sweep, with this scenario.
     Cell(String),
-    /// Several cells of a sweep, one after the other.
+    /// Several cells of a sweep, measured one after the other.
     Cells(Vec<Served>),
-    /// Something that its figures are no part of: why.
+    /// A run that is excluded from comparisons, with the reason.
     Aside(&'static str),
 }
 
-/// The part of a run that served a cell.
+/// The interval of a run that measured one cell.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Served {
     pub cell: Cell,
@@ -34,7 +36,7 @@ pub struct Served {
     pub varied: Vec<String>,
 }
 
-/// The records of sweeps and suites, each read once.
+/// A cache of the records of sweeps and suites.
 #[derive(Default)]
 pub struct Origins {
     read: HashMap<PathBuf, Record>,
@@ -49,34 +51,35 @@ enum Record {
 impl Origins {
     pub fn of(&mut self, run: &Path) -> Result<Origin> {
         let run = run.canonicalize()?;
-        for above in run.ancestors().skip(1).take(DEPTH) {
+        for above in run.ancestors().skip(1).take(MAX_DEPTH) {
             let below = run.strip_prefix(above).unwrap_or(&run);
             return Ok(match self.record(above)? {
                 Record::None => continue,
                 Record::Sweep(sweep) => in_sweep(sweep, below),
-                Record::Night(runs) => match runs.iter().find(|made| Path::new(&made.run) == below)
-                {
-                    Some(made) if made.because != Because::Planned => {
-                        Origin::Aside("were made because their seeds had failed before")
+                Record::Night(runs) => {
+                    match runs.iter().find(|created| Path::new(&created.run) == below) {
+                        Some(created) if created.because != Because::Planned => {
+                            Origin::Aside("repeated a seed that had failed before")
+                        }
+                        _ => Origin::Own,
                     }
-                    _ => Origin::Own,
-                },
+                }
             });
         }
         Ok(Origin::Own)
     }
 
-    fn record(&mut self, folder: &Path) -> Result<&Record> {
-        if !self.read.contains_key(folder) {
-            let record = match Contents::of(folder) {
-                Contents::Sweep => Store::read(folder).map(|sweep| Record::Sweep(sweep.into())),
-                Contents::Night => Night::at(folder).lines().map(Record::Night),
+    fn record(&mut self, dir: &Path) -> Result<&Record> {
+        if !self.read.contains_key(dir) {
+            let record = match Contents::of(dir) {
+                Contents::Sweep => Store::read(dir).map(|sweep| Record::Sweep(sweep.into())),
+                Contents::Night => Night::at(dir).lines().map(Record::Night),
                 _ => Ok(Record::None),
             };
             self.read
-                .insert(folder.to_owned(), record.map_err(Failure::usage)?);
+                .insert(dir.to_owned(), record.map_err(Failure::usage)?);
         }
-        Ok(&self.read[folder])
+        Ok(&self.read[dir])
     }
 }
 
@@ -94,7 +97,7 @@ fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
     match repeats.next().and_then(|repeat| sweep.cell(repeat.cell)) {
         _ if !served.is_empty() => Origin::Cells(served),
         Some(cell) => Origin::Cell(cell.scenario.to_string()),
-        None => Origin::Aside("belong to no cell of their sweep"),
+        None => Origin::Aside("did not belong to a cell of the sweep"),
     }
 }
 
@@ -105,7 +108,7 @@ mod tests {
     use results::suite::store::SuiteFolder;
     use results::sweep::{Cell, Repeat, Scenario};
 
-    fn folder(path: PathBuf) -> PathBuf {
+    fn dir(path: PathBuf) -> PathBuf {
         std::fs::create_dir_all(&path).unwrap();
         path
     }
@@ -125,8 +128,8 @@ mod tests {
             ..Sweep::default()
         };
         let store = Store::create(&root.path().join("s"), "name: s\n", &sweep).unwrap();
-        let made = |name: &str| folder(store.runs().join(name).join("t-1"));
-        let (cell, calibration) = (made("s-003"), made("s-calibration-1"));
+        let created = |name: &str| dir(store.runs().join(name).join("t-1"));
+        let (cell, calibration) = (created("s-003"), created("s-calibration-1"));
         let repeat = Repeat {
             cell: 3,
             run: "runs/s-003/t-1".into(),
@@ -137,26 +140,26 @@ mod tests {
         let of = |origins: &mut Origins, run: &Path| origins.of(run).unwrap();
         assert_eq!(of(&mut origins, &cell), Origin::Cell("kill-all".into()));
         assert!(matches!(of(&mut origins, &calibration), Origin::Aside(_)));
-        let alone = folder(root.path().join("test/t-1"));
+        let alone = dir(root.path().join("test/t-1"));
         assert_eq!(of(&mut origins, &alone), Origin::Own);
     }
 
     #[test]
-    fn a_suite_s_reruns_are_aside() {
+    fn reruns_of_a_suite_are_excluded() {
         let root = tempfile::tempdir().unwrap();
-        let place = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
-        let night = place.begin("n").unwrap();
+        let suite_dir = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
+        let night = suite_dir.begin("n").unwrap();
         night.settle(&Plan::default()).unwrap();
         let mut origins = Origins::default();
         let runs = [Because::Planned, Because::Rerun].map(|because| {
             let run = format!("a/{because:?}");
-            let made = suite::Run {
+            let created = suite::Run {
                 because,
                 run: run.clone(),
                 ..suite::Run::default()
             };
-            night.append(&made).unwrap();
-            folder(night.path().join(run))
+            night.append(&created).unwrap();
+            dir(night.path().join(run))
         });
         assert_eq!(origins.of(&runs[0]).unwrap(), Origin::Own);
         assert!(matches!(origins.of(&runs[1]).unwrap(), Origin::Aside(_)));

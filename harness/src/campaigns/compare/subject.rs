@@ -1,8 +1,8 @@
-//! From paths to the sides of a comparison.
+//! Loads the two sides of a comparison from paths.
 //!
-//! A path is a run folder, or a folder that holds runs somewhere below: that of a suite, of a sweep, or of all
-//! runs of one name. A run that was named must be whole; below a folder, runs that did not finish and those that
-//! were not made to be compared are left out and counted.
+//! A path is either a run directory or a directory with runs below it, such as that of a suite, a sweep or a test name.
+//! A run that is named directly must have finished. Within a directory, unfinished runs and runs that are unsuitable
+//! for comparison are omitted and counted.
 
 use super::origin::{Origin, Origins, Served};
 use crate::exit::{At as _, Failure, Result};
@@ -18,11 +18,11 @@ use results::compare::{Comparison, Entry, Side};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// How what a machine says of the stores on it begins: of what is tested, and not of the machine.
-const VERSION: &str = "version of ";
+/// Prefix of the machine facts that hold a store's version. They describe the system under test, not the machine.
+const VERSION_PREFIX: &str = "version of ";
 
-/// Of a run: fields that say nothing of what was measured, or are told apart in another way.
-const NO_CIRCUMSTANCE: [&str; 12] = [
+/// Spec fields that need not match, because they do not affect the metrics or are compared separately.
+const IGNORED_FIELDS: [&str; 12] = [
     "name",
     "seed",
     "env",
@@ -37,13 +37,13 @@ const NO_CIRCUMSTANCE: [&str; 12] = [
     "fail_fast",
 ];
 
-/// A side, and what was left out, one sentence each.
+/// One side of a comparison, and a sentence for each kind of run that was omitted.
 pub struct Read {
     pub side: Side,
     pub left_out: Vec<String>,
 }
 
-/// Reads all runs of the paths. `recoveries`: also their histories, for the overlays.
+/// Loads all runs under `paths`. With `recoveries`, also reads their histories for the overlay plots.
 pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
     let mut runs = Vec::new();
     let mut left_out = Vec::new();
@@ -61,25 +61,32 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
             }
         }
         if below.is_empty() {
-            return Err("neither a run folder nor a folder with runs").usage_at(path);
+            return Err("neither a run directory nor a directory that contains runs")
+                .usage_at(path);
         }
-        let mut aside: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut excluded: BTreeMap<&str, usize> = BTreeMap::new();
         for run in below {
-            let origin = match is_whole(&run) {
-                true => origins.of(&run)?,
-                false => Origin::Aside("did not finish"),
+            let origin = if is_finished(&run) {
+                origins.of(&run)?
+            } else {
+                Origin::Aside("did not finish")
             };
             match origin {
-                Origin::Aside(why) => *aside.entry(why).or_default() += 1,
+                Origin::Aside(why) => *excluded.entry(why).or_default() += 1,
                 origin => runs.extend(entries(&run, recoveries, &origin)?),
             }
         }
-        let told =
-            |(why, count): (&str, usize)| format!("{}: {count} runs that {why}", path.display());
-        left_out.extend(aside.into_iter().map(told));
+        let describe = |(why, count): (&str, usize)| {
+            format!(
+                "{}: {} that {why}",
+                path.display(),
+                results::amounts::several(count, "run")
+            )
+        };
+        left_out.extend(excluded.into_iter().map(describe));
     }
     if runs.is_empty() {
-        return Err(Failure::usage(format!("{label}: no run that finished")));
+        return Err(Failure::usage(format!("{label}: no finished run")));
     }
     let side = Side {
         label: label.to_owned(),
@@ -88,7 +95,7 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
     Ok(Read { side, left_out })
 }
 
-/// The comparison of two sides, with what was left out of them.
+/// Compares two sides and lists the runs that were omitted from either.
 pub fn compared(base: Read, new: Read, intended: bool) -> Comparison {
     let mut comparison = results::compare::compare(&base.side, &new.side, intended);
     let left_out = base.left_out.into_iter().chain(new.left_out);
@@ -96,11 +103,11 @@ pub fn compared(base: Read, new: Read, intended: bool) -> Comparison {
     comparison
 }
 
-fn is_whole(run: &Path) -> bool {
+fn is_finished(run: &Path) -> bool {
     Folder::open(run).is_ok_and(|folder| folder.results().exists())
 }
 
-/// One, or one for each cell that the run served.
+/// Returns one entry for the run, or one for each cell if it measured several.
 fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>> {
     let Origin::Cells(cells) = origin else {
         return Ok(vec![entry(path, recoveries, origin)?]);
@@ -108,17 +115,17 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let whole = entry(path, false, &Origin::Own)?;
     let folder = Folder::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&folder, &whole.results)?;
-    let of_cell = |served: &Served| {
+    let cell_entry = |served: &Served| {
         let (part, mut results) = judge_stretch(&served.stretch, &recorded, &whole.results);
         results.run.name = served.cell.scenario.to_string();
         let mut circumstances = whole.circumstances.clone();
-        // How long it lasted was drawn with the moments of its faults.
+        // The duration is random, because it depends on the times of the faults.
         circumstances.remove("time");
         let kinds = results.faults.iter().map(|fault| &fault.kind);
         circumstances.insert("faults".into(), faults(kinds));
         let mut subject = whole.subject.clone();
         subject.retain(|name, _| !served.varied.contains(name));
-        // Fields of the test are among the circumstances already.
+        // Spec fields are already among the circumstances.
         let is_field = |name: &str| {
             let field = name.split('.').next().unwrap_or(name);
             circumstances.contains_key(field)
@@ -128,33 +135,35 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
         subject.extend(settings.map(|(name, value)| (name.clone(), value.clone())));
         Entry {
             path: whole.path.clone(),
-            recoveries: match recoveries {
-                true => aligned::recoveries(&part),
-                false => Vec::new(),
+            recoveries: if recoveries {
+                aligned::recoveries(&part)
+            } else {
+                Vec::new()
             },
             circumstances,
             subject,
             results,
         }
     };
-    Ok(cells.iter().map(of_cell).collect())
+    Ok(cells.iter().map(cell_entry).collect())
 }
 
 fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     let folder = Folder::open(path).map_err(Failure::usage)?;
     if !folder.results().exists() {
-        let why = "the run did not finish; judge it with: shakedown analyze";
+        let why = "the run did not finish; check it with: shakedown analyze";
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = folder.read_results().map_err(Failure::usage)?;
     let stored = Stored::read(&folder)?;
-    let recoveries = match recoveries && !results.faults.is_empty() && folder.history().exists() {
-        true => aligned::recoveries(&recorded(&folder, &results)?),
-        false => Vec::new(),
+    let recoveries = if recoveries && !results.faults.is_empty() && folder.history().exists() {
+        aligned::recoveries(&recorded(&folder, &results)?)
+    } else {
+        Vec::new()
     };
     let mut circumstances = circumstances(&stored)?;
     if let Origin::Cell(scenario) = origin {
-        // How long such a run lasts is drawn with the moments of its faults.
+        // The duration of such a run is random, because it depends on the times of the faults.
         circumstances.remove("time");
         results.run.name.clone_from(scenario);
     }
@@ -176,9 +185,9 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
     let run = &stored.run;
     let mut named = BTreeMap::new();
     for (name, value) in &run.machine {
-        // The load and the clocks differ from minute to minute.
+        // The load average and the clock offsets change from minute to minute.
         let differs = name == "load at start" || name.starts_with("clock of ");
-        if !differs && !name.starts_with(VERSION) {
+        if !differs && !name.starts_with(VERSION_PREFIX) {
             named.insert(format!("{MACHINE}{name}"), value.clone());
         }
     }
@@ -189,11 +198,11 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
     named.insert("version of shakedown".into(), run.version.clone());
     let spec = serde_json::to_value(&stored.spec)?;
     for (name, value) in spec.as_object().into_iter().flatten() {
-        if !NO_CIRCUMSTANCE.contains(&name.as_str()) {
+        if !IGNORED_FIELDS.contains(&name.as_str()) {
             named.insert(name.clone(), plain(value));
         }
     }
-    // What its faults were drawn from, since a short run may not have had all of it; but not what it could not have.
+    // Use the configured fault kinds, because a short run may not have injected all of them. Exclude unsupported kinds.
     let mut kinds: Vec<String> = match stored.spec.schedule.as_slice() {
         [] => stored.spec.nemesis.clone(),
         faults => faults.iter().map(|fault| fault.kind.to_string()).collect(),
@@ -202,7 +211,7 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
         let missing = format!("Fault {kind}: ");
         !run.not_exercised
             .iter()
-            .any(|said| said.starts_with(&missing))
+            .any(|sentence| sentence.starts_with(&missing))
     });
     named.insert("faults".into(), faults(kinds.iter()));
     Ok(named)
@@ -214,11 +223,11 @@ fn subject(stored: &Stored) -> BTreeMap<String, String> {
     let machine = stored.run.machine.iter();
     named.extend(
         machine
-            .filter(|(name, _)| name.starts_with(VERSION))
+            .filter(|(name, _)| name.starts_with(VERSION_PREFIX))
             .cloned(),
     );
     if let Some(program) = &stored.run.program {
-        // A file and a part of `shakedown` that were built of the same sources are the same store.
+        // A separate executable and the built-in server are the same store if they were built from the same sources.
         let sources = stored.host.get(stored::SOURCES);
         let sources = sources.and_then(|sources| sources.get(..program.short().len()));
         let hash = sources.unwrap_or(program.short());
@@ -245,20 +254,20 @@ mod tests {
     use crate::spec::Spec;
 
     #[test]
-    fn a_folder_without_runs_is_named() {
+    fn a_directory_without_runs_is_a_usage_error() {
         let folder = tempfile::tempdir().unwrap();
         let failure = side("base", &[folder.path().to_owned()], false)
             .err()
             .unwrap();
         assert_eq!(failure.code(), crate::exit::USAGE);
         assert!(
-            failure.to_string().contains("neither a run folder"),
+            failure.to_string().contains("neither a run directory"),
             "{failure}"
         );
     }
 
     #[test]
-    fn a_run_that_did_not_finish_says_how_to_judge_it() {
+    fn the_error_for_an_unfinished_run_suggests_analyze() {
         let root = tempfile::tempdir().unwrap();
         let folder = Folder::create(root.path(), "cut", 1).unwrap();
         folder.write_spec("spec: {}\n").unwrap();
@@ -269,11 +278,11 @@ mod tests {
         let below = side("base", &[root.path().to_owned()], false)
             .err()
             .unwrap();
-        assert_eq!(below.to_string(), "base: no run that finished");
+        assert_eq!(below.to_string(), "base: no finished run");
     }
 
     #[test]
-    fn the_version_of_a_store_is_compared_and_not_where_it_ran() {
+    fn the_store_version_is_part_of_the_subject_not_of_the_machine() {
         let text = "{spec: {system: etcd}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, machine: [[cores, '2'], \
                     [version of etcd, '3.4']]}}";
         let stored = Stored::parse(text, "spec.yaml").unwrap();
@@ -287,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_was_asked_for_and_could_not_be_had_is_no_circumstance() {
+    fn an_unsupported_fault_is_not_among_the_circumstances() {
         let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, not_exercised: ['Fault lag: no log.']}}";
         let stored = Stored::parse(text, "spec.yaml").unwrap();
         assert_eq!(
@@ -297,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_are_no_circumstance_are_fields() {
+    fn all_ignored_fields_exist_in_the_spec() {
         let full = Spec {
             seed: Some(1),
             inventory: Some("hosts.yaml".into()),
@@ -306,8 +315,8 @@ mod tests {
             ..Spec::default()
         };
         let fields = serde_json::to_value(full).unwrap();
-        for name in NO_CIRCUMSTANCE {
-            // An empty schedule is not written.
+        for name in IGNORED_FIELDS {
+            // An empty schedule is not serialized.
             assert!(name == "schedule" || fields.get(name).is_some(), "{name}");
         }
     }

@@ -1,6 +1,6 @@
-//! Joins the explorations that several machines made of one store.
+//! Merges the explorations of one store that ran on several machines.
 
-use super::{BUILD_ONCE, keep};
+use super::{BUILD_ONCE, copy_run};
 use crate::campaigns::{new_folder, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
@@ -30,7 +30,7 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
             relocate(&mut entry, |run| {
                 // `gc` may have removed it.
                 if !kept.contains_key(run) && directory.join(run).exists() {
-                    kept.insert(run.to_owned(), keep(directory, &path, run)?);
+                    kept.insert(run.to_owned(), copy_run(directory, &path, run)?);
                 }
                 Ok(kept.get(run).map_or(run, String::as_str).to_owned())
             })?;
@@ -60,7 +60,7 @@ fn relocate(entry: &mut Entry, mut moved: impl FnMut(&str) -> Result<String>) ->
     Ok(())
 }
 
-/// Returns the header of the whole, or an error if the parts do not belong together.
+/// Returns the merged header, or an error if the parts do not belong together.
 fn joined(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploration> {
     let mut all = headers[0].clone();
     for (position, (header, directory)) in headers.iter().zip(directories).enumerate().skip(1) {
@@ -84,14 +84,15 @@ fn joined(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploratio
         }
         all.time_s += header.time_s;
         all.finished &= header.finished;
-        unite(&mut all.earlier, &header.earlier);
+        merge_coverage(&mut all.earlier, &header.earlier);
     }
     all.part = None;
     Ok(all)
 }
 
-/// Parts may continue the same exploration, or ones with a common past. The larger of two tallies counts nothing twice.
-fn unite(all: &mut Vec<SiteCoverage>, others: &[SiteCoverage]) {
+/// Merges coverage. Parts may share earlier explorations, so this takes the larger of two tallies to avoid double
+/// counting.
+fn merge_coverage(all: &mut Vec<SiteCoverage>, others: &[SiteCoverage]) {
     for other in others {
         let Some(known) = all.iter_mut().find(|known| known.site == other.site) else {
             all.push(other.clone());

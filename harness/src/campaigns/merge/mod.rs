@@ -1,4 +1,4 @@
-//! Parts of a suite, a sweep or an exploration that several machines ran, put together as if one had run them all.
+//! Merges the parts of a suite, a sweep or an exploration that ran on several machines into a single result.
 
 mod explorations;
 mod suites;
@@ -15,14 +15,14 @@ use results::explore;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What is merged.
+/// The kind of campaign to merge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Suite,
     Sweep,
 }
 
-/// Like [`Kind`], which cannot get new variants, with explorations.
+/// Like [`Kind`], but includes explorations. Adding a variant to `Kind` would be a breaking change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PartKind {
     Night,
@@ -30,23 +30,23 @@ pub(crate) enum PartKind {
     Exploration,
 }
 
-/// The folder of the newest night or sweep in or below each of these, all of one kind.
+/// Returns the newest suite run or sweep in or below each of these directories. All must be of the same kind.
 pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
     match newest_parts(named)? {
         (PartKind::Night, parts) => Ok((Kind::Suite, parts)),
         (PartKind::Sweep, parts) => Ok((Kind::Sweep, parts)),
         (PartKind::Exploration, parts) => {
-            Err("this is an exploration, not a night or a sweep").usage_at(&parts[0])
+            Err("this is an exploration, not a suite run or a sweep").usage_at(&parts[0])
         }
     }
 }
 
-/// Like [`parts`], with explorations. One that is a test of a night counts as part of that night.
+/// Like [`parts`], but also accepts explorations. An exploration within a suite run counts as part of that suite run.
 pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)> {
     let mut found: Option<(PartKind, Vec<PathBuf>)> = None;
-    for folder in named {
+    for dir in named {
         let mut parts: Vec<(PathBuf, PartKind)> = Vec::new();
-        for below in run_store::folders(folder) {
+        for below in run_store::folders(dir) {
             let (path, contents) = below?;
             let is_nested = parts.last().is_some_and(|(last, _)| path.starts_with(last));
             let kind = match contents {
@@ -61,27 +61,28 @@ pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)
             .into_iter()
             .max_by(|a, b| a.0.file_name().cmp(&b.0.file_name()));
         let Some((newest, kind)) = newest else {
-            return Err("there is neither a night of a suite nor a sweep nor an exploration in it")
-                .usage_at(folder);
+            return Err("contains no suite run, sweep or exploration").usage_at(dir);
         };
         let (first, all) = found.get_or_insert((kind, Vec::new()));
         if *first != kind {
-            return Err("explorations, suites and sweeps can't be merged with each other")
+            return Err("explorations, suites and sweeps cannot be merged with each other")
                 .usage_at(&newest);
         }
         if all.contains(&newest) {
-            return Err("named twice").usage_at(&newest);
+            return Err("listed twice").usage_at(&newest);
         }
         all.push(newest);
     }
-    found.ok_or_else(|| Failure::usage("no folder was named"))
+    found.ok_or_else(|| Failure::usage("no directory was given"))
 }
 
-const BUILD_ONCE: &str = "build once, for all machines";
+const BUILD_ONCE: &str = "use the same build on all machines";
 
-/// Brings the folder of a run along, and says where it is now. Machines that began in the same second have folders of the
-/// same name: writing into one that is there would change what it shares with another part.
-fn keep(from: &Path, to: &Path, run: &str) -> Result<String> {
+/// Copies a run directory and returns its new relative path.
+///
+/// Machines that started in the same second produce the same name, so a name that is taken gets a suffix. Writing into
+/// the existing directory would modify files that are hard-linked to another part.
+fn copy_run(from: &Path, to: &Path, run: &str) -> Result<String> {
     if run.is_empty() {
         return Ok(String::new());
     }
@@ -92,7 +93,7 @@ fn keep(from: &Path, to: &Path, run: &str) -> Result<String> {
     Ok(name)
 }
 
-/// A folder with all that is in it; files share their disk space with the old ones where that can be.
+/// Copies a directory recursively, using hard links where possible.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -108,13 +109,13 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// `2 cores, AMD EPYC`: what tells machines apart in a sentence.
-fn in_words(machine: &[(String, String)]) -> String {
-    let of = |name: &str| machine.iter().find(|(known, _)| known == name);
-    let cores = of("cores").map(|(_, cores)| format!("{cores} cores"));
-    let processor = of("processor").map(|(_, processor)| processor.clone());
-    let words = cores.into_iter().chain(processor).join(", ");
-    results::amounts::or_else(words, "an unknown machine")
+/// Describes a machine briefly, for example as `2 cores, AMD EPYC`.
+fn describe_machine(machine: &[(String, String)]) -> String {
+    let fact = |name: &str| machine.iter().find(|(known, _)| known == name);
+    let cores = fact("cores").map(|(_, cores)| format!("{cores} cores"));
+    let processor = fact("processor").map(|(_, processor)| processor.clone());
+    let description = cores.into_iter().chain(processor).join(", ");
+    results::amounts::or_else(description, "an unknown machine")
 }
 
 #[cfg(test)]
@@ -122,17 +123,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_of_the_same_name_stay_apart_and_as_they_were() {
+    fn runs_with_the_same_name_do_not_overwrite_each_other() {
         let root = tempfile::tempdir().unwrap();
-        let place = |name: &str| root.path().join(name);
+        let in_root = |name: &str| root.path().join(name);
         for part in ["one", "two"] {
-            fs::create_dir_all(place(part).join("runs/a")).unwrap();
-            fs::write(place(part).join("runs/a/seed"), part).unwrap();
+            fs::create_dir_all(in_root(part).join("runs/a")).unwrap();
+            fs::write(in_root(part).join("runs/a/seed"), part).unwrap();
         }
-        let kept = ["one", "two"].map(|part| keep(&place(part), &place("all"), "runs/a").unwrap());
+        let kept =
+            ["one", "two"].map(|part| copy_run(&in_root(part), &in_root("all"), "runs/a").unwrap());
         assert_eq!(kept, ["runs/a", "runs/a.2"]);
         let read = |path: PathBuf| fs::read_to_string(path.join("seed")).unwrap();
-        assert_eq!(read(place("one/runs/a")), "one");
-        assert_eq!(read(place("all").join(&kept[1])), "two");
+        assert_eq!(read(in_root("one/runs/a")), "one");
+        assert_eq!(read(in_root("all").join(&kept[1])), "two");
     }
 }

@@ -1,6 +1,6 @@
-//! Nights of one suite, of which each machine ran some of the tests.
+//! Merges the parts of a suite run whose tests were distributed over several machines.
 
-use super::{BUILD_ONCE, in_words, keep};
+use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::{self, same_program};
 use crate::exit::{At as _, Failure, Result};
 use itertools::Itertools;
@@ -9,17 +9,17 @@ use results::suite::store::Night;
 use results::suite::{Plan, Run, Summary};
 use std::path::{Path, PathBuf};
 
-/// Makes a night of all of them below `runs`, and shows it.
-pub fn suite(folders: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)> {
-    let nights: Vec<Night> = folders.iter().map(|folder| Night::at(folder)).collect();
+/// Merges the parts into a new suite run below `runs`, and writes its reports.
+pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)> {
+    let nights: Vec<Night> = dirs.iter().map(|dir| Night::at(dir)).collect();
     let plans = nights.iter().map(Night::header).try_collect();
     let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
-    let mut plan = joined(&plans, folders)?;
-    let place = campaigns::suite::open(runs, &plan.name)?;
-    let mut history = place.history().map_err(Failure::usage)?;
-    let night = place.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
+    let mut plan = joined(&plans, dirs)?;
+    let suite_dir = campaigns::suite::open(runs, &plan.name)?;
+    let mut history = suite_dir.history().map_err(Failure::usage)?;
+    let night = suite_dir.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
     plan.night = night.name();
-    let mut made: Vec<Run> = Vec::new();
+    let mut merged_runs: Vec<Run> = Vec::new();
     let mut remarks = Vec::new();
     for (part, own) in nights.iter().zip(&plans) {
         let runs = part.lines().map_err(Failure::usage)?;
@@ -27,54 +27,54 @@ pub fn suite(folders: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Docume
         remarks.push(format!(
             "{} ran on {}: {}.",
             tests.join(", "),
-            in_words(&own.machine),
+            describe_machine(&own.machine),
             Summary::of(own, runs.clone(), false, Vec::new()).size()
         ));
         for run in runs {
             let run = Run {
-                run: keep(part.path(), night.path(), &run.run)?,
+                run: copy_run(part.path(), night.path(), &run.run)?,
                 night: night.name(),
-                number: made.len() as u32 + 1,
+                number: merged_runs.len() as u32 + 1,
                 ..run
             };
             night.append(&run)?;
             history.append(&run)?;
-            made.push(run);
+            merged_runs.push(run);
         }
     }
-    // With the plan the folder counts as a night: last.
+    // Write the plan last, because it marks the directory as a suite run.
     night.settle(&plan)?;
-    // Writes the seeds that failed here, so that they run first from now on.
-    place.corpus(&history).map_err(Failure::usage)?;
-    let mut summary = Summary::of(&plan, made, false, remarks);
-    let said = campaigns::suite::conclude(&night, &mut summary, &history.runs)?;
-    Ok((night, summary, said))
+    // Record the failing seeds in the corpus, so that later suite runs start with them.
+    suite_dir.corpus(&history).map_err(Failure::usage)?;
+    let mut summary = Summary::of(&plan, merged_runs, false, remarks);
+    let document = campaigns::suite::conclude(&night, &mut summary, &history.runs)?;
+    Ok((night, summary, document))
 }
 
-/// One plan with the tests of all.
-fn joined(plans: &[Plan], folders: &[PathBuf]) -> Result<Plan> {
+/// Returns a plan with the tests of all parts.
+fn joined(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
     let first = &plans[0];
     let mut all = Plan {
         tests: Vec::new(),
         machine: Vec::new(),
         ..first.clone()
     };
-    for (plan, folder) in plans.iter().zip(folders) {
-        same_program(folder, &first.program, &plan.program, BUILD_ONCE)?;
+    for (plan, dir) in plans.iter().zip(dirs) {
+        same_program(dir, &first.program, &plan.program, BUILD_ONCE)?;
         if plan.name != first.name {
             let why = format!(
-                "it is of suite {}, and the first is of {}",
+                "this part belongs to suite {}, but the first part belongs to {}",
                 plan.name, first.name
             );
-            return Err(why).usage_at(folder);
+            return Err(why).usage_at(dir);
         }
         for test in &plan.tests {
             if all.tests.iter().any(|known| known.name == test.name) {
                 let why = format!(
-                    "test {} was run in another part as well; --part gives each its own",
+                    "test {} was run in another part as well; give each machine its own --part",
                     test.name
                 );
-                return Err(why).usage_at(folder);
+                return Err(why).usage_at(dir);
             }
             all.tests.push(test.clone());
         }

@@ -1,6 +1,6 @@
-//! Sweeps over one grid, of which each machine ran some of the settings.
+//! Merges the parts of a sweep whose cells were distributed over several machines.
 
-use super::{BUILD_ONCE, in_words, keep};
+use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::campaigns::{new_folder, same_program};
 use crate::exit::{At as _, Failure, Result};
@@ -8,12 +8,12 @@ use results::sweep::{Repeat, Store, Sweep};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-/// Makes a sweep of all of them below `runs`.
-pub fn sweep(folders: &[PathBuf], runs: &Path) -> Result<Store> {
+/// Merges the parts into a new sweep below `runs`.
+pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     let mut parts: Vec<(Sweep, SweepSpec)> = Vec::new();
-    for folder in folders {
-        let spec = SweepSpec::read(&Store::spec(folder))?;
-        parts.push((Store::read(folder).map_err(Failure::usage)?, spec));
+    for dir in dirs {
+        let spec = SweepSpec::read(&Store::spec(dir))?;
+        parts.push((Store::read(dir).map_err(Failure::usage)?, spec));
     }
     let (first, spec) = &parts[0];
     let whole = |spec: &SweepSpec| SweepSpec {
@@ -26,22 +26,22 @@ pub fn sweep(folders: &[PathBuf], runs: &Path) -> Result<Store> {
         repeats: Vec::new(),
         ..first.clone()
     };
-    for ((part, own), folder) in parts.iter().zip(folders) {
-        same_program(folder, &first.program, &part.program, BUILD_ONCE)?;
+    for ((part, own), dir) in parts.iter().zip(dirs) {
+        same_program(dir, &first.program, &part.program, BUILD_ONCE)?;
         if whole(own) != whole(spec) {
             let why = format!(
-                "its sweep.yaml is another than that of {}; give all parts one file and one --seed",
-                folders[0].display()
+                "its sweep.yaml differs from that of {}; give all parts the same file and the same --seed",
+                dirs[0].display()
             );
-            return Err(why).usage_at(folder);
+            return Err(why).usage_at(dir);
         }
         let numbers = part.cells.iter().map(|cell| cell.number.to_string());
         let cells = format!("cells {}", Vec::from_iter(numbers).join(", "));
-        all.machine.push((cells, in_words(&part.machine)));
+        all.machine.push((cells, describe_machine(&part.machine)));
         for cell in &part.cells {
             if all.cells.iter().any(|known| known.number == cell.number) {
                 let why = format!("cell {} was run in another part as well", cell.number);
-                return Err(why).usage_at(folder);
+                return Err(why).usage_at(dir);
             }
             all.cells.push(cell.clone());
         }
@@ -50,15 +50,15 @@ pub fn sweep(folders: &[PathBuf], runs: &Path) -> Result<Store> {
     let path;
     (path, all.resume) = new_folder(runs, "sweep", &first.name, first.seed, None);
     let store = Store::create(&path, &serde_yaml::to_string(&whole(spec))?, &all)?;
-    for ((part, _), folder) in parts.iter().zip(folders) {
-        let from = Store::at(folder);
-        // A run may have served several cells.
+    for ((part, _), dir) in parts.iter().zip(dirs) {
+        let from = Store::at(dir);
+        // One run may have measured several cells.
         let mut kept: BTreeMap<String, String> = BTreeMap::new();
         let mut keep_once = |run: &str| -> Result<String> {
             if let Some(known) = kept.get(run) {
                 return Ok(known.clone());
             }
-            let name = keep(folder, &path, run)?;
+            let name = copy_run(dir, &path, run)?;
             kept.insert(run.to_owned(), name.clone());
             Ok(name)
         };

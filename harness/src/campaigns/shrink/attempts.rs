@@ -1,4 +1,4 @@
-//! How candidates ended, kept in a file that grows by a line as each run ends.
+//! Records the outcome of each candidate run in an append-only file.
 
 use crate::exit::Result;
 use crate::spec::Spec;
@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 /// One run of a candidate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
-    /// What was run, with its schedule and its seed.
+    /// The spec that was run, including its schedule and seed.
     pub spec: Spec,
     pub ended: AttemptEnd,
-    /// The checks that proved a violation, or why there is no verdict.
+    /// The checks that found a violation, or the reason why there is no verdict.
     pub because: String,
-    /// The run's folder; absent if there was none to judge.
+    /// The run directory, or `None` if the run produced nothing to check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<PathBuf>,
 }
@@ -23,42 +23,42 @@ pub struct Attempt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AttemptEnd {
-    /// A check proved a violation that it also proved in the run that is shrunk.
+    /// A check that failed in the original run failed again.
     Failed,
-    /// Invalid, but by checks that found nothing in the run that is shrunk.
+    /// The run was invalid, but only in checks that had not failed in the original run.
     FailedOtherwise,
-    /// Valid, or nothing was proved.
+    /// The run was valid or inconclusive.
     Passed,
-    /// The run could not be made.
+    /// The run could not be executed.
     Broken,
 }
 
-/// When a candidate counts as failing.
+/// The criterion by which a candidate counts as failing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// It is run so often at the most...
+    /// Maximum number of runs of a candidate.
     pub repeats: u32,
-    /// ...and must fail so often.
+    /// Minimum number of these runs that must fail.
     pub least: u32,
 }
 
 impl Rule {
-    /// No fixed number: as many runs as the failure's frequency asks for.
+    /// Derives the number of runs from the observed failure rate instead of using a fixed number.
     pub const BY_FREQUENCY: Self = Self {
         repeats: 0,
         least: 0,
     };
 }
 
-/// Everything that was tried.
+/// All attempts so far.
 pub struct Attempts {
     lines: Lines<Attempt>,
-    /// Whether each run of a candidate failed, by its text.
+    /// Whether each run failed, keyed by the serialized candidate.
     failures: HashMap<String, Vec<bool>>,
     made: usize,
 }
 
-/// How often a candidate failed and was run.
+/// The numbers of failures and of runs of a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Count {
     pub failed: u32,
@@ -66,7 +66,7 @@ pub struct Count {
 }
 
 impl Attempts {
-    /// Opens the file, and reads what an earlier search left there.
+    /// Opens the file and loads the attempts of earlier searches.
     pub fn open(path: &Path) -> Result<Self> {
         let mut attempts = Self {
             lines: Lines::open(path.to_owned())?,
@@ -74,7 +74,7 @@ impl Attempts {
             made: 0,
         };
         for attempt in lines::read_lines::<Attempt>(path)?.items {
-            attempts.count_in(&attempt)?;
+            attempts.record(&attempt)?;
         }
         Ok(attempts)
     }
@@ -82,16 +82,16 @@ impl Attempts {
     pub fn append(&mut self, attempt: &Attempt) -> Result<()> {
         self.lines.append(attempt)?;
         self.lines.sync()?;
-        self.count_in(attempt)
+        self.record(attempt)
     }
 
-    /// Number of runs, those of earlier searches included.
+    /// Returns the number of runs, including those of earlier searches.
     pub fn made(&self) -> usize {
         self.made
     }
 
     pub fn count(&self, candidate: &Spec) -> Count {
-        Count::of(&self.failures(candidate))
+        Count::from_failures(&self.failures(candidate))
     }
 
     pub(super) fn failures(&self, candidate: &Spec) -> Vec<bool> {
@@ -101,7 +101,7 @@ impl Attempts {
             .unwrap_or_default()
     }
 
-    fn count_in(&mut self, attempt: &Attempt) -> Result<()> {
+    fn record(&mut self, attempt: &Attempt) -> Result<()> {
         let failures = self.failures.entry(key(&attempt.spec)?).or_default();
         failures.push(attempt.ended == AttemptEnd::Failed);
         self.made += 1;
@@ -110,14 +110,14 @@ impl Attempts {
 }
 
 impl Count {
-    pub(super) fn of(failures: &[bool]) -> Self {
+    pub(super) fn from_failures(failures: &[bool]) -> Self {
         Self {
             failed: failures.iter().filter(|failed| **failed).count() as u32,
             runs: failures.len() as u32,
         }
     }
 
-    /// Whether the candidate counts as failing; `None`: it must be run again to know.
+    /// Returns whether the candidate counts as failing, or `None` if more runs are needed to decide.
     pub fn fails(self, rule: Rule) -> Option<bool> {
         if self.failed >= rule.least {
             return Some(true);
@@ -131,7 +131,7 @@ fn key(spec: &Spec) -> Result<String> {
     Ok(serde_json::to_string(spec)?)
 }
 
-#[deprecated(note = "it is called AttemptEnd")]
+#[deprecated(note = "renamed to AttemptEnd")]
 pub type Ended = AttemptEnd;
 
 #[cfg(test)]
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_is_judged_as_soon_as_its_end_is_certain() {
+    fn a_candidate_is_decided_as_soon_as_its_outcome_is_certain() {
         let rule = Rule {
             repeats: 3,
             least: 2,
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_tried_is_known_to_the_next_search_even_if_the_last_line_is_torn() {
+    fn attempts_are_reloaded_even_if_the_last_line_is_torn() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("attempts.jsonl");
         let mut attempts = Attempts::open(&path).unwrap();

@@ -1,98 +1,107 @@
-//! What is run next, and how often: a rare failure needs more runs before a candidate can be given up. Pure.
+//! Decides which candidate to run next and how often. The rarer a failure is, the more runs it takes to reject a
+//! candidate. This module does no I/O.
 
 use super::attempts::{Count, Rule};
 use super::reduce::{Unanswered, reduce_by};
 use super::search::Why;
 use crate::spec::Spec;
 
-/// A frequency is measured until so many failures, or in so many runs.
-const FAILURES: u32 = 3;
-const MEASURED_IN: u32 = 20;
-/// The chance to see no failure of a candidate that fails as often as expected.
-const MISSED: f64 = 0.05;
-const REPEATS_LEAST: u32 = 3;
-const REPEATS_MOST: u32 = 30;
-/// Runs of the result.
-const STATED_OF: u32 = 10;
+/// The failure rate is estimated after this many failures, or after `MAX_ESTIMATE_RUNS` runs.
+const ESTIMATE_FAILURES: u32 = 3;
+const MAX_ESTIMATE_RUNS: u32 = 20;
+/// Accepted probability of seeing no failure in a candidate that fails at the expected rate.
+const MISS_PROBABILITY: f64 = 0.05;
+const MIN_REPEATS: u32 = 3;
+const MAX_REPEATS: u32 = 30;
+/// Number of runs of the final result, from which its failure rate is reported.
+const FINAL_RUNS: u32 = 10;
 
-pub(super) enum Turn {
+pub(super) enum NextStep {
     Run(Box<Unanswered>),
     End(Why, Box<Spec>),
 }
 
-/// On the low side. Later runs don't change it, so that no decision is taken back.
+/// Returns a conservative estimate of the failure rate. Later runs do not change it, so that no decision is ever
+/// revised.
 fn frequency(failures: &[bool]) -> Option<f64> {
-    let mut counts = (1..=failures.len()).map(|runs| Count::of(&failures[..runs]));
-    let count = counts.find(|count| count.failed == FAILURES || count.runs == MEASURED_IN)?;
+    let mut counts = (1..=failures.len()).map(|runs| Count::from_failures(&failures[..runs]));
+    let count = counts
+        .find(|count| count.failed == ESTIMATE_FAILURES || count.runs == MAX_ESTIMATE_RUNS)?;
     Some(f64::from(count.failed.max(1)) / f64::from(count.runs + 1))
 }
 
-/// Whether a candidate counts as failing. `frequency`: that of what it was made from.
+/// Returns whether a candidate counts as failing. `frequency` is the failure rate of `from`, the spec that it was
+/// derived from.
 fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) -> Option<bool> {
     let (kept, all) = (candidate.schedule.len(), from.schedule.len());
-    let (least, share) = match kept < all {
-        true => (1, kept as f64 / all as f64),
-        false => (2, 1.0),
+    let (least, share) = if kept < all {
+        (1, kept as f64 / all as f64)
+    } else {
+        (2, 1.0)
     };
     let repeats = match frequency {
-        // Smaller steps lead there too.
-        _ if share < 0.5 => REPEATS_LEAST,
-        Some(frequency) => (MISSED.ln() / (1.0 - frequency * share).ln()).ceil() as u32,
-        None => REPEATS_MOST,
+        // Large steps get few runs, because several smaller steps can reach the same result.
+        _ if share < 0.5 => MIN_REPEATS,
+        Some(frequency) => (MISS_PROBABILITY.ln() / (1.0 - frequency * share).ln()).ceil() as u32,
+        None => MAX_REPEATS,
     };
     count.fails(Rule {
-        repeats: repeats.clamp(REPEATS_LEAST, REPEATS_MOST),
+        repeats: repeats.clamp(MIN_REPEATS, MAX_REPEATS),
         least,
     })
 }
 
-/// `failures`: whether each run of a spec so far has failed.
-pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool>) -> Turn {
-    let count = |spec: &Spec| Count::of(&failures(spec));
+/// Returns the next step of the search. `failures` returns whether each past run of a spec failed.
+pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool>) -> NextStep {
+    let count = |spec: &Spec| Count::from_failures(&failures(spec));
     let again = |smallest: Spec, trial| {
-        Turn::Run(Box::new(Unanswered {
+        NextStep::Run(Box::new(Unanswered {
             candidate: smallest.clone(),
             smallest,
             trial,
         }))
     };
     let adapts = rule == Rule::BY_FREQUENCY;
-    let (of_base, stated_of) = match adapts {
-        true => (
+    let (base_rule, final_runs) = if adapts {
+        (
             Rule {
-                repeats: MEASURED_IN,
+                repeats: MAX_ESTIMATE_RUNS,
                 least: 1,
             },
-            STATED_OF,
-        ),
-        false => (rule, rule.repeats),
+            FINAL_RUNS,
+        )
+    } else {
+        (rule, rule.repeats)
     };
-    match count(base).fails(of_base) {
-        Some(false) => return Turn::End(Why::NotReproduced, base.clone().into()),
-        None => return again(base.clone(), "the run as it was"),
+    match count(base).fails(base_rule) {
+        Some(false) => return NextStep::End(Why::NotReproduced, base.clone().into()),
+        None => return again(base.clone(), "the original run"),
         Some(true) => {}
     }
-    let reduced = reduce_by(base, |from, candidate| match adapts {
-        true => fails(
-            from,
-            frequency(&failures(from)),
-            candidate,
-            count(candidate),
-        ),
-        false => count(candidate).fails(rule),
+    let reduced = reduce_by(base, |from, candidate| {
+        if adapts {
+            fails(
+                from,
+                frequency(&failures(from)),
+                candidate,
+                count(candidate),
+            )
+        } else {
+            count(candidate).fails(rule)
+        }
     });
-    let hangs_on_frequency = |run: &Unanswered| {
-        count(&run.candidate).runs >= REPEATS_LEAST && frequency(&failures(&run.smallest)).is_none()
+    let needs_frequency = |run: &Unanswered| {
+        count(&run.candidate).runs >= MIN_REPEATS && frequency(&failures(&run.smallest)).is_none()
     };
     match reduced {
-        Ok(smallest) if count(&smallest).runs >= stated_of => {
-            Turn::End(Why::Smallest, smallest.into())
+        Ok(smallest) if count(&smallest).runs >= final_runs => {
+            NextStep::End(Why::Smallest, smallest.into())
         }
-        Ok(smallest) => again(smallest, "the smallest once more"),
-        Err(run) if adapts && hangs_on_frequency(&run) => {
-            again(run.smallest, "how often the smallest fails")
+        Ok(smallest) => again(smallest, "confirming the smallest spec"),
+        Err(run) if adapts && needs_frequency(&run) => {
+            again(run.smallest, "measuring the failure rate")
         }
-        Err(run) => Turn::Run(run),
+        Err(run) => NextStep::Run(run),
     }
 }
 
@@ -101,7 +110,8 @@ mod tests {
     use super::*;
     use rand::RngExt;
 
-    /// Shrinks four kills, of which each brings the failure by this chance. The faults left, and the runs of the result.
+    /// Shrinks four kills, each of which triggers the failure with probability `chance`. Returns the number of
+    /// remaining faults and the number of runs of the result.
     fn shrunk(rule: Rule, chance: f64, seed: u64) -> (usize, usize) {
         let kills = [1, 2, 3, 4].map(|at| {
             format!(
@@ -114,29 +124,34 @@ mod tests {
         );
         let base = Spec::parse(&text, "test").unwrap();
         let mut rng = workloads::seed::stream(seed, "shrink");
-        let mut made = vec![(base.clone(), true)];
+        let mut runs_so_far = vec![(base.clone(), true)];
         loop {
             let failures = |spec: &Spec| {
-                Vec::from_iter(made.iter().filter(|run| run.0 == *spec).map(|run| run.1))
+                Vec::from_iter(
+                    runs_so_far
+                        .iter()
+                        .filter(|run| run.0 == *spec)
+                        .map(|run| run.1),
+                )
             };
             match next(&base, rule, failures) {
-                Turn::End(_, smallest) => {
+                NextStep::End(_, smallest) => {
                     return (smallest.schedule.len(), failures(&smallest).len());
                 }
-                Turn::Run(run) => {
+                NextStep::Run(run) => {
                     let failed = run
                         .candidate
                         .schedule
                         .iter()
                         .any(|_| rng.random_bool(chance));
-                    made.push((run.candidate, failed));
+                    runs_so_far.push((run.candidate, failed));
                 }
             }
         }
     }
 
     #[test]
-    fn a_rare_failure_comes_down_to_one_fault_where_three_repeats_stop_early() {
+    fn a_rare_failure_shrinks_to_one_fault_where_three_repeats_stop_early() {
         let to_one = |rule| {
             (0..40)
                 .filter(|seed| shrunk(rule, 0.05, *seed).0 == 1)

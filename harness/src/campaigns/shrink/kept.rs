@@ -1,4 +1,4 @@
-//! What shrinking takes from the folder of a run, and what it keeps below it.
+//! Reads the input of shrinking from a run directory, and stores the results in its `shrink` subdirectory.
 
 use super::search::in_words;
 use super::{Attempts, Search, Shrunk, Why};
@@ -12,13 +12,13 @@ use results::folder::replace;
 use results::suite::Smallest;
 use std::path::{Path, PathBuf};
 
-const FOLDER: &str = "shrink";
+const SHRINK_DIR: &str = "shrink";
 const RESULT: &str = "smallest.json";
 
-/// The spec of the run with its faults as they were planned, under a name of its own.
+/// Returns the spec of the run, with its planned faults as an explicit schedule and `-shrink` appended to its name.
 pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
     let run = Stored::read(folder)?.run;
-    // As a repeat reads it: with the description that the run has kept.
+    // Read the spec as a repeat would, with the store description that was saved with the run.
     let mut spec = Spec::read(&folder.spec())?;
     spec.seed = Some(run.seed);
     let checked = prepare::check(spec.clone(), binary.clone())?;
@@ -31,16 +31,16 @@ pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
     prepare::check(spec, binary)
 }
 
-/// What has been tried of this run.
+/// Opens the record of the attempts to shrink this run.
 pub fn attempts(run: &Path) -> Result<Attempts> {
-    let kept = run.join(FOLDER);
+    let kept = run.join(SHRINK_DIR);
     std::fs::create_dir_all(&kept).harness_at(&kept)?;
     Attempts::open(&kept.join("attempts.jsonl"))
 }
 
-/// Keeps the smallest spec, if any failed; says where.
+/// Saves the smallest spec, provided that it has failed at least once, and returns its path.
 pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
-    let spec = run.join(FOLDER).join("smallest.yaml");
+    let spec = run.join(SHRINK_DIR).join("smallest.yaml");
     if shrunk.reproduced.failed > 0 {
         write(&spec, &shrunk.smallest)?;
         let smallest = Smallest {
@@ -59,9 +59,9 @@ pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
     Ok(spec)
 }
 
-/// What was kept, if the run was shrunk.
+/// Returns the saved result, if the run has been shrunk.
 pub fn smallest(run: &Path) -> Option<Smallest> {
-    serde_json::from_slice(&std::fs::read(run.join(FOLDER).join(RESULT)).ok()?).ok()
+    serde_json::from_slice(&std::fs::read(run.join(SHRINK_DIR).join(RESULT)).ok()?).ok()
 }
 
 pub fn write(path: &Path, spec: &Spec) -> Result<()> {

@@ -1,8 +1,7 @@
-//! Makes a run that failed small: fewer faults, less time, less load, and it still fails.
+//! Shrinks a failing run to a smaller one that still fails: fewer faults, less time, less load.
 //!
-//! [`reduce()`] decides what to try, and is pure: it is told how the candidates so far ended and names the next
-//! one. [`attempts`] keeps how they ended, a line as each run ends, so that shrinking goes on where it was
-//! interrupted. [`search`] runs the candidates, [`kept`] has what came of it.
+//! [`reduce()`] is a pure function that chooses the next candidate from the outcomes so far. [`attempts`] records each
+//! outcome, so that an interrupted search can resume. [`search`] runs the candidates, and [`kept`] stores the result.
 
 pub mod attempts;
 mod frequency;
@@ -14,8 +13,8 @@ pub use attempts::{Attempt, AttemptEnd, Attempts};
 pub use reduce::{Unanswered, reduce};
 pub use search::{Search, SearchLimits, Shrunk, Why};
 
-#[deprecated(note = "it is called AttemptEnd")]
+#[deprecated(note = "renamed to AttemptEnd")]
 pub type Ended = AttemptEnd;
 
-#[deprecated(note = "it is called SearchLimits")]
+#[deprecated(note = "renamed to SearchLimits")]
 pub type Limits = SearchLimits;

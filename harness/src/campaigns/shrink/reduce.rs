@@ -1,60 +1,60 @@
-//! What to try next: a pure function of how earlier candidates ended.
+//! Chooses the next candidate, as a pure function of the outcomes of earlier candidates.
 //!
-//! This is delta debugging (Zeller and Hildebrandt 2002, "Simplifying and isolating failure-inducing input"), over
-//! the faults first and then over what loads the cluster. It is greedy: a candidate that fails takes the place of
-//! what it was made from. The end is a spec of which no single step makes one that fails: every fault that is left
-//! was tried without.
+//! This is delta debugging (Zeller and Hildebrandt 2002, "Simplifying and isolating failure-inducing input"), applied
+//! first to the faults and then to the load. It is greedy: a failing candidate replaces the spec that it was derived
+//! from. The result is 1-minimal: no single reduction of it fails, so removing each remaining fault has been tried.
 
 use crate::spec::{Size, Span, Spec};
 use itertools::Itertools;
 use nemesis::PlannedFault;
 use std::time::Duration;
 
-/// A run is not made shorter than this: a cluster needs its time to elect and to serve.
-const TIME_LEAST: Duration = Duration::from_secs(2);
-/// Time before the first fault, so that there is something to lose.
+/// Minimum duration of a run. A cluster needs some time to elect a leader and serve requests.
+const MIN_DURATION: Duration = Duration::from_secs(2);
+/// Time before the first fault, so that there is data to lose.
 const LEAD_MS: u64 = 1_000;
 /// Time after the last fault was healed.
 const TAIL_MS: u64 = 1_000;
-/// Faults are moved only if this is won by it.
-const WORTHWHILE_MS: u64 = 500;
-const CLIENTS_LEAST: usize = 2;
-const RATE_LEAST: u64 = 20;
-const FAULT_LEAST_MS: u64 = 200;
+/// Faults are moved only if that saves at least this much time.
+const MIN_SAVING_MS: u64 = 500;
+const MIN_CLIENTS: usize = 2;
+const MIN_RATE: u64 = 20;
+const MIN_FAULT_MS: u64 = 200;
 
-/// The candidate whose end must be known before the search can go on.
+/// A candidate whose outcome is needed before the search can continue.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unanswered {
     pub candidate: Spec,
-    /// The smallest so far that is known to fail.
+    /// The smallest spec that is known to fail so far.
     pub smallest: Spec,
-    /// In words, what the candidate leaves out.
+    /// Description of the reduction that produced the candidate.
     pub trial: &'static str,
 }
 
-/// What is left out, and the candidates that are one step smaller than a spec, the most daring first.
+/// The description of a reduction, and a function that returns the candidates one step smaller than a spec, smallest
+/// first.
 type Reduction = (&'static str, fn(&Spec) -> Vec<Spec>);
 
-/// In the order of what they save for all that follow.
+/// The reductions, ordered by how much time they save in all later runs.
 const REDUCTIONS: &[Reduction] = &[
     ("less time", less_time),
     ("fewer faults", fewer_faults),
     ("faults closer together", closer),
     ("fewer workloads", fewer_workloads),
-    ("nothing written before", no_prefill),
-    ("no writes in the background", no_background),
+    ("no prefill", no_prefill),
+    ("no background writes", no_background),
     ("fewer clients", fewer_clients),
     ("a lower rate", lower_rate),
     ("shorter faults", shorter_faults),
 ];
 
-/// The smallest spec that can be reached from `base`, which is known to fail. `fails` tells what is known of a
-/// candidate.
+/// Returns the smallest failing spec that is reachable from `base`, which is known to fail. `fails` returns whether a
+/// candidate fails, or `None` if that is not known yet.
 pub fn reduce(base: &Spec, fails: impl Fn(&Spec) -> Option<bool>) -> Result<Spec, Box<Unanswered>> {
     reduce_by(base, |_, candidate| fails(candidate))
 }
 
-/// As [`reduce`]; `fails` is also told what the candidate was made from, first.
+/// Like [`reduce`], but `fails` also receives, as its first argument, the spec that the candidate was derived from.
 pub(super) fn reduce_by(
     base: &Spec,
     fails: impl Fn(&Spec, &Spec) -> Option<bool>,
@@ -96,13 +96,14 @@ fn first_failing(
     Ok(None)
 }
 
-/// A spec with these faults and no others. Without any, nothing may be drawn from the seed either.
+/// Returns a spec with exactly these faults. An empty schedule also clears `nemesis`, so that the seed adds no faults.
 fn with_faults(spec: &Spec, schedule: Vec<PlannedFault>) -> Spec {
-    let nemesis = match schedule.is_empty() {
-        true => Vec::new(),
-        false => spec.nemesis.clone(),
+    let nemesis = if schedule.is_empty() {
+        Vec::new()
+    } else {
+        spec.nemesis.clone()
     };
-    // A rule of the load follows its fault, or goes with it.
+    // A load rule is renumbered with its fault, or removed with it.
     let mut load = spec.load.clone();
     load.retain_mut(|rule| {
         let Some(during) = rule.during else {
@@ -129,12 +130,12 @@ fn ends_ms(fault: &PlannedFault) -> u64 {
     fault.start_ms + fault.duration_ms
 }
 
-/// Half of the time, then three quarters, each with the faults that begin in it.
+/// Tries half of the duration, then three quarters, each with the faults that start within it.
 fn less_time(spec: &Spec) -> Vec<Spec> {
     [(1, 2), (3, 4)]
         .into_iter()
         .map(|(part, of)| whole_seconds(spec.time.0 * part / of))
-        .filter(|time| *time >= TIME_LEAST && *time < spec.time.0)
+        .filter(|time| *time >= MIN_DURATION && *time < spec.time.0)
         .map(|time| {
             let begun = |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
             let faults = spec.schedule.iter().filter(begun).cloned().collect();
@@ -146,7 +147,7 @@ fn less_time(spec: &Spec) -> Vec<Spec> {
         .collect()
 }
 
-/// None, then parts of the schedule, then the schedule without a part; parts of half its length first.
+/// Tries no faults, then chunks of the schedule and their complements. The chunk size starts at half of the schedule.
 fn fewer_faults(spec: &Spec) -> Vec<Spec> {
     let count = spec.schedule.len();
     if count == 0 {
@@ -168,7 +169,7 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
         parts = (parts * 2).min(count);
     }
     chosen.retain(|numbers| numbers.len() < count);
-    // The sort is stable: of equal length, the coarser cut stays first.
+    // The sort is stable, so among candidates of equal length the coarser partition comes first.
     chosen.sort_by_key(Vec::len);
     chosen
         .into_iter()
@@ -180,7 +181,7 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
         .collect()
 }
 
-/// Each fault as early as the one before it lets it be, and an end soon after the last.
+/// Moves each fault as early as the previous one allows, and ends the run soon after the last.
 fn closer(spec: &Spec) -> Vec<Spec> {
     let (mut free_from, mut ended, mut earlier) = (LEAD_MS, 0, 0);
     let moved: Vec<_> = spec
@@ -204,18 +205,19 @@ fn closer(spec: &Spec) -> Vec<Spec> {
     let Some(last) = moved.iter().map(ends_ms).max() else {
         return Vec::new();
     };
-    let time = whole_seconds(Duration::from_millis(last + TAIL_MS)).max(TIME_LEAST);
-    let won = spec.time.0.saturating_sub(time);
-    match won >= Duration::from_millis(WORTHWHILE_MS) {
-        true => vec![Spec {
+    let time = whole_seconds(Duration::from_millis(last + TAIL_MS)).max(MIN_DURATION);
+    let saved = spec.time.0.saturating_sub(time);
+    if saved >= Duration::from_millis(MIN_SAVING_MS) {
+        vec![Spec {
             time: Span(time),
             ..with_faults(spec, moved)
-        }],
-        false => Vec::new(),
+        }]
+    } else {
+        Vec::new()
     }
 }
 
-/// Each alone.
+/// Tries each workload alone, then all workloads but one.
 fn fewer_workloads(spec: &Spec) -> Vec<Spec> {
     let all = 0..spec.workloads.len();
     let alone = |at| {
@@ -241,47 +243,48 @@ fn no_background(spec: &Spec) -> Vec<Spec> {
 }
 
 fn fewer_clients(spec: &Spec) -> Vec<Spec> {
-    fractions(spec.clients as u64, CLIENTS_LEAST as u64)
+    fractions(spec.clients as u64, MIN_CLIENTS as u64)
         .map(|clients| changed(spec, |spec| spec.clients = clients as usize))
         .collect()
 }
 
 fn lower_rate(spec: &Spec) -> Vec<Spec> {
-    fractions(spec.rate, RATE_LEAST)
+    fractions(spec.rate, MIN_RATE)
         .map(|rate| changed(spec, |spec| spec.rate = rate))
         .collect()
 }
 
-/// All of them half as long.
+/// Halves the duration of every fault.
 fn shorter_faults(spec: &Spec) -> Vec<Spec> {
     let faults: Vec<_> = spec
         .schedule
         .iter()
         .map(|fault| PlannedFault {
             duration_ms: (fault.duration_ms / 2)
-                .max(FAULT_LEAST_MS)
+                .max(MIN_FAULT_MS)
                 .min(fault.duration_ms),
             ..fault.clone()
         })
         .collect();
-    match faults == spec.schedule {
-        true => Vec::new(),
-        false => vec![with_faults(spec, faults)],
+    if faults == spec.schedule {
+        Vec::new()
+    } else {
+        vec![with_faults(spec, faults)]
     }
 }
 
-/// A quarter and a half of a number, where that is no less than `least`.
-fn fractions(number: u64, least: u64) -> impl Iterator<Item = u64> {
+/// Returns a quarter and a half of `number`, omitting values below `min`.
+fn fractions(number: u64, min: u64) -> impl Iterator<Item = u64> {
     [number / 4, number / 2]
         .into_iter()
-        .filter(move |smaller| *smaller >= least && *smaller < number)
+        .filter(move |smaller| *smaller >= min && *smaller < number)
 }
 
 fn whole_seconds(time: Duration) -> Duration {
     Duration::from_secs(time.as_millis().div_ceil(1_000) as u64)
 }
 
-/// A copy of a spec with one change.
+/// Returns a copy of a spec with one change applied.
 fn changed(spec: &Spec, change: impl FnOnce(&mut Spec)) -> Spec {
     let mut spec = spec.clone();
     change(&mut spec);

@@ -1,7 +1,7 @@
-//! Runs the candidates until nothing smaller fails, or the time is up.
+//! Runs candidates until no smaller one fails or the time is up.
 
 use super::attempts::{Attempt, AttemptEnd, Attempts, Count, Rule};
-use super::frequency::{Turn, next};
+use super::frequency::{NextStep, next};
 use crate::campaigns::{Unmade, expected_time};
 use crate::exit::{Failure, Result};
 use crate::run::session::Session;
@@ -16,62 +16,62 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A search for a smaller run.
+/// A search for a smaller failing run.
 pub struct Search {
-    /// The run to shrink, with its faults as a schedule and its seed.
+    /// The spec of the run to shrink, with its seed and an explicit fault schedule.
     pub base: Spec,
-    /// The checks that proved its violation.
+    /// The checks that failed in the original run.
     pub checks: BTreeSet<String>,
     pub limits: SearchLimits,
-    /// The system's program, if not the one that this program carries.
+    /// Path of the server executable, if it is not the built-in one.
     pub binary: Option<PathBuf>,
-    /// Folder that keeps the runs.
+    /// Directory in which the candidate runs are stored.
     pub runs: PathBuf,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
     pub rule: Rule,
-    /// No run is begun that would not end within this.
+    /// Time budget. A run starts only if it is expected to finish within it.
     pub time: Duration,
 }
 
-/// What a search came to.
+/// The result of a search.
 #[derive(Clone, Debug, Serialize)]
 pub struct Shrunk {
     pub ended: Why,
-    /// The smallest spec that is known to fail; what was begun with if that never failed again.
+    /// The smallest spec that is known to fail, or the original spec if the failure did not reproduce.
     pub smallest: Spec,
-    /// How often that one failed.
+    /// How often the smallest spec failed.
     pub reproduced: Count,
-    /// Runs that were made, by earlier searches too.
+    /// Total number of runs, including those of earlier searches.
     pub runs: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Why {
-    /// No single step leads to a smaller one that fails.
+    /// No single reduction of the result fails.
     Smallest,
     TimeIsUp,
     Interrupted,
-    /// The run itself did not fail again, so nothing can be said of smaller ones.
+    /// The original run did not fail again, so smaller ones were not tried.
     NotReproduced,
 }
 
 impl Search {
-    /// Goes on from what `attempts` holds.
+    /// Runs the search, resuming from `attempts`.
     pub async fn run(&self, session: &Session, attempts: &mut Attempts) -> Result<Shrunk> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut unmade = Unmade::default();
         let rule = self.limits.rule;
         let (ended, smallest) = loop {
             let (candidate, smallest, trial) =
                 match next(&self.base, rule, |spec| attempts.failures(spec)) {
-                    Turn::Run(run) => (run.candidate, run.smallest, run.trial),
-                    Turn::End(why, smallest) => break (why, *smallest),
+                    NextStep::Run(run) => (run.candidate, run.smallest, run.trial),
+                    NextStep::End(why, smallest) => break (why, *smallest),
                 };
-            if begun.elapsed() + expected_time(&candidate) > self.limits.time {
+            if started.elapsed() + expected_time(&candidate) > self.limits.time {
                 break (Why::TimeIsUp, smallest);
             }
             let count = attempts.count(&candidate);
@@ -82,7 +82,7 @@ impl Search {
             ));
             let attempt = self.attempt(session, candidate).await?;
             if session.interrupt().happened() {
-                // A run that was cut short tells nothing.
+                // An interrupted run is inconclusive.
                 break (Why::Interrupted, smallest);
             }
             let failed = count.failed + u32::from(attempt.ended == AttemptEnd::Failed);
@@ -93,7 +93,7 @@ impl Search {
             ));
             if unmade.is_too_much(attempt.ended != AttemptEnd::Broken) {
                 return Err(Failure::harness(format!(
-                    "{unmade}; the last: {}",
+                    "{unmade}; last error: {}",
                     attempt.because
                 )));
             }
@@ -114,15 +114,15 @@ impl Search {
             .await;
         let (ended, because, run) = match judged {
             Ok(judged) => {
-                let (ended, because) = self.judge(&judged.results);
+                let (ended, because) = self.classify(&judged.results);
                 remove_data(judged.folder.path())?;
                 (ended, because, Some(judged.folder.path().to_owned()))
             }
-            // A fault may refer to one that was left out.
+            // The candidate is malformed, for example because a fault refers to one that was removed.
             Err(failure @ Failure::Usage(_)) if candidate != self.base => {
-                (AttemptEnd::Passed, format!("is no test: {failure}"), None)
+                (AttemptEnd::Passed, format!("invalid spec: {failure}"), None)
             }
-            // What the user got wrong stays wrong.
+            // Retrying does not fix a usage error.
             Err(failure @ Failure::Usage(_)) => return Err(failure),
             Err(failure) => (AttemptEnd::Broken, failure.to_string(), None),
         };
@@ -134,7 +134,7 @@ impl Search {
         })
     }
 
-    fn judge(&self, results: &Results) -> (AttemptEnd, String) {
+    fn classify(&self, results: &Results) -> (AttemptEnd, String) {
         let invalid = invalid_checks(results);
         let names = invalid.iter().cloned().join(", ");
         if !self.checks.is_disjoint(&invalid) {
@@ -143,7 +143,7 @@ impl Search {
         match results.valid {
             Validity::Invalid => (
                 AttemptEnd::FailedOtherwise,
-                format!("fails otherwise: {names}"),
+                format!("fails other checks: {names}"),
             ),
             _ => (
                 AttemptEnd::Passed,
@@ -153,7 +153,7 @@ impl Search {
     }
 }
 
-/// The checks that proved a violation.
+/// Returns the names of the checks that found a violation.
 pub fn invalid_checks(results: &Results) -> BTreeSet<String> {
     results
         .checks
@@ -163,7 +163,7 @@ pub fn invalid_checks(results: &Results) -> BTreeSet<String> {
         .collect()
 }
 
-/// The size of a run, in words.
+/// Describes the size of a run.
 pub fn in_words(spec: &Spec) -> String {
     format!(
         "{}, {}, {} clients, {} ops/s, {}",
@@ -175,5 +175,5 @@ pub fn in_words(spec: &Spec) -> String {
     )
 }
 
-#[deprecated(note = "it is called SearchLimits")]
+#[deprecated(note = "renamed to SearchLimits")]
 pub type Limits = SearchLimits;

@@ -1,4 +1,4 @@
-//! How often the known bugs of a suite were found, and their controls were valid, over all its nights.
+//! The scoreboard of known bugs: how often each was found, and how often its control was valid, over all suite runs.
 
 use super::{Suite, Test, releases};
 use crate::exit::{Failure, Result};
@@ -14,11 +14,11 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-/// What a test is known to find.
+/// The known violation that a test is expected to find.
 #[derive(Clone, Debug, Serialize)]
 pub struct Known {
     pub what: String,
-    /// Its makers document it.
+    /// Whether the store's authors document this behavior.
     pub trade_off: bool,
     pub by: Option<String>,
     pub source: Option<String>,
@@ -37,23 +37,23 @@ struct Row {
     known: Known,
     found: Tally,
     control: Option<Tally>,
-    /// What the control has otherwise.
+    /// The differences between the control and the test.
     changed: Vec<String>,
 }
 
 #[derive(Default, Serialize)]
 struct Tally {
     runs: usize,
-    /// They found the bug, or were valid as a control.
+    /// Runs that found the bug or, for a control, were valid.
     passed: usize,
-    /// They proved nothing, or could not be made.
+    /// Runs that were inconclusive or could not be executed.
     undecided: usize,
-    /// Of a whole run that passed, with deployment and checks.
+    /// Median duration of a passing run, including deployment and checks.
     median_s: Option<f64>,
     releases: BTreeSet<String>,
 }
 
-/// The name of a test's control.
+/// Returns the name of a test's control.
 pub fn control_of(test: &str) -> String {
     format!("{test}-control")
 }
@@ -79,8 +79,8 @@ fn version(run: &Path) -> Option<String> {
 }
 
 impl Tally {
-    /// Of the runs with the spec and the release that the test has now.
-    fn of(test: &Test, nights: &[(Night, Plan, Vec<Run>)]) -> Self {
+    /// Counts the runs that used the test's current spec and release.
+    fn from_history(test: &Test, nights: &[(Night, Plan, Vec<Run>)]) -> Self {
         let (mut tally, mut seconds) = (Self::default(), Vec::new());
         for (night, plan, runs) in nights {
             let planned = plan
@@ -97,7 +97,7 @@ impl Tally {
             {
                 let version = version(&night.path().join(&run.run));
                 if let (Some(version), Some(release)) = (&version, &test.release)
-                    && !releases::is_of(version, release)
+                    && !releases::matches_release(version, release)
                 {
                     continue;
                 }
@@ -125,7 +125,7 @@ impl Tally {
         }
     }
 
-    fn said(&self) -> String {
+    fn describe(&self) -> String {
         match (self.runs, self.undecided) {
             (0, _) => "not run".to_owned(),
             (runs, 0) => format!("{} of {runs}", self.passed),
@@ -159,10 +159,10 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
 }
 
 impl Board {
-    /// `place`: the folder of the suite's nights.
-    pub fn read(suite: &Suite, place: &Path) -> Result<Self> {
+    /// Reads the scoreboard from `dir`, the directory that holds the suite runs.
+    pub fn read(suite: &Suite, dir: &Path) -> Result<Self> {
         let mut nights = Vec::new();
-        for folder in store::nights(place)? {
+        for folder in store::nights(dir)? {
             let night = Night::at(&folder);
             let (plan, runs) = (night.header()?, night.lines()?);
             nights.push((night, plan, runs));
@@ -175,8 +175,8 @@ impl Board {
             Some(Row {
                 known: test.known.clone()?,
                 test: test.name().to_owned(),
-                found: Tally::of(test, &nights),
-                control: control.map(|control| Tally::of(control, &nights)),
+                found: Tally::from_history(test, &nights),
+                control: control.map(|control| Tally::from_history(control, &nights)),
                 changed: control
                     .map(|control| changed(test, control))
                     .unwrap_or_default(),
@@ -214,8 +214,8 @@ impl Board {
             })
             .wide(false)
             .text("release", |row| row.found.releases.iter().join(", "))
-            .number("found in", |row| row.found.said())
-            .number("a run takes", |row| {
+            .number("found in", |row| row.found.describe())
+            .number("run time", |row| {
                 row.found
                     .median_s
                     .map(|time| format!("{time:.0} s"))
@@ -223,7 +223,10 @@ impl Board {
             })
             .text("control", |row| row.changed.join(", "))
             .number("valid in", |row| {
-                row.control.as_ref().map(Tally::said).unwrap_or_default()
+                row.control
+                    .as_ref()
+                    .map(Tally::describe)
+                    .unwrap_or_default()
             })
         };
         let found = self.rows.iter().filter(|row| row.found.passed > 0).count();

@@ -1,8 +1,8 @@
-//! What runs next. Pure: it is told what has run and how much time is left.
+//! Chooses the next run of a suite from the runs so far and the remaining time. This module does no I/O.
 //!
-//! First the reruns of a violation just found, then the seeds that failed in earlier nights, then what is planned:
-//! every test once before any test twice, so that a night that is cut short has seen all of them. With a budget
-//! of time it is the test that has been run least, over all nights, with a seed that has been run least.
+//! Reruns of a new violation come first, then the seeds that failed in earlier suite runs, then the planned runs. Every
+//! test runs once before any test runs twice, so that an interrupted suite run has still covered all tests. With a time
+//! budget, the next run uses the test and the seed that have been run least often over all suite runs.
 
 use super::spec::{Seeds, Suite, Test};
 use crate::campaigns::expected_time;
@@ -11,47 +11,47 @@ use results::suite::{Because, Ended, Plan, Run};
 use std::collections::HashSet;
 use std::time::Duration;
 
-/// So many of the latest runs of a test tell how long the next may take.
-const LATEST: usize = 20;
-/// Only so many seeds of a test are run again: a build that fails always must not take the whole night for it.
+/// Number of recent runs of a test from which the duration of the next one is estimated.
+const RECENT_RUNS: usize = 20;
+/// Maximum number of seeds per test that are rerun, so that a build that always fails does not use up all the time.
 pub const RERUN_SEEDS: usize = 3;
 
-/// A run to make.
+/// The run to execute next.
 #[derive(Clone, Debug, PartialEq)]
 pub struct NextRun {
-    /// Place in the suite's tests.
+    /// Index into the suite's tests.
     pub test: usize,
     pub seed: u64,
     pub because: Because,
 }
 
-/// What is known when something is to be chosen.
+/// The state from which the next run is chosen.
 pub struct Standing<'a> {
     pub suite: &'a Suite,
     pub plan: &'a Plan,
-    /// Of this night.
+    /// The runs so far in this suite run.
     pub made: &'a [Run],
-    /// So many of these were made by earlier commands: what was broken then is made again.
+    /// How many of `made` predate the current invocation. The broken ones among them are retried.
     pub earlier: usize,
-    /// Of all nights, this one included.
+    /// The runs of all suite runs, including this one.
     pub history: &'a [Run],
-    /// Until the budget is used up; none: there is no budget.
+    /// The remaining time budget, or `None` if there is no budget.
     pub left: Option<Duration>,
 }
 
 impl Standing<'_> {
-    /// The next run; none: the night is through, or nothing that is left would end in time.
+    /// Returns the next run, or `None` if the suite run is complete or no remaining run fits in the budget.
     pub fn next(&self) -> Option<NextRun> {
         let fits = |next: &NextRun| self.fits(next.test);
-        let seldom = self.seldom_run();
+        let rarest = self.least_run();
         self.reruns()
             .chain(self.corpus())
             .chain(self.planned())
-            .chain(seldom)
+            .chain(rarest)
             .find(fits)
     }
 
-    /// How long a run of the test may take: what its spec says, or the longest of late.
+    /// Estimates the duration of a run of the test. See [`takes`].
     pub fn takes(&self, test: usize) -> Duration {
         takes(&self.suite.tests[test], self.history)
     }
@@ -74,8 +74,8 @@ impl Standing<'_> {
                 other.because == Because::Rerun
                     && (&other.test, other.seed) == (&run.test, run.seed)
             });
-            let due = seen[test] <= RERUN_SEEDS && again.count() < self.plan.reruns as usize;
-            due.then_some(NextRun {
+            let pending = seen[test] <= RERUN_SEEDS && again.count() < self.plan.reruns as usize;
+            pending.then_some(NextRun {
                 test,
                 seed: run.seed,
                 because: Because::Rerun,
@@ -86,12 +86,12 @@ impl Standing<'_> {
     fn corpus(&self) -> impl Iterator<Item = NextRun> {
         let tests = self.plan.tests.iter();
         let seeds = tests.flat_map(|test| test.corpus.iter().map(|seed| (&test.name, *seed)));
-        seeds.filter_map(|(name, seed)| self.due(name, seed, Because::Corpus))
+        seeds.filter_map(|(name, seed)| self.pending(name, seed, Because::Corpus))
     }
 
     fn planned(&self) -> impl Iterator<Item = NextRun> {
         let rounds = match self.left {
-            // Chosen by what was run least instead.
+            // With a budget, `least_run` chooses the runs instead.
             Some(_) => 0,
             None => {
                 let seeds = self.plan.tests.iter().map(|test| test.seeds.len());
@@ -101,12 +101,12 @@ impl Standing<'_> {
         (0..rounds).flat_map(move |round| {
             let tests = self.plan.tests.iter();
             tests.filter_map(move |test| {
-                self.due(&test.name, *test.seeds.get(round)?, Because::Planned)
+                self.pending(&test.name, *test.seeds.get(round)?, Because::Planned)
             })
         })
     }
 
-    fn due(&self, test: &str, seed: u64, because: Because) -> Option<NextRun> {
+    fn pending(&self, test: &str, seed: u64, because: Because) -> Option<NextRun> {
         let made = self.made.iter().enumerate().any(|(at, run)| {
             (run.test.as_str(), run.seed, run.because) == (test, seed, because)
                 && !(run.ended == Ended::Broken && at < self.earlier)
@@ -119,8 +119,8 @@ impl Standing<'_> {
         })
     }
 
-    /// All tests, that with the fewest runs first; for a budget only.
-    fn seldom_run(&self) -> Vec<NextRun> {
+    /// Returns a run for each test, ordered by how often the test has run. Empty unless there is a time budget.
+    fn least_run(&self) -> Vec<NextRun> {
         if self.left.is_none() {
             return Vec::new();
         }
@@ -128,13 +128,13 @@ impl Standing<'_> {
             .sorted_by_key(|test| self.runs_of(*test).count())
             .map(|test| NextRun {
                 test,
-                seed: self.seldom_run_seed(test),
+                seed: self.least_run_seed(test),
                 because: Because::Planned,
             })
             .collect()
     }
 
-    fn seldom_run_seed(&self, test: usize) -> u64 {
+    fn least_run_seed(&self, test: usize) -> u64 {
         match &self.suite.tests[test].seeds {
             Seeds::These(seeds) => {
                 let times = |seed| self.runs_of(test).filter(|run| run.seed == seed).count();
@@ -144,7 +144,7 @@ impl Standing<'_> {
             Seeds::Derived(_) => {
                 let derived = |n| self.suite.tests[test].derived(self.plan.seed, n);
                 let used: HashSet<u64> = self.runs_of(test).map(|run| run.seed).collect();
-                // One more candidate than seeds: at least one of them never ran.
+                // There is one more candidate than used seeds, so at least one candidate is unused.
                 let mut candidates = (0..=used.len() as u64).map(derived);
                 let fresh = candidates.find(|seed| !used.contains(seed));
                 fresh.unwrap_or_else(|| derived(0))
@@ -164,20 +164,20 @@ impl Standing<'_> {
     }
 }
 
-/// How long a run of a test may take.
+/// Estimates the duration of a run of a test: its nominal duration or its longest recent run, whichever is longer.
 pub fn takes(test: &Test, history: &[Run]) -> Duration {
     let nominal = expected_time(&test.spec);
-    let of_test = history.iter().rev().filter(|run| {
+    let test_runs = history.iter().rev().filter(|run| {
         run.test == test.name() && matches!(run.ended, Ended::Valid | Ended::Invalid)
     });
-    let longest = of_test
-        .take(LATEST)
+    let longest = test_runs
+        .take(RECENT_RUNS)
         .filter_map(|run| Duration::try_from_secs_f64(run.took_s).ok())
         .max();
     nominal.max(longest.unwrap_or_default())
 }
 
-#[deprecated(note = "it is called NextRun")]
+#[deprecated(note = "renamed to NextRun")]
 pub type Next = NextRun;
 
 #[cfg(test)]
@@ -224,12 +224,12 @@ mod tests {
         }
     }
 
-    /// Plays a night in which everything ends as told; gives `test seed reason` of each run.
+    /// Simulates a suite run whose outcomes are given by `ended`. Returns `test seed reason` for each run.
     fn night(corpus: &[u64], left: Option<u64>, ended: impl Fn(&NextRun) -> Ended) -> Vec<String> {
         let suite = suite();
         let plan = plan(&suite, corpus);
         let mut made: Vec<Run> = Vec::new();
-        let mut told = Vec::new();
+        let mut log = Vec::new();
         loop {
             let spent = 16 * made.len() as u64;
             let standing = Standing {
@@ -241,16 +241,16 @@ mod tests {
                 left: left.map(|left| Duration::from_secs(left.saturating_sub(spent))),
             };
             let Some(next) = standing.next() else {
-                return told;
+                return log;
             };
             let name = suite.tests[next.test].name();
             let seed = match next.seed {
                 small @ 0..100 => small.to_string(),
                 derived => format!("#{}", derived - suite.tests[next.test].derived(1, 0)),
             };
-            told.push(format!("{name} {seed} {:?}", next.because).to_lowercase());
+            log.push(format!("{name} {seed} {:?}", next.because).to_lowercase());
             made.push(run(name, next.seed, next.because, ended(&next)));
-            assert!(made.len() < 50, "{told:?}");
+            assert!(made.len() < 50, "{log:?}");
         }
     }
 
@@ -270,18 +270,18 @@ mod tests {
 
     #[test]
     fn seeds_that_failed_before_come_first() {
-        let told = night(&[77], None, |_| Ended::Valid);
-        assert_eq!(told[..2], ["b 77 corpus", "a #0 planned"]);
+        let log = night(&[77], None, |_| Ended::Valid);
+        assert_eq!(log[..2], ["b 77 corpus", "a #0 planned"]);
     }
 
     #[test]
-    fn a_violation_is_run_again_at_once_and_only_so_often() {
-        let told = night(&[], None, |next| match next.seed {
+    fn a_violation_is_rerun_immediately_and_a_limited_number_of_times() {
+        let log = night(&[], None, |next| match next.seed {
             5 => Ended::Invalid,
             _ => Ended::Valid,
         });
         assert_eq!(
-            told[2..],
+            log[2..],
             [
                 "c 5 planned",
                 "c 5 rerun",
@@ -293,11 +293,11 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_takes_what_was_run_least_and_begins_nothing_that_would_not_end() {
+    fn a_budget_picks_the_least_run_test_and_starts_only_runs_that_fit() {
         // Each run takes 16 s.
-        let told = night(&[], Some(16 * 5 + 15), |_| Ended::Valid);
+        let log = night(&[], Some(16 * 5 + 15), |_| Ended::Valid);
         assert_eq!(
-            told,
+            log,
             [
                 "a #0 planned",
                 "b #0 planned",
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_nights_count_for_a_budget() {
+    fn earlier_suite_runs_count_when_choosing_under_a_budget() {
         let suite = suite();
         let plan = plan(&suite, &[]);
         let mut history = Vec::new();
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_broken_is_made_again_when_the_night_goes_on() {
+    fn a_broken_run_is_retried_on_resume() {
         let suite = suite();
         let plan = plan(&suite, &[]);
         let first = suite.tests[0].derived(1, 0);
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_that_took_long_of_late_is_expected_to_again() {
+    fn a_recent_slow_run_raises_the_time_estimate() {
         let suite = suite();
         let slow = Run {
             took_s: 40.0,

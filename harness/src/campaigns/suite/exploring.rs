@@ -1,9 +1,10 @@
-//! Tests that are explorations. Each counts as one run of its night, and continues the coverage of the test's last one.
+//! Runs the tests of a suite that are explorations. Each counts as one run, and continues from the coverage of the
+//! test's previous exploration.
 //!
-//! An exploration reproduces and reduces its own findings, so the night neither reruns nor shrinks it.
+//! An exploration reproduces and reduces its own findings, so the suite neither reruns nor shrinks it.
 //!
-//! With `finds`, it has to rediscover a known bug. It then starts without earlier coverage, reduces nothing, and ends as soon as
-//! that check has proved a violation, so that its time is the time to the finding.
+//! With `finds`, it has to rediscover a known bug. It then starts without earlier coverage, reduces nothing, and stops
+//! as soon as that check finds a violation, so that its duration is the time to the finding.
 
 use super::runner::expect_violation;
 use super::spec::Test;
@@ -19,7 +20,7 @@ use results::explore::{Store, Summary};
 use results::suite::{Night, Run, store};
 use std::path::{Path, PathBuf};
 
-/// Explores with the seed of `run`, or resumes the exploration that the night was interrupted in, and records the result in `run`.
+/// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`.
 pub async fn explore(
     session: &Session,
     night: &Night,
@@ -74,7 +75,7 @@ pub async fn explore(
     Ok(())
 }
 
-/// Returns the verdict of the first round in which this check has proved a violation.
+/// Returns the verdict of the first round in which this check found a violation.
 fn violation_of(check: &str, summary: &Summary, directory: &Path) -> Option<Verdict> {
     let mut invalid =
         (summary.rounds.iter()).filter(|round| round.valid == Some(Validity::Invalid));
@@ -95,7 +96,7 @@ pub fn remove_data_of_findings(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the newest exploration of a test that can be read, from this night or an earlier one.
+/// Returns the newest readable exploration of a test, from this suite run or an earlier one.
 fn latest(night: &Night, test: &str) -> Result<Option<(Store, Summary)>> {
     let nights = store::nights(night.path().parent().unwrap_or(night.path()))?;
     Ok(nights.iter().rev().find_map(|night| {

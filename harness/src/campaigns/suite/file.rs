@@ -1,4 +1,4 @@
-//! The file of a suite, resolved into its tests. What is wrong is refused by file and field.
+//! Parses a suite file and expands it into tests. Errors name the file and the field.
 
 use super::board::{Known, control_of};
 use super::spec::{Overrides, Seeds, Suite, Test};
@@ -53,7 +53,7 @@ impl Default for Document {
     }
 }
 
-/// What a test of the list has besides fields of a test spec.
+/// The fields of a suite's test entry that are not part of a test spec.
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct Extras {
@@ -88,7 +88,7 @@ impl Extras {
     }
 }
 
-/// Their names.
+/// The field names of [`Extras`].
 const EXTRAS: [&str; 16] = [
     "name",
     "repeats",
@@ -107,11 +107,11 @@ const EXTRAS: [&str; 16] = [
     "by",
     "source",
 ];
-const REPEATS_MOST: u32 = 10_000;
-/// More combinations than anyone means to run.
-const COMBINATIONS_MOST: usize = 1_000;
+const MAX_REPEATS: u32 = 10_000;
+/// A larger matrix is almost certainly a mistake.
+const MAX_COMBINATIONS: usize = 1_000;
 
-/// Reads a suite that came from `origin`.
+/// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
 pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Error> {
     let yaml = yaml::Document::new(text, origin)?;
     let file = File {
@@ -121,16 +121,16 @@ pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Er
         origin: Path::new(origin),
     };
     let mut tests = file.tests()?;
-    file.keep_wanted(&mut tests)?;
-    let left_out = file.leave_out_missing(&mut tests)?;
+    file.retain_selected(&mut tests)?;
+    let left_out = file.skip_missing(&mut tests)?;
     let refuse = |problem: String| Err(file.yaml.refuse(&["tests"], problem));
     let Some(first) = tests.first() else {
         let why: String = left_out.iter().map(|why| format!("\n{why}")).collect();
-        return refuse(format!("tests: there is none{why}"));
+        return refuse(format!("tests: there are no tests to run{why}"));
     };
     if let Some(other) = tests.iter().find(|test| test.spec.env != first.spec.env) {
         return refuse(format!(
-            "tests: {} runs in env {} and {} in {}: all must run in the same",
+            "tests: {} runs in env {} and {} in {}: all tests must run in the same environment",
             first.name(),
             first.spec.env,
             other.name(),
@@ -156,17 +156,17 @@ struct File<'a> {
     origin: &'a Path,
 }
 
-/// An entry of the list of tests, or what the whole suite varies.
+/// An entry in the list of tests, or the suite's top-level `vary`.
 struct Entry {
-    /// For people.
-    called: String,
-    /// In the document.
+    /// Name of the entry in error messages.
+    label: String,
+    /// Path of the entry in the YAML document.
     path: String,
 }
 
 impl Entry {
-    /// The path of one of its fields.
-    fn of(&self, field: &str) -> String {
+    /// Returns the path of one of the entry's fields.
+    fn field_path(&self, field: &str) -> String {
         match self.path.as_str() {
             "" => field.to_owned(),
             path => format!("{path}.{field}"),
@@ -175,25 +175,25 @@ impl Entry {
 }
 
 impl File<'_> {
-    /// All tests; each has a name of its own.
+    /// Returns all tests, and verifies that their names are unique.
     fn tests(&self) -> Result<Vec<Test>, Error> {
         let document = &self.document;
         check_name(&document.name).map_err(|error| self.yaml.refuse(&["name"], error))?;
         let mut tests = Vec::new();
         for (at, fields) in document.tests.iter().enumerate() {
-            let called = match fields.get("name").and_then(Value::as_str) {
+            let label = match fields.get("name").and_then(Value::as_str) {
                 Some(name) => format!("test {name}"),
                 None => format!("test {} of the list", at + 1),
             };
             let path = format!("tests[{at}]");
-            let entry = Entry { called, path };
+            let entry = Entry { label, path };
             let (own, fields): (Mapping, Mapping) = (fields.clone().into_iter())
                 .partition(|(key, _)| key.as_str().is_some_and(|key| EXTRAS.contains(&key)));
             let extras: Extras = (self.yaml)
                 .read_merged(&Value::Mapping(own), std::slice::from_ref(&entry.path))
-                .map_err(|error| error.of(&entry.called))?;
+                .map_err(|error| error.of(&entry.label))?;
             if extras.name.is_empty() && extras.vary.is_empty() {
-                return Err(self.refuse(&entry, "name: a test needs one"));
+                return Err(self.refuse(&entry, "name: every test needs a name"));
             }
             let not_for_explorations = [
                 ("time", fields.contains_key("time")),
@@ -215,7 +215,7 @@ impl File<'_> {
         }
         if !document.vary.is_empty() {
             let entry = Entry {
-                called: "vary".to_owned(),
+                label: "vary".to_owned(),
                 path: String::new(),
             };
             let extras = Extras {
@@ -226,14 +226,14 @@ impl File<'_> {
         }
         match tests.iter().map(Test::name).duplicates().next() {
             Some(name) => {
-                let problem = format!("tests: two are named {name}");
+                let problem = format!("tests: two tests are named {name}");
                 Err(self.yaml.refuse(&["tests"], problem))
             }
             None => Ok(tests),
         }
     }
 
-    /// The fields of a test over those of the spec that it is `from`.
+    /// Merges the fields of a test over those of the spec file that its `from` names.
     fn over_file(
         &self,
         entry: &Entry,
@@ -251,7 +251,7 @@ impl File<'_> {
         Ok(all)
     }
 
-    /// The same test with the release or setting that is right.
+    /// Returns the control of a test: the same test with the release or setting that fixes the bug.
     fn control(
         &self,
         entry: &Entry,
@@ -264,7 +264,7 @@ impl File<'_> {
         if extras.finds.take().is_none() || !extras.vary.is_empty() {
             return Err(self.refuse(
                 entry,
-                "control: is for a test with `finds` and without `vary`",
+                "control: requires `finds` and cannot be combined with `vary`",
             ));
         }
         extras.name = control_of(&extras.name);
@@ -274,32 +274,34 @@ impl File<'_> {
             .or(extras.release);
         merge(&mut fields, &resolve_fields(changed, self.origin));
         let entry = Entry {
-            called: format!("test {}", extras.name),
-            path: entry.of("control"),
+            label: format!("test {}", extras.name),
+            path: entry.field_path("control"),
         };
         self.tests_of(&entry, &extras, &fields)
     }
 
-    /// Those that flags ask for.
-    fn keep_wanted(&self, tests: &mut Vec<Test>) -> Result<(), Error> {
+    /// Keeps only the tests that `--only` and `--part` select.
+    fn retain_selected(&self, tests: &mut Vec<Test>) -> Result<(), Error> {
         let refuse = |problem: String| Err(self.yaml.refuse(&[], problem));
         let only = &self.overrides.only;
         for name in only {
             if !tests.iter().any(|test| test.name() == name) {
                 let known = tests.iter().map(Test::name).sorted().join(", ");
-                return refuse(format!("--only {name}: no such test; there are {known}"));
+                return refuse(format!(
+                    "--only {name}: no such test; the tests are {known}"
+                ));
             }
         }
         if !only.is_empty() {
-            let asked = |test: &Test| only.iter().any(|name| name == test.name());
+            let is_selected = |test: &Test| only.iter().any(|name| name == test.name());
             let rows = tests
                 .iter()
-                .filter(|test| asked(test) && test.known.is_some());
+                .filter(|test| is_selected(test) && test.known.is_some());
             let controls: Vec<String> = rows.map(|test| control_of(test.name())).collect();
-            tests.retain(|test| asked(test) || controls.contains(&test.spec.name));
+            tests.retain(|test| is_selected(test) || controls.contains(&test.spec.name));
         }
         if let Some(part) = self.overrides.part {
-            // A control runs where its test does.
+            // A control runs in the same part as its test.
             let (mut all, mut control) = (0, None);
             tests.retain(|test| {
                 all += usize::from(control.as_deref() != Some(test.name()));
@@ -315,21 +317,22 @@ impl File<'_> {
         Ok(())
     }
 
-    /// Where the suite asks for it, tests go whose system is not on this machine. Says so, one sentence each.
-    fn leave_out_missing(&self, tests: &mut Vec<Test>) -> Result<Vec<String>, Error> {
+    /// Removes the tests whose system is not installed, if the suite allows that. Returns a sentence for each.
+    fn skip_missing(&self, tests: &mut Vec<Test>) -> Result<Vec<String>, Error> {
         let mut left_out = Vec::new();
         if self.overrides.keep_missing {
             return Ok(left_out);
         }
-        let installed = match self.document.only_installed {
-            true => shipped::installed(),
-            false => Vec::new(),
+        let installed = if self.document.only_installed {
+            shipped::installed()
+        } else {
+            Vec::new()
         };
         for mut test in std::mem::take(tests) {
             let missing = match (&test.release, &self.overrides.releases) {
-                (Some(release), Some(folder)) => {
+                (Some(release), Some(dir)) => {
                     let release = release.clone();
-                    super::releases::select(&mut test, &release, folder).err()
+                    super::releases::select(&mut test, &release, dir).err()
                 }
                 (Some(_), None) => None,
                 (None, _) => {
@@ -340,7 +343,7 @@ impl File<'_> {
             match missing {
                 None => tests.push(test),
                 Some(why) if self.document.only_installed => {
-                    left_out.push(format!("Test {} is left out: {why}.", test.name()))
+                    left_out.push(format!("Test {} is skipped: {why}.", test.name()))
                 }
                 Some(why) => {
                     return Err(self
@@ -352,16 +355,16 @@ impl File<'_> {
         Ok(left_out)
     }
 
-    /// An error about a field of an entry, which the suite may have set instead.
+    /// Returns an error about a field of an entry, located at the entry or at the suite-level default that set it.
     fn refuse(&self, entry: &Entry, problem: impl ToString) -> Error {
         let problem = problem.to_string();
         let field = problem.split(':').next().unwrap_or_default();
-        let of_defaults = format!("defaults.{field}");
-        let paths = [&entry.of(field), &of_defaults, field, &entry.path];
-        self.yaml.refuse(&paths, &problem).of(&entry.called)
+        let default_path = format!("defaults.{field}");
+        let paths = [&entry.field_path(field), &default_path, field, &entry.path];
+        self.yaml.refuse(&paths, &problem).of(&entry.label)
     }
 
-    /// One test, or one for each combination of what is varied.
+    /// Returns one test, or one for each combination of the values in `vary`.
     fn tests_of(
         &self,
         entry: &Entry,
@@ -372,31 +375,32 @@ impl File<'_> {
         let seeds = seeds(extras, &self.document).map_err(refuse)?;
         let seeds = self.overrides.repeats.map_or(seeds, Seeds::Derived);
         let expect = expectations(&self.document.expect, &extras.expect).map_err(refuse)?;
-        if extras.vary.count() > COMBINATIONS_MOST {
+        if extras.vary.count() > MAX_COMBINATIONS {
             return Err(refuse(format!(
-                "vary: more than {COMBINATIONS_MOST} combinations"
+                "vary: more than {MAX_COMBINATIONS} combinations"
             )));
         }
         let mut tests = Vec::new();
         for combination in extras.vary.combinations() {
             let mut spec = resolve_fields(self.document.defaults.clone(), self.origin);
             merge(&mut spec, fields);
-            let mut words = Vec::from_iter([extras.name.clone()]);
+            let mut name_parts = Vec::from_iter([extras.name.clone()]);
             for (name, value) in combination {
-                words.push(word(name, value));
+                name_parts.push(name_suffix(name, value));
                 let field = name.split('.').next().unwrap_or(name);
-                let name = match Spec::has_field(field) {
-                    true => name.to_owned(),
-                    false => format!("settings.{name}"),
+                let name = if Spec::has_field(field) {
+                    name.to_owned()
+                } else {
+                    format!("settings.{name}")
                 };
                 if !vary::assign(&mut spec, &name, resolve_field(&name, value, self.origin)) {
                     return Err(refuse(format!("vary: {name}: a test has no such field")));
                 }
             }
-            words.retain(|word| !word.is_empty());
-            let name = words.join("-");
+            name_parts.retain(|name_suffix| !name_suffix.is_empty());
+            let name = name_parts.join("-");
             let entry = Entry {
-                called: format!("test {name}"),
+                label: format!("test {name}"),
                 path: entry.path.clone(),
             };
             if let Some(time) = extras.explore {
@@ -433,14 +437,14 @@ impl File<'_> {
         }
         fields.insert("name".into(), name.into());
         let parts = [
-            entry.of("vary"),
-            entry.of("matrix"),
+            entry.field_path("vary"),
+            entry.field_path("matrix"),
             entry.path.clone(),
             "defaults".to_owned(),
         ];
         let mut spec: Spec = (self.yaml)
             .read_merged(&Value::Mapping(fields), &parts)
-            .map_err(|error| error.of(&entry.called))?;
+            .map_err(|error| error.of(&entry.label))?;
         if let Some(env) = &self.overrides.env {
             spec.env.clone_from(env);
         }
@@ -463,7 +467,7 @@ fn exploration_fields(fields: &Mapping, time: Span) -> crate::exit::Result<Mappi
     Ok(all)
 }
 
-/// Lays fields over others. Settings are joined, everything else is replaced.
+/// Merges `over` into `under`. Settings are merged key by key, and all other fields are replaced.
 pub fn merge(under: &mut Mapping, over: &Mapping) {
     for (key, value) in over {
         match (under.get_mut(key), value) {
@@ -477,10 +481,10 @@ pub fn merge(under: &mut Mapping, over: &Mapping) {
     }
 }
 
-/// What a value adds to the name of its test.
-pub(super) fn word(name: &str, value: &Value) -> String {
+/// Returns the suffix that a varied value adds to the name of its test.
+pub(super) fn name_suffix(name: &str, value: &Value) -> String {
     let last = match name {
-        // Their values say by themselves what they are.
+        // The values of these fields are self-explanatory.
         "nemesis" | "workloads" | "system" | "env" => return plain(value),
         name => name.rsplit('.').next().unwrap_or(name),
     };
@@ -501,7 +505,7 @@ fn plain(value: &Value) -> String {
 
 fn seeds(extras: &Extras, document: &Document) -> Result<Seeds, String> {
     let seeds = match (&extras.seeds, extras.repeats) {
-        (Some(_), Some(_)) => return Err("repeats: seeds says it already".to_owned()),
+        (Some(_), Some(_)) => return Err("repeats: cannot be combined with `seeds`".to_owned()),
         (Some(seeds), None) => Seeds::These(seeds.clone()),
         (None, Some(repeats)) => Seeds::Derived(repeats),
         (None, None) => match &document.seeds {
@@ -510,28 +514,28 @@ fn seeds(extras: &Extras, document: &Document) -> Result<Seeds, String> {
         },
     };
     match &seeds {
-        Seeds::Derived(repeats) if !(1..=REPEATS_MOST).contains(repeats) => {
-            Err(format!("repeats: {repeats} is outside 1 to {REPEATS_MOST}"))
+        Seeds::Derived(repeats) if !(1..=MAX_REPEATS).contains(repeats) => {
+            Err(format!("repeats: {repeats} is outside 1 to {MAX_REPEATS}"))
         }
-        Seeds::These(seeds) if seeds.is_empty() => Err("seeds: there is none".to_owned()),
+        Seeds::These(seeds) if seeds.is_empty() => Err("seeds: the list is empty".to_owned()),
         Seeds::These(seeds) if !seeds.iter().all_unique() => {
-            Err("seeds: one is named twice".to_owned())
+            Err("seeds: a seed is listed twice".to_owned())
         }
         _ => Ok(seeds),
     }
 }
 
-/// Those of the suite, replaced by the test's own; a test takes one away with null.
-fn expectations(of_suite: &Mapping, of_test: &Mapping) -> Result<Expectations, String> {
+/// Returns the suite's thresholds, overridden by the test's own. A test removes a threshold by setting it to null.
+fn expectations(suite_level: &Mapping, test_level: &Mapping) -> Result<Expectations, String> {
     let mut written: BTreeMap<&str, String> = BTreeMap::new();
-    for (key, value) in of_suite.iter().chain(of_test) {
-        let no_name = || format!("expect: {key:?} is no name of a metric");
+    for (key, value) in suite_level.iter().chain(test_level) {
+        let no_name = || format!("expect: {key:?} is not a metric name");
         let name = key.as_str().ok_or_else(no_name)?;
         match value {
             Value::String(_) | Value::Number(_) => {
                 written.insert(name, vary::text(value));
             }
-            // What is taken away must exist too: else a slip in its name would go unseen.
+            // A removed threshold must name an existing metric too, or a typo would go unnoticed.
             Value::Null if Metric::by_name(name).is_none() => {
                 Expectations::parse([(name, "0")]).map_err(|error| format!("expect: {error}"))?;
             }

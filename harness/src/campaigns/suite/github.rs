@@ -1,4 +1,4 @@
-//! What a build on GitHub is told: annotations, and the summary of the step.
+//! Reports the results of a suite to GitHub Actions, as annotations and as a step summary.
 
 use crate::exit::{At as _, Result};
 use results::report::Document;
@@ -6,19 +6,19 @@ use results::suite::{Summary, annotations};
 use std::io::Write;
 use std::path::Path;
 
-/// Tells what was found, where the environment says that such a build is under way. Commands go to standard
-/// error, which GitHub reads too: standard output is for results.
-pub fn tell(summary: &Summary, said: &Document) -> Result<()> {
+/// Reports the results if the environment indicates a GitHub Actions build. Workflow commands go to standard error,
+/// which GitHub also reads, because standard output is reserved for results.
+pub fn tell(summary: &Summary, document: &Document) -> Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
         eprint!("{}", annotations::render(summary));
     }
     match std::env::var_os("GITHUB_STEP_SUMMARY") {
-        Some(path) if !path.is_empty() => append(Path::new(&path), &said.markdown()),
+        Some(path) if !path.is_empty() => append(Path::new(&path), &document.markdown()),
         _ => Ok(()),
     }
 }
 
-/// Steps share the file: each adds to it.
+/// Appends to the file, because several steps share it.
 fn append(path: &Path, text: &str) -> Result<()> {
     let file = std::fs::OpenOptions::new()
         .create(true)

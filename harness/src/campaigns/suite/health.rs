@@ -1,4 +1,4 @@
-//! What can be wrong with the machine during a run, so that a red is not laid on the store.
+//! Detects problems with the machine during a run, so that the failures they cause are not blamed on the store.
 
 use crate::run::machine;
 use itertools::Itertools;
@@ -6,12 +6,12 @@ use results::amounts::{duration, size};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-/// With less disk or memory than this, a server is likely to have been refused some.
-const FREE_LEAST: u64 = 64 << 20;
-/// More than a clock is slewed by in a run.
-const JUMP: Duration = Duration::from_secs(2);
+/// With less free disk space or memory than this, a server has probably had a write or an allocation refused.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+/// A clock difference above this is too large to result from slewing during one run.
+const MAX_CLOCK_DRIFT: Duration = Duration::from_secs(2);
 
-/// Both clocks when a run began.
+/// The monotonic and the wall-clock time at the start of a run.
 pub struct Health(Instant, SystemTime);
 
 impl Health {
@@ -19,20 +19,21 @@ impl Health {
         Self(Instant::now(), SystemTime::now())
     }
 
-    /// After the run, while its data are still in `folder`. Empty: nothing.
-    pub fn trouble(&self, folder: &Path) -> String {
-        let disk = nix::sys::statvfs::statvfs(folder)
+    /// Describes the machine's problems, or returns an empty string. Call this after the run, while its data is still
+    /// in `dir`.
+    pub fn trouble(&self, dir: &Path) -> String {
+        let disk = nix::sys::statvfs::statvfs(dir)
             .ok()
             .filter(|disk| disk.blocks() > 0);
         let disk =
             disk.map(|disk| (disk.blocks_available() as f64 * disk.fragment_size() as f64) as u64);
         let scarce = [("disk", disk), ("memory", machine::free_memory())].map(|(what, free)| {
-            let free = free.filter(|free| *free < FREE_LEAST)?;
+            let free = free.filter(|free| *free < MIN_FREE_BYTES)?;
             Some(format!("only {} of {what} were left", size(free)))
         });
         let off = SystemTime::now().duration_since(self.1 + self.0.elapsed());
         let off = off.unwrap_or_else(|back| back.duration());
-        let jump = (off > JUMP).then(|| {
+        let jump = (off > MAX_CLOCK_DRIFT).then(|| {
             format!(
                 "the machine slept, or its clock jumped, by {}",
                 duration(off.as_secs_f64() * 1e3)
@@ -47,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clock_that_jumped_either_way_is_told() {
+    fn a_clock_jump_in_either_direction_is_reported() {
         let (now, hour) = (SystemTime::now(), Duration::from_secs(3_600));
         for then in [now - hour, now + hour] {
             let trouble = Health(Instant::now(), then).trouble(Path::new("."));

@@ -1,12 +1,12 @@
-//! What [`vary`] does for suites, by its earlier names.
+//! The former API of [`vary`] for suites, kept for compatibility.
 
 pub use super::file::merge;
 use crate::campaigns::vary::{self, Axes};
 use serde_yaml::{Mapping, Value};
 
-const MOST: usize = 1_000;
+const MAX_COMBINATIONS: usize = 1_000;
 
-/// Fields of a test spec, and what is added to its name.
+/// The fields of a test spec, and the suffix for its name.
 #[derive(Debug, PartialEq)]
 pub struct Variant {
     pub suffix: String,
@@ -17,17 +17,17 @@ pub struct Variant {
 pub fn variants(matrix: &Mapping) -> Result<Vec<Variant>, String> {
     let axes: Axes = serde_yaml::from_value(Value::Mapping(matrix.clone()))
         .map_err(|error| format!("matrix: {error}"))?;
-    if axes.count() > MOST {
-        return Err(format!("matrix: more than {MOST} combinations"));
+    if axes.count() > MAX_COMBINATIONS {
+        return Err(format!("matrix: more than {MAX_COMBINATIONS} combinations"));
     }
     let variants = axes.combinations().into_iter().map(|combination| {
-        let (mut words, mut fields) = (Vec::new(), Mapping::new());
+        let (mut name_parts, mut fields) = (Vec::new(), Mapping::new());
         for (name, value) in combination {
-            words.push(super::file::word(name, value));
+            name_parts.push(super::file::name_suffix(name, value));
             vary::assign(&mut fields, name, value.clone());
         }
         Variant {
-            suffix: words.join("-"),
+            suffix: name_parts.join("-"),
             fields,
         }
     });

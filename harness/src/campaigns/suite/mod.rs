@@ -1,10 +1,11 @@
-//! Many tests in a night: which, with which seeds, in which order, and what came of them.
+//! Test suites: which tests run, with which seeds and in which order, and how the results are published. One execution
+//! of a suite is a *suite run*, which the public API and the stored files call a "night".
 //!
-//! [`spec`] has the suite as its file says it. [`choice`] decides what runs next, and is pure.
-//! [`runner`] runs it, keeps a line of each run as it ends, and goes on where a night was cut short.
-//! [`health`] watches the machine meanwhile, [`shrinking`] makes violations small, [`publish`] writes the pages.
-//! [`github`] tells a build on GitHub what was found. [`board`] counts how often known bugs were found.
-//! `exploring` runs the tests that are explorations.
+//! - [`spec`] defines a suite, and [`choice`] decides what runs next.
+//! - [`runner`] executes the runs, records each one as it finishes, and resumes an interrupted suite run.
+//! - [`health`] monitors the machine, [`shrinking`] shrinks violations, and `exploring` runs explorations.
+//! - [`publish`] writes the reports, and [`github`] reports to GitHub Actions.
+//! - [`board`] counts how often known bugs were found.
 
 pub mod board;
 pub mod choice;
@@ -27,20 +28,20 @@ use results::suite::store::SuiteFolder;
 use std::path::Path;
 use text::shell;
 
-/// The folder of a suite, in which one program works at a time.
+/// Opens and locks the directory of a suite.
 pub fn open(runs: &Path, suite: &str) -> Result<SuiteFolder> {
-    let place = SuiteFolder::open(runs, suite)?;
-    place
-        .ok_or("another shakedown works on this suite")
+    let suite_dir = SuiteFolder::open(runs, suite)?;
+    suite_dir
+        .ok_or("another shakedown process is running this suite")
         .usage_at(&SuiteFolder::path_of(runs, suite))
 }
 
-/// The command that was given, as one that goes on.
+/// Returns the given command line with `--resume` appended.
 pub fn resume_command(argv: impl Iterator<Item = String>) -> String {
     let given = argv.skip(1).filter(|word| word != "--resume");
-    let words = ["shakedown".to_owned()].into_iter().chain(given);
-    let words: Vec<String> = words.chain(["--resume".to_owned()]).collect();
-    shell::command(words.iter().map(String::as_str))
+    let args = ["shakedown".to_owned()].into_iter().chain(given);
+    let args: Vec<String> = args.chain(["--resume".to_owned()]).collect();
+    shell::command(args.iter().map(String::as_str))
 }
 
 #[cfg(test)]
@@ -48,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_that_goes_on_is_the_one_that_was_given() {
+    fn the_resume_command_preserves_the_original_arguments() {
         let argv = ["/opt/x/shakedown", "suite", "my suite.yaml", "--set", "a=b"];
         let command = resume_command(argv.into_iter().map(String::from));
         assert_eq!(

@@ -1,5 +1,7 @@
-//! The documents of a night and the page over all nights. They are written when a night begins and after each run, so that
-//! whatever ends it leaves none of the night before.
+//! Writes the reports of a suite run and the index page of all suite runs.
+//!
+//! They are written at the start and after each run, so that a crash never leaves the previous suite run's reports in
+//! place.
 
 use crate::campaigns::shrink::kept;
 use crate::exit::{At as _, Failure, Result};
@@ -13,7 +15,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where documents are asked for besides the night's folder.
+/// Additional paths to which the reports are copied.
 #[derive(Clone, Debug, Default)]
 pub struct Copies {
     pub junit: Option<PathBuf>,
@@ -22,23 +24,25 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// Each with the name that it has in the night's folder. Pipes, devices and links are written once, in the end.
+    /// Returns each path with the name of the report to copy. Pipes, devices and links are omitted, because they are
+    /// written only once, at the end.
     fn files(&self) -> impl Iterator<Item = (&Path, &str)> {
         let all = [
             (&self.junit, "junit.xml"),
             (&self.html, "report.html"),
             (&self.markdown, "summary.md"),
         ];
-        let asked = all
+        let requested = all
             .into_iter()
             .filter_map(|(path, name)| Some((path.as_deref()?, name)));
-        asked.filter(|(path, _)| fs::symlink_metadata(path).map_or(true, |there| there.is_file()))
+        requested
+            .filter(|(path, _)| fs::symlink_metadata(path).map_or(true, |there| there.is_file()))
     }
 
-    /// Before anything can go wrong: those of an earlier night must not pass for this one's.
+    /// Removes stale copies. Call this before anything can fail, so that old reports are not mistaken for new ones.
     pub fn withdraw(&self) -> Result<()> {
         let mut there = self.files().filter(|(path, _)| path.exists());
-        // One that is mounted by itself can only be emptied.
+        // A bind-mounted file cannot be removed, only truncated.
         there.try_for_each(|(path, _)| {
             fs::remove_file(path)
                 .or_else(|_| fs::write(path, ""))
@@ -58,26 +62,28 @@ impl Copies {
     }
 }
 
-/// Writes the page and the Markdown of a night.
+/// Writes the HTML and Markdown reports of a suite run.
 fn write_pages(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let mut said = suite::document(summary, Some(trends));
-    said.facts = said.facts.with("folder", code(night.path().display()));
-    night.write("summary.md", &said.markdown())?;
-    night.write("report.html", &said.html())?;
-    Ok(said)
+    let mut rendered = suite::document(summary, Some(trends));
+    rendered.facts = rendered
+        .facts
+        .with("directory", code(night.path().display()));
+    night.write("summary.md", &rendered.markdown())?;
+    night.write("report.html", &rendered.html())?;
+    Ok(rendered)
 }
 
-/// Writes the documents of a night, and gives what people are told.
+/// Writes all reports of a suite run, and returns the document for the terminal.
 pub fn show(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
     night.write("junit.xml", &junit::render(summary))?;
-    let said = write_pages(night, summary, trends)?;
-    // Last: whoever finds it finished finds the others too.
+    let rendered = write_pages(night, summary, trends)?;
+    // Write this last, so that a reader who sees it marked as finished also finds the other reports.
     night.write_results(summary)?;
     night.path().parent().map(show_nights).transpose()?;
-    Ok(said)
+    Ok(rendered)
 }
 
-/// Adds what shrinking and the earlier nights have to say.
+/// Adds the results of shrinking and the comparison with earlier suite runs.
 pub(super) fn complete(night: &Night, summary: &mut Summary, history: &[Run]) {
     for violation in &mut summary.violations {
         violation.smallest = kept::smallest(&night.path().join(&violation.run));
@@ -86,23 +92,23 @@ pub(super) fn complete(night: &Night, summary: &mut Summary, history: &[Run]) {
     summary.hold_against(history);
 }
 
-/// Shows a night that has ended, with its trends.
+/// Writes the final reports of a suite run, including trends.
 pub fn conclude(night: &Night, summary: &mut Summary, history: &[Run]) -> Result<Document> {
     complete(night, summary, history);
     let trends = trend::trends(summary, history);
     summary.shifts = trend::shifts(&trends);
-    let mut said = show(night, summary, &trends)?;
-    said.facts = said.facts.with(
-        "all nights",
+    let mut rendered = show(night, summary, &trends)?;
+    rendered.facts = rendered.facts.with(
+        "all suite runs",
         code(night.path().with_file_name(INDEX).display()),
     );
-    Ok(said)
+    Ok(rendered)
 }
 
-/// Of the suite in this folder, the newest first. One that can't be read says so, and hides no other.
-pub fn latest_nights(place: &Path) -> Result<Vec<Summary>> {
-    let folders = store::nights(place)?;
-    let latest = folders.iter().rev().take(nights::NIGHTS).map(|folder| {
+/// Returns the latest suite runs in this directory, newest first. An unreadable one yields a summary with the error.
+pub fn latest_nights(suite_dir: &Path) -> Result<Vec<Summary>> {
+    let dirs = store::nights(suite_dir)?;
+    let latest = dirs.iter().rev().take(nights::NIGHTS).map(|folder| {
         let night = Night::at(folder);
         night.summary().unwrap_or_else(|error| Summary {
             night: night.name(),
@@ -113,28 +119,32 @@ pub fn latest_nights(place: &Path) -> Result<Vec<Summary>> {
     Ok(latest.collect())
 }
 
-/// Writes the page over all nights.
-pub fn show_nights(place: &Path) -> Result<()> {
-    let name = place.file_name().unwrap_or_default().to_string_lossy();
-    let page = nights::document(&name, &latest_nights(place)?, Links::Suite).html();
-    Ok(replace(&place.join(INDEX), page.as_bytes())?)
+/// Writes the index page of all suite runs.
+pub fn show_nights(suite_dir: &Path) -> Result<()> {
+    let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
+    let page = nights::document(&name, &latest_nights(suite_dir)?, Links::Suite).html();
+    Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }
 
-/// Writes the pages anew that led to these runs.
+/// Rewrites the pages that link to these removed runs.
 pub fn tell_removed<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
     let above = runs.filter_map(|run| run.ancestors().nth(2));
     let nights: BTreeSet<&Path> = above.filter(|folder| Night::is_one(folder)).collect();
-    for place in BTreeSet::from_iter(nights.iter().filter_map(|night| night.parent())) {
-        let (_, mut history) = store::peek(place).map_err(Failure::usage)?;
-        for folder in nights.iter().rev().filter(|night| night.starts_with(place)) {
+    for suite_dir in BTreeSet::from_iter(nights.iter().filter_map(|night| night.parent())) {
+        let (_, mut history) = store::peek(suite_dir).map_err(Failure::usage)?;
+        for folder in nights
+            .iter()
+            .rev()
+            .filter(|night| night.starts_with(suite_dir))
+        {
             let night = Night::at(folder);
             let summary = night.summary().map_err(Failure::usage)?;
             history.retain(|run| run.night <= summary.night);
             write_pages(&night, &summary, &trend::trends(&summary, &history))?;
         }
-        // A night that goes on writes it after its next run.
-        if let Some(_hold) = results::hold::Hold::take(place).harness_at(place)? {
-            show_nights(place)?;
+        // If a suite run is in progress, it rewrites the index after its next run.
+        if let Some(_hold) = results::hold::Hold::take(suite_dir).harness_at(suite_dir)? {
+            show_nights(suite_dir)?;
         }
     }
     Ok(())

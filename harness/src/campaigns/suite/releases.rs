@@ -1,14 +1,14 @@
-//! The programs of the releases that tests name. Users fetch them; nothing is downloaded here.
+//! Finds the executables of the releases that tests specify. Users download them; this module never does.
 
 use super::spec::Test;
 use crate::spec::Setting;
 use std::path::{Path, PathBuf};
 use systems::registry::{self, Options};
 
-/// Packages keep their programs in folders such as `usr/bin`.
-const DEPTH: usize = 3;
+/// Maximum search depth. Packages put their executables in subdirectories such as `usr/bin`.
+const MAX_DEPTH: usize = 3;
 
-/// The number in what a program prints as its version.
+/// Extracts the version number from a program's version output.
 pub fn number(version: &str) -> Option<&str> {
     let words = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
     words
@@ -16,17 +16,17 @@ pub fn number(version: &str) -> Option<&str> {
         .find(|word| word.contains('.'))
 }
 
-/// Whether a program that prints this version is of the release: 3.5.2 is of 3.5, and 3.5.28 is not of 3.5.2.
-pub fn is_of(version: &str, release: &str) -> bool {
+/// Returns whether a version belongs to a release: 3.5.2 belongs to 3.5, but 3.5.28 does not belong to 3.5.2.
+pub fn matches_release(version: &str, release: &str) -> bool {
     let rest =
         number(version).and_then(|found| found.strip_prefix(number(release).unwrap_or(release)));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// The setting that tells a store with a Java archive where it is installed.
+/// The setting that holds the installation directory of a store that runs from a Java archive.
 pub const HOME: &str = "home";
 
-/// Makes a test run this release from below `releases`, unless that is the installed one.
+/// Configures a test to use this release from below `releases`, unless it is the installed one.
 pub fn select(test: &mut Test, release: &str, releases: &Path) -> Result<(), String> {
     let system = &test.spec.system;
     let description = registry::described(system).map_err(|error| error.to_string())?;
@@ -46,7 +46,7 @@ pub fn select(test: &mut Test, release: &str, releases: &Path) -> Result<(), Str
     }
     let settings = options.settings.clone();
     let versions = registry::by_name(system, options).map(|system| system.versions());
-    if !(versions.iter().flatten()).any(|(_, version)| is_of(version, release)) {
+    if !(versions.iter().flatten()).any(|(_, version)| matches_release(version, release)) {
         return Err(format!(
             "{} {release} is not installed, and its archives are not below {}",
             store.system,
@@ -61,7 +61,7 @@ pub fn select(test: &mut Test, release: &str, releases: &Path) -> Result<(), Str
     Ok(())
 }
 
-/// The program of a release below `releases`; none if the installed one is of it.
+/// Returns the executable of a release below `releases`, or `None` if the installed executable is that release.
 pub fn find(system: &str, release: &str, releases: &Path) -> Result<Option<PathBuf>, String> {
     let description = registry::described(system).map_err(|error| error.to_string())?;
     let (store, program) = match description {
@@ -75,13 +75,14 @@ pub fn find(system: &str, release: &str, releases: &Path) -> Result<Option<PathB
     let program = program.rsplit('/').next().unwrap_or_default();
     let [by_program, by_store] =
         [program, store].map(|name| releases.join(format!("{name}-{release}")));
-    let folder = if by_program.is_dir() {
+    let dir = if by_program.is_dir() {
         by_program
     } else {
         by_store
     };
-    // The largest: a package for Python has a script of the same name, which starts it.
-    let found = below(&folder, program, DEPTH).and_then(|(_, path)| std::path::absolute(path).ok());
+    // Take the largest match, because a Python package also has a launcher script of the same name.
+    let found =
+        find_largest(&dir, program, MAX_DEPTH).and_then(|(_, path)| std::path::absolute(path).ok());
     let system = registry::by_name(
         system,
         Options {
@@ -93,23 +94,23 @@ pub fn find(system: &str, release: &str, releases: &Path) -> Result<Option<PathB
         .ok()
         .and_then(|system| system.versions().into_iter().next());
     match (found, version) {
-        (found, Some((_, version))) if is_of(&version, release) => Ok(found),
+        (found, Some((_, version))) if matches_release(&version, release) => Ok(found),
         (Some(path), Some((_, version))) => Err(format!(
-            "{} is not of release {release}: it says `{version}`",
+            "{} is not release {release}: it reports `{version}`",
             path.display()
         )),
         (Some(path), None) => Ok(Some(path)),
         (None, _) => Err(format!(
             "{store} {release} is not installed, and there is no `{program}` below {}",
-            folder.display()
+            dir.display()
         )),
     }
 }
 
-fn below(folder: &Path, name: &str, depth: usize) -> Option<(u64, PathBuf)> {
-    let paths = folder.read_dir().ok()?.flatten().map(|entry| entry.path());
+fn find_largest(dir: &Path, name: &str, depth: usize) -> Option<(u64, PathBuf)> {
+    let paths = dir.read_dir().ok()?.flatten().map(|entry| entry.path());
     let found = paths.filter_map(|path| match path.metadata().ok()? {
-        file if file.is_dir() => below(&path, name, depth.checked_sub(1)?),
+        file if file.is_dir() => find_largest(&path, name, depth.checked_sub(1)?),
         file => path.ends_with(name).then_some((file.len(), path)),
     });
     found.max()
@@ -117,11 +118,17 @@ fn below(folder: &Path, name: &str, depth: usize) -> Option<(u64, PathBuf)> {
 
 #[cfg(test)]
 mod tests {
-    use super::is_of;
+    use super::matches_release;
 
     #[test]
-    fn a_release_is_told_by_whole_numbers() {
-        assert!(is_of("etcd Version: 3.5.28", "3.5") && is_of("nats-server: v2.9.10", "2.9.10"));
-        assert!(!is_of("etcd Version: 3.5.28", "3.5.2") && !is_of("13.5.2", "3.5.2"));
+    fn a_release_matches_only_whole_version_components() {
+        assert!(
+            matches_release("etcd Version: 3.5.28", "3.5")
+                && matches_release("nats-server: v2.9.10", "2.9.10")
+        );
+        assert!(
+            !matches_release("etcd Version: 3.5.28", "3.5.2")
+                && !matches_release("13.5.2", "3.5.2")
+        );
     }
 }

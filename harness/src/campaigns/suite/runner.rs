@@ -1,4 +1,4 @@
-//! Runs a night: one run after the other, a line for each as it ends.
+//! Executes a suite run: runs the tests sequentially and records each run as it finishes.
 
 use super::choice::{self, Standing};
 use super::health::Health;
@@ -19,25 +19,25 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A night that can begin, or go on.
+/// A suite run that is ready to start or resume.
 pub struct Runner<'a> {
     pub suite: &'a Suite,
     pub plan: &'a Plan,
     pub night: &'a Night,
     pub history: History,
     pub corpus: Corpus,
-    /// No run is begun that would not end within this.
+    /// Time budget. A run starts only if it is expected to finish within it.
     pub budget: Option<Duration>,
-    /// The system's program, if not the one that this program carries.
+    /// Path of the server executable, if it is not the built-in one.
     pub binary: Option<PathBuf>,
-    /// What is to be said whatever comes, one sentence each.
+    /// Remarks to include in the summary regardless of the outcome, one sentence each.
     pub remarks: Vec<String>,
     pub copies: Copies,
-    /// The servers' data of runs that did not pass stay.
+    /// Whether to keep the servers' data of runs that did not pass.
     pub keep_data: bool,
 }
 
-/// The plan of a night. `corpus`: the seeds that failed before, of all tests.
+/// Returns the plan of a suite run. `corpus` holds the previously failing seeds of all tests.
 pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Result<Plan> {
     let mut room = suite.corpus;
     let mut tests = Vec::new();
@@ -71,35 +71,36 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Re
     })
 }
 
-/// What a night came to.
+/// The result of a suite run.
 pub struct Done {
     pub summary: Summary,
-    /// The runs of all nights.
+    /// The runs of all suite runs, including this one.
     pub history: Vec<Run>,
 }
 
 impl Runner<'_> {
-    /// Goes on from what the night's folder holds. How it ended, and the runs of all nights.
+    /// Runs the suite, resuming from the runs that are already recorded in its directory.
     pub async fn run(mut self, session: &Session) -> Result<Done> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let mut made = self.night.lines()?;
         let earlier = made.len();
         let mut unmade = Unmade::default();
-        let mut cut = false;
-        let left = |budget: Option<Duration>| budget.map(|all| all.saturating_sub(begun.elapsed()));
+        let mut interrupted = false;
+        let left =
+            |budget: Option<Duration>| budget.map(|all| all.saturating_sub(started_at.elapsed()));
         let mut to_shrink = shrinking::time(self.suite.shrink.map(|time| time.0), self.budget);
         let explorations = self.suite.tests.iter().filter(|test| test.is_exploration());
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
-        tidied(session, self.tidy_after_kill());
-        while !cut {
+        report_cleanup(session, self.clean_up_after_kill());
+        while !interrupted {
             let mut so_far = Summary::of(self.plan, made.clone(), true, Vec::new());
             super::publish::complete(self.night, &mut so_far, &self.history.runs);
             super::show(self.night, &so_far, &[])?;
             self.copies.renew(self.night)?;
-            let due = shrinking::due(&so_far, &shrunk);
-            // No test goes without its first run for the sake of shrinking.
+            let pending = shrinking::pending(&so_far, &shrunk);
+            // Reserve time for shrinking only after every test has run once.
             let all_ran = so_far.tests.iter().all(|test| test.runs > 0);
-            let reserved = if all_ran && !due.is_empty() {
+            let reserved = if all_ran && !pending.is_empty() {
                 to_shrink
             } else {
                 Duration::ZERO
@@ -113,16 +114,16 @@ impl Runner<'_> {
                 left: left(self.budget).map(|left| left.saturating_sub(reserved)),
             };
             let Some(next) = standing.next() else {
-                let Some(violation) = due.first().filter(|_| !to_shrink.is_zero()) else {
+                let Some(violation) = pending.first().filter(|_| !to_shrink.is_zero()) else {
                     break;
                 };
                 let time = left(self.budget).map_or(to_shrink, |left| left.min(to_shrink));
-                let began = Instant::now();
-                self.shrink(session, violation, time / due.len() as u32)
+                let shrink_started = Instant::now();
+                self.shrink(session, violation, time / pending.len() as u32)
                     .await;
-                to_shrink = to_shrink.saturating_sub(began.elapsed());
+                to_shrink = to_shrink.saturating_sub(shrink_started.elapsed());
                 shrunk.insert(violation.test.clone());
-                cut = session.interrupt().happened();
+                interrupted = session.interrupt().happened();
                 continue;
             };
             let test = &self.suite.tests[next.test];
@@ -130,11 +131,11 @@ impl Runner<'_> {
                 .progress()
                 .note(&self.announcement(&standing, &next));
             let number = made.len() as u32 + 1;
-            let run = self.once(session, test, &next, number).await?;
-            session.progress().note(&in_words(&run));
-            cut = session.interrupt().happened();
-            // A run that was cut short tells nothing, unless it proved a violation all the same.
-            if cut && run.ended != Ended::Invalid {
+            let run = self.execute(session, test, &next, number).await?;
+            session.progress().note(&describe_outcome(&run));
+            interrupted = session.interrupt().happened();
+            // An interrupted run is discarded unless it found a violation.
+            if interrupted && run.ended != Ended::Invalid {
                 break;
             }
             self.night.append(&run)?;
@@ -150,14 +151,15 @@ impl Runner<'_> {
             made.push(run);
             if is_too_much {
                 self.remarks
-                    .push(format!("The night was ended early: {unmade}."));
-                cut = true;
+                    .push(format!("The suite run was aborted: {unmade}."));
+                interrupted = true;
             }
         }
         if session.interrupt().happened() {
-            self.remarks.push("The night was interrupted.".to_owned());
+            self.remarks
+                .push("The suite run was interrupted.".to_owned());
         }
-        let summary = Summary::of(self.plan, made, cut, self.remarks);
+        let summary = Summary::of(self.plan, made, interrupted, self.remarks);
         Ok(Done {
             summary,
             history: self.history.runs,
@@ -169,9 +171,9 @@ impl Runner<'_> {
         self.binary.clone().or_else(|| test?.binary.clone())
     }
 
-    /// What a kill left in this night or in the one before.
-    fn tidy_after_kill(&self) -> Result<()> {
-        shrinking::forget_candidates(self.night.path())?;
+    /// Removes what a killed process left behind in this suite run or the previous one.
+    fn clean_up_after_kill(&self) -> Result<()> {
+        shrinking::remove_candidates(self.night.path())?;
         let Some(place) = self.night.path().parent().filter(|_| !self.keep_data) else {
             return Ok(());
         };
@@ -182,12 +184,12 @@ impl Runner<'_> {
             .try_for_each(|night| remove_data_of_unfinished(night))
     }
 
-    /// Whatever goes wrong here, the night's verdict stands.
+    /// Shrinks a violation. An error becomes a remark and does not change the verdict.
     async fn shrink(&mut self, session: &Session, violation: &Violation, time: Duration) {
         let what = format!("{}, seed {}", violation.test, violation.seed);
         session
             .progress()
-            .note(&format!("shrinking {what}, for {} at most", rough(time)));
+            .note(&format!("shrinking {what}, for up to {}", rough(time)));
         let shrunk = shrinking::shrink(
             session,
             self.night,
@@ -201,14 +203,14 @@ impl Runner<'_> {
         }
     }
 
-    async fn once(
+    async fn execute(
         &self,
         session: &Session,
         test: &Test,
         next: &choice::NextRun,
         number: u32,
     ) -> Result<Run> {
-        let begun = Instant::now();
+        let started_at = Instant::now();
         let health = Health::watch();
         let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
         let mut run = Run {
@@ -230,12 +232,12 @@ impl Runner<'_> {
                 .await
                 .map(|judged| self.fill(&mut run, test, &judged))
         };
-        run.took_s = (begun.elapsed().as_secs_f64() * 1e3).round() / 1e3;
+        run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
         run.trouble = health.trouble(self.night.path());
         let unmade = made.as_ref().err().map_or(Blame::Machine, blame_for);
         match made {
             Ok(()) => {}
-            // What the user got wrong is said at once, unless it would hide what runs before it found.
+            // A usage error aborts at once, unless that would hide the results of earlier runs.
             Err(failure @ Failure::Usage(_)) if number == 1 => return Err(failure),
             Err(failure) => {
                 run.ended = Ended::Broken;
@@ -244,7 +246,7 @@ impl Runner<'_> {
         }
         run.blame = run.blame_or(unmade);
         if run.blame.is_none() || !self.keep_data {
-            tidied(
+            report_cleanup(
                 session,
                 match run.ended {
                     Ended::Broken => remove_data_of_unfinished(self.night.path()),
@@ -269,7 +271,7 @@ impl Runner<'_> {
         run.gates = test.expect.judge(results);
         run.repeat = judged.recorded.run.repeat.clone();
         run.measured(results);
-        // Both as they were given: below the same store.
+        // Neither path is canonicalized, so both start with the same run store prefix.
         let path = judged.folder.path();
         let below = path.strip_prefix(self.night.path()).unwrap_or(path);
         run.run = below.display().to_string();
@@ -290,7 +292,7 @@ impl Runner<'_> {
         };
         let left = match (standing.left, next.because) {
             (Some(left), _) => left,
-            // It is in nobody's plan.
+            // Reruns are not part of the plan.
             (None, Because::Rerun) => self.left(standing) + standing.takes(next.test),
             (None, _) => self.left(standing),
         };
@@ -301,7 +303,7 @@ impl Runner<'_> {
         )
     }
 
-    /// Time of all runs that are planned and not made.
+    /// Estimates the total duration of the remaining planned runs.
     fn left(&self, standing: &Standing<'_>) -> Duration {
         let summary = Summary::of(self.plan, standing.made.to_vec(), true, Vec::new());
         let missing = summary.missing.iter();
@@ -310,16 +312,16 @@ impl Runner<'_> {
     }
 }
 
-/// Data that stay are no reason to end a night.
-fn tidied(session: &Session, tidied: Result<()>) {
-    if let Err(failure) = tidied {
+/// Reports a failed cleanup as a note, because leftover data is no reason to abort a suite run.
+fn report_cleanup(session: &Session, report_cleanup: Result<()>) {
+    if let Err(failure) = report_cleanup {
         session
             .progress()
-            .note(&format!("data were not removed: {failure}"));
+            .note(&format!("cannot remove the servers' data: {failure}"));
     }
 }
 
-/// Whose fault it is that a run could not be made, by the kind of its error.
+/// Attributes the error that prevented a run to the store, the test or the machine.
 fn blame_for(failure: &Failure) -> Blame {
     match failure {
         Failure::Usage(_) => Blame::Test,
@@ -331,12 +333,12 @@ fn blame_for(failure: &Failure) -> Blame {
     }
 }
 
-/// Judges a run in which a check has to prove a violation.
+/// Sets the outcome of a run in which `check` is expected to find a violation.
 pub(super) fn expect_violation(run: &mut Run, check: &str, found: Option<&Verdict>) {
     if let Some(found) = found.filter(|verdict| verdict.valid == Validity::Invalid) {
         run.ended = Ended::Valid;
-        // The run's own reason may be another check's.
-        run.reason = format!("found, as it has to be: {check}: {}", found.reason);
+        // The run's overall reason may come from another check.
+        run.reason = format!("found the expected violation: {check}: {}", found.reason);
         run.checks.clear();
     } else if run.ended == Ended::Valid {
         run.ended = Ended::Invalid;
@@ -345,7 +347,7 @@ pub(super) fn expect_violation(run: &mut Run, check: &str, found: Option<&Verdic
     }
 }
 
-/// To the second below two minutes, else to the minute.
+/// Formats a duration in seconds if it is under two minutes, and to the minute otherwise.
 pub fn rough(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
@@ -354,7 +356,7 @@ pub fn rough(time: Duration) -> String {
     }
 }
 
-fn in_words(run: &Run) -> String {
+fn describe_outcome(run: &Run) -> String {
     match run.blame {
         Some(blame) => format!("{}: [{blame}] {}", outcome_of(run), run.complaint()),
         None => format!("{}: {}", run.ended, run.reason),
@@ -372,11 +374,12 @@ mod tests {
         let checks: BTreeMap<String, Verdict> = checks.collect();
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
         let mut run = Run {
-            ended: match checks.values().any(invalid) {
-                true => Ended::Invalid,
-                false => Ended::Valid,
+            ended: if checks.values().any(invalid) {
+                Ended::Invalid
+            } else {
+                Ended::Valid
             },
-            reason: "what the run says first".into(),
+            reason: "the overall reason".into(),
             ..Run::default()
         };
         expect_violation(&mut run, "ledger", checks.get("ledger"));
@@ -384,14 +387,14 @@ mod tests {
     }
 
     #[test]
-    fn a_violation_that_has_to_be_found_is_told_in_the_words_of_its_check() {
+    fn an_expected_violation_is_reported_with_the_reason_of_its_check() {
         let lost = ("ledger", Verdict::invalid("7 appends are missing"));
-        let outage = ("availability", Verdict::invalid("nobody was served"));
+        let outage = ("availability", Verdict::invalid("no request succeeded"));
         let run = judged(&[outage.clone(), lost]);
         assert_eq!(run.ended, Ended::Valid);
         assert_eq!(
             run.reason,
-            "found, as it has to be: ledger: 7 appends are missing"
+            "found the expected violation: ledger: 7 appends are missing"
         );
         let none = judged(&[("ledger", Verdict::valid())]);
         assert_eq!(none.ended, Ended::Invalid);

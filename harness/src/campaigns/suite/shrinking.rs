@@ -1,4 +1,4 @@
-//! Violations are made small in the night that found them: one of each test.
+//! Shrinks one violation of each test, within the suite run that found it.
 
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::{Attempt, AttemptEnd, Search, SearchLimits, kept};
@@ -11,32 +11,32 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Where the suite does not say how long: this, or a part of the budget.
-const USUAL: Duration = Duration::from_secs(600);
-const PART_OF_BUDGET: u32 = 4;
-/// The runs of candidates, beside the nights, while a violation is shrunk.
+/// Default time for shrinking. With a time budget, the default is the budget divided by `BUDGET_DIVISOR`.
+const DEFAULT_TIME: Duration = Duration::from_secs(600);
+const BUDGET_DIVISOR: u32 = 4;
+/// Temporary directory for candidate runs, next to the directories of the suite runs.
 const CANDIDATES: &str = ".shrinking";
 
-pub fn time(asked: Option<Duration>, budget: Option<Duration>) -> Duration {
-    asked
-        .or(budget.map(|all| all / PART_OF_BUDGET))
-        .unwrap_or(USUAL)
+pub fn time(requested: Option<Duration>, budget: Option<Duration>) -> Duration {
+    requested
+        .or(budget.map(|all| all / BUDGET_DIVISOR))
+        .unwrap_or(DEFAULT_TIME)
 }
 
-/// Of each test that is not `done`, the violation that came again most often.
-pub fn due(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
+/// Returns the most reproducible violation of each test that is not in `done`.
+pub fn pending(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
     let reds = summary
         .reds()
         .into_iter()
         .filter(|red| red.blame == Blame::Store);
-    let mut due: Vec<Violation> = reds.filter_map(|red| red.violation.cloned()).collect();
-    due.sort_by_key(|violation| std::cmp::Reverse(violation.failed_again));
+    let mut pending: Vec<Violation> = reds.filter_map(|red| red.violation.cloned()).collect();
+    pending.sort_by_key(|violation| std::cmp::Reverse(violation.failed_again));
     let mut seen = done.clone();
-    due.retain(|violation| seen.insert(violation.test.clone()));
-    due
+    pending.retain(|violation| seen.insert(violation.test.clone()));
+    pending
 }
 
-/// As `shakedown shrink` does, which can go on from here.
+/// Shrinks a violation in the same way as `shakedown shrink`, which can resume the search later.
 pub async fn shrink(
     session: &Session,
     night: &Night,
@@ -65,16 +65,16 @@ pub async fn shrink(
         })?;
     }
     let shrunk = search.run(session, &mut attempts).await;
-    forget_candidates(night.path())?;
+    remove_candidates(night.path())?;
     kept::keep(&run, &search, &shrunk?).map(drop)
 }
 
-/// They are no runs of the suite: how they ended is all that is kept.
-pub fn forget_candidates(night: &Path) -> Result<()> {
-    let folder = night.with_file_name(CANDIDATES);
-    if folder.exists() {
-        crate::run_store::remove_data_of_unfinished(&folder)?;
-        std::fs::remove_dir_all(&folder).harness_at(&folder)?;
+/// Removes the candidate runs. They are not part of the suite, so only their outcomes are kept.
+pub fn remove_candidates(night: &Path) -> Result<()> {
+    let dir = night.with_file_name(CANDIDATES);
+    if dir.exists() {
+        crate::run_store::remove_data_of_unfinished(&dir)?;
+        std::fs::remove_dir_all(&dir).harness_at(&dir)?;
     }
     Ok(())
 }

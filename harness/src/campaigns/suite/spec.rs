@@ -1,4 +1,4 @@
-//! A suite and its tests. What is wrong with them is refused before anything runs.
+//! A suite and its tests, which are validated before anything runs.
 
 use super::file;
 use crate::campaigns::explore;
@@ -16,60 +16,60 @@ use std::path::{Path, PathBuf};
 /// cannot get new fields without breaking struct literals.
 const EXPLORE: &str = "suite:explore";
 
-/// A suite.
+/// A named list of tests with their seeds and thresholds.
 #[derive(Clone, Debug)]
 pub struct Suite {
     pub name: String,
-    /// Fixes the seeds of tests that name none; absent: other seeds every night.
+    /// Base seed for tests without explicit seeds. If `None`, each suite run uses new seeds.
     pub seed: Option<u64>,
-    /// A seed with a violation runs so often again.
+    /// How often a seed that found a violation is rerun.
     pub reruns: u32,
-    /// At most so many seeds that failed before run first.
+    /// Maximum number of previously failing seeds to run first.
     pub corpus: usize,
-    /// Time of a night for shrinking its violations; absent: the usual.
+    /// Time for shrinking violations in each suite run, or `None` for the default.
     pub shrink: Option<Span>,
     pub tests: Vec<Test>,
-    /// Tests that are left out, and why, one sentence each.
+    /// The skipped tests with the reasons, one sentence each.
     pub left_out: Vec<String>,
 }
 
 /// A test of a suite.
 #[derive(Clone, Debug)]
 pub struct Test {
-    /// Its name is that of the test.
+    /// The test spec, whose name is the name of the test.
     pub spec: Spec,
     pub seeds: Seeds,
     pub expect: Expectations,
-    /// The check that has to prove a violation: of a store and settings that are known to be wrong.
+    /// The check that is expected to find a violation, for a store or settings with a known bug.
     pub finds: Option<String>,
-    /// What it finds, for the board.
+    /// Description of the known violation, for the scoreboard.
     pub known: Option<super::board::Known>,
-    /// The release of the store that it is about, and its program unless that is the installed one.
+    /// The release of the store to test. `binary` is its executable, unless that release is the installed one.
     pub release: Option<String>,
     pub binary: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Seeds {
-    /// So many, derived from the suite's.
+    /// This many seeds, derived from the suite's seed.
     Derived(u32),
     These(Vec<u64>),
 }
 
-/// What flags change in every test.
+/// Command-line overrides that apply to the whole suite.
 #[derive(Clone, Debug, Default)]
 pub struct Overrides {
     pub env: Option<String>,
-    /// `key=value`.
+    /// Settings in the form `key=value`.
     pub settings: Vec<String>,
-    /// Names of the tests to run; empty: all.
+    /// Names of the tests to run. If empty, all tests run.
     pub only: Vec<String>,
     pub part: Option<Part>,
     pub reruns: Option<u32>,
     pub repeats: Option<u32>,
-    /// The folder of releases. None: no programs are looked for.
+    /// Directory that holds the releases. If `None`, releases are not looked up.
     pub releases: Option<PathBuf>,
-    /// Tests stay whose programs are not on this machine.
+    /// Whether to keep the tests whose executables are not installed.
     pub keep_missing: bool,
 }
 
@@ -79,13 +79,13 @@ impl Suite {
         Self::parse(&text, &path.display().to_string(), overrides)
     }
 
-    /// Parses a suite that came from `origin`.
+    /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
     pub fn parse(text: &str, origin: &str, overrides: &Overrides) -> Result<Self> {
         file::read(text, origin, overrides).map_err(Failure::usage)
     }
 
-    /// Checks every test as far as possible without starting anything. Returns the test that decides on the
-    /// environment: one that has servers, if any has.
+    /// Validates every test as far as possible without starting anything. Returns the test that determines the
+    /// environment: one with servers, if there is any.
     pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Checked> {
         let mut all = Vec::new();
         for test in &self.tests {
@@ -102,7 +102,8 @@ impl Suite {
         }
         let has_servers = |checked: &Checked| checked.system.servers().is_some();
         let decisive = all.into_iter().find_or_last(has_servers);
-        decisive.ok_or_else(|| Failure::usage(format!("{origin}: tests: there is none")))
+        decisive
+            .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))
     }
 }
 
@@ -111,7 +112,7 @@ impl Test {
         &self.spec.name
     }
 
-    /// Returns whether it is an exploration that lasts for the `time` of its spec.
+    /// Returns whether this test is an exploration, which lasts for the `time` of its spec.
     pub(super) fn is_exploration(&self) -> bool {
         self.spec.settings.contains_key(EXPLORE)
     }
@@ -130,14 +131,14 @@ impl Test {
             .collect()
     }
 
-    /// Returns what the rounds of its exploration have in common.
+    /// Returns the base spec that the rounds of the exploration share.
     pub(super) fn exploration_spec(&self) -> Result<Spec> {
         let mut spec = self.spec.clone();
         spec.settings.remove(EXPLORE);
         explore::base_spec(spec)
     }
 
-    /// Returns its spec as the plan of a night records it.
+    /// Returns the spec as it is recorded in the plan of a suite run.
     pub(super) fn planned_spec(&self) -> Result<serde_json::Value> {
         let mut spec = if self.is_exploration() {
             self.exploration_spec()?
@@ -160,7 +161,7 @@ impl Test {
         Ok(fields)
     }
 
-    /// The check that has to find a violation must be one that judges this test.
+    /// Verifies that `finds` names one of this test's checks.
     fn check_finds(&self, origin: &str) -> Result<()> {
         let Some(wanted) = &self.finds else {
             return Ok(());
@@ -173,17 +174,19 @@ impl Test {
             .chain([recovery::CHECK, recovery::STATUS_CHECK])
             .chain(self.is_exploration().then_some("crashes"))
             .collect();
-        match names.contains(&wanted.as_str()) {
-            true => Ok(()),
-            false => Err(Failure::usage(format!(
-                "{origin}: test {}: finds: `{wanted}` does not judge it; these do: {}",
+        if names.contains(&wanted.as_str()) {
+            Ok(())
+        } else {
+            Err(Failure::usage(format!(
+                "{origin}: test {}: finds: `{wanted}` is not a check of this test; its checks are {}",
                 self.name(),
                 names.join(", ")
-            ))),
+            )))
         }
     }
 
-    /// Tells loads and faults apart, as far as measures depend on them. Settings are the store's: what they change is to be seen.
+    /// Returns a hash of the load and the faults, as far as they affect metrics. The store's settings are excluded, so
+    /// that their effect shows up in trends.
     pub fn load(&self) -> String {
         let Spec {
             system,
@@ -221,20 +224,20 @@ impl Test {
         format!("{:016x}", workloads::seed::derive(0, &load.to_string()))
     }
 
-    /// The seeds of its planned runs.
-    pub fn seeds(&self, of_suite: u64) -> Vec<u64> {
+    /// Returns the seeds of the test's planned runs.
+    pub fn seeds(&self, suite_seed: u64) -> Vec<u64> {
         match &self.seeds {
             Seeds::These(seeds) => seeds.clone(),
             Seeds::Derived(repeats) => (0..*repeats)
-                .map(|n| self.derived(of_suite, u64::from(n)))
+                .map(|n| self.derived(suite_seed, u64::from(n)))
                 .collect(),
         }
     }
 
-    /// The n-th seed of a test that names none. Other tests in the suite don't change it.
-    pub fn derived(&self, of_suite: u64, n: u64) -> u64 {
-        // Short enough to be typed again.
-        (workloads::seed::derive(of_suite, self.name()) % 1_000_000_000) + n
+    /// Returns the n-th seed of a test without explicit seeds. It does not depend on the other tests of the suite.
+    pub fn derived(&self, suite_seed: u64, n: u64) -> u64 {
+        // Keep the seed short enough to type.
+        (workloads::seed::derive(suite_seed, self.name()) % 1_000_000_000) + n
     }
 }
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 const SPEC: &str =
     "spec: {workloads: [register]}\nargv: []\nrun: {seed: 1, started: 2026-01-02T03:04:05Z}\n";
 
-/// A run of ours that ended so.
+/// Creates a run with this verdict, or an unfinished run if `valid` is empty.
 fn run(root: &Path, name: &str, seed: u64, valid: &str) -> PathBuf {
     let folder = Folder::create(root, name, seed).unwrap();
     folder.write_spec(SPEC).unwrap();
@@ -24,7 +24,7 @@ fn claims(root: &Path, run: &Path) -> Vec<Claim> {
 }
 
 #[test]
-fn a_failure_and_the_newest_are_spoken_for() {
+fn failed_runs_and_the_latest_run_have_claims() {
     let root = tempfile::tempdir().unwrap();
     let fine = run(root.path(), "a", 1, "valid");
     let doubtful = run(root.path(), "a", 2, "unknown");
@@ -37,7 +37,7 @@ fn a_failure_and_the_newest_are_spoken_for() {
 }
 
 #[test]
-fn a_run_that_is_held_or_was_just_written_to_may_be_going_on() {
+fn a_locked_or_recently_modified_run_may_be_in_progress() {
     let root = tempfile::tempdir().unwrap();
     let held = run(root.path(), "a", 1, "valid");
     let cut = run(root.path(), "a", 2, "");
@@ -50,7 +50,7 @@ fn a_run_that_is_held_or_was_just_written_to_may_be_going_on() {
 }
 
 #[test]
-fn what_is_no_run_of_ours_and_what_lies_behind_links_is_not_found() {
+fn foreign_directories_and_symlinks_are_ignored() {
     let root = tempfile::tempdir().unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
     run(elsewhere.path(), "x", 1, "valid");
@@ -73,7 +73,7 @@ fn what_is_no_run_of_ours_and_what_lies_behind_links_is_not_found() {
 }
 
 #[test]
-fn a_folder_whose_run_never_began_is_told_from_one_that_somebody_uses() {
+fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() {
     let root = tempfile::tempdir().unwrap();
     let left = Folder::create(root.path(), "a", 7).unwrap();
     fs::write(left.log(), "run begins\n").unwrap();
@@ -82,9 +82,9 @@ fn a_folder_whose_run_never_began_is_told_from_one_that_somebody_uses() {
     fs::write(used.path().join("notes.txt"), "mine\n").unwrap();
     fs::create_dir_all(root.path().join("a/20260102-plans")).unwrap();
     let found = survey(root.path()).unwrap();
-    let told: Vec<(&Path, bool)> = found.iter().map(|f| (f.path.as_path(), f.empty)).collect();
+    let listed: Vec<(&Path, bool)> = found.iter().map(|f| (f.path.as_path(), f.empty)).collect();
     let path = fs::canonicalize(left.path()).unwrap();
-    assert_eq!(told, [(path.as_path(), true)]);
+    assert_eq!(listed, [(path.as_path(), true)]);
     assert_eq!(found[0].claims, BTreeSet::new());
     let _hold = Hold::take(&path).unwrap();
     assert_eq!(claims(root.path(), &path), [Claim::GoingOn]);
@@ -93,8 +93,8 @@ fn a_folder_whose_run_never_began_is_told_from_one_that_somebody_uses() {
 #[test]
 fn runs_of_suites_and_sweeps_belong_to_them() {
     let root = tempfile::tempdir().unwrap();
-    let place = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
-    let night = place.begin("n").unwrap();
+    let suite_dir = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
+    let night = suite_dir.begin("n").unwrap();
     night.settle(&Plan::default()).unwrap();
     let made: Vec<PathBuf> = (1..=3)
         .map(|seed| run(night.path(), "kills", seed, "valid"))
@@ -118,7 +118,7 @@ fn runs_of_suites_and_sweeps_belong_to_them() {
     night.append(&line(1, Ended::Valid, true)).unwrap();
     night.append(&line(2, Ended::Valid, false)).unwrap();
     night.append(&line(3, Ended::Invalid, true)).unwrap();
-    place.corpus(&place.history().unwrap()).unwrap();
+    suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
     assert_eq!(claims(root.path(), &made[0]), [Claim::Suite]);
     assert_eq!(claims(root.path(), &made[1]), [Claim::Failed, Claim::Suite]);
     assert_eq!(claims(root.path(), &made[2]), [Claim::Corpus, Claim::Suite]);

@@ -1,18 +1,18 @@
 use super::*;
 use std::os::unix::fs::symlink;
 
-/// A store with one run beside a secret.
+/// Creates a store with one run, and secret files outside it.
 fn store() -> (tempfile::TempDir, Store) {
-    let place = tempfile::tempdir().unwrap();
-    let run = place.path().join("runs/test/20261123T000000Z-1");
+    let tmp = tempfile::tempdir().unwrap();
+    let run = tmp.path().join("runs/test/20261123T000000Z-1");
     fs::create_dir_all(run.join("plots")).unwrap();
     fs::write(run.join("spec.yaml"), "spec: {}\n").unwrap();
     fs::write(run.join("plots/latency.svg"), "<svg/>").unwrap();
-    fs::write(place.path().join("secret.json"), "secret").unwrap();
-    fs::create_dir(place.path().join("outside")).unwrap();
-    fs::write(place.path().join("outside/spec.yaml"), "secret").unwrap();
-    let store = Store::new(place.path().join("runs"));
-    (place, store)
+    fs::write(tmp.path().join("secret.json"), "secret").unwrap();
+    fs::create_dir(tmp.path().join("outside")).unwrap();
+    fs::write(tmp.path().join("outside/spec.yaml"), "secret").unwrap();
+    let store = Store::new(tmp.path().join("runs"));
+    (tmp, store)
 }
 
 fn id() -> Id {
@@ -20,7 +20,7 @@ fn id() -> Id {
 }
 
 #[test]
-fn names_that_lead_elsewhere_are_no_names() {
+fn unsafe_paths_are_rejected() {
     for text in [
         "",
         "/",
@@ -46,7 +46,7 @@ fn names_that_lead_elsewhere_are_no_names() {
 }
 
 #[test]
-fn only_files_that_runs_write_are_named() {
+fn only_files_that_runs_write_have_valid_names() {
     for text in [
         "",
         "../spec.yaml",
@@ -82,15 +82,11 @@ fn only_files_that_runs_write_are_named() {
 
 #[test]
 fn a_link_that_leads_outside_is_not_followed() {
-    let (place, store) = store();
+    let (tmp, store) = store();
     let run = store.folder(&id()).unwrap();
-    symlink(place.path().join("secret.json"), run.join("results.json")).unwrap();
-    symlink(
-        place.path().join("outside"),
-        place.path().join("runs/test/out"),
-    )
-    .unwrap();
-    symlink("/", place.path().join("runs/everything")).unwrap();
+    symlink(tmp.path().join("secret.json"), run.join("results.json")).unwrap();
+    symlink(tmp.path().join("outside"), tmp.path().join("runs/test/out")).unwrap();
+    symlink("/", tmp.path().join("runs/everything")).unwrap();
     let results = Name::parse("results.json").unwrap();
     assert!(store.open(&id(), &results).is_err());
     assert_eq!(store.folder(&Id::parse("test/out").unwrap()), None);
@@ -104,16 +100,16 @@ fn a_link_that_leads_outside_is_not_followed() {
 }
 
 #[test]
-fn a_link_within_the_store_is_a_way_to_a_run() {
-    let (place, store) = store();
-    symlink("test/20261123T000000Z-1", place.path().join("runs/latest")).unwrap();
+fn a_link_within_the_store_is_followed() {
+    let (tmp, store) = store();
+    symlink("test/20261123T000000Z-1", tmp.path().join("runs/latest")).unwrap();
     let latest = Id::parse("latest").unwrap();
     assert_eq!(store.folder(&latest), store.folder(&id()));
     assert_eq!(store.find().unwrap().runs, [id()], "and not a second run");
 }
 
 #[test]
-fn what_is_no_file_is_not_opened() {
+fn only_regular_files_are_opened() {
     let (_place, store) = store();
     let run = store.folder(&id()).unwrap();
     fs::create_dir(run.join("report.html")).unwrap();
@@ -137,9 +133,9 @@ fn what_is_no_file_is_not_opened() {
 }
 
 #[test]
-fn a_store_that_is_not_there_yet_is_empty() {
-    let place = tempfile::tempdir().unwrap();
-    let store = Store::new(place.path().join("runs"));
+fn a_missing_store_is_empty() {
+    let tmp = tempfile::tempdir().unwrap();
+    let store = Store::new(tmp.path().join("runs"));
     assert!(store.find().unwrap().runs.is_empty());
-    assert!(!place.path().join("runs").exists(), "nothing is made");
+    assert!(!tmp.path().join("runs").exists(), "nothing is created");
 }

@@ -28,7 +28,7 @@ fn runs_are_listed_shown_and_compared() {
     assert!(
         site.get("/?q=nothing-like-it")
             .body
-            .contains("No run is like that")
+            .contains("No run matches the filter")
     );
 
     let run = site.get(&format!("/run/{a}"));
@@ -67,7 +67,7 @@ fn runs_are_listed_shown_and_compared() {
     );
     let lonely = site.get(&format!("/compare?base={a}"));
     assert!(
-        lonely.status == 400 && lonely.body.contains("ticked as new"),
+        lonely.status == 400 && lonely.body.contains("selected as new"),
         "{}",
         lonely.body
     );
@@ -301,7 +301,7 @@ fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
         let page = site.get(path).body;
         assert!(page.contains(text), "{path} lacks {text}: {page}");
     };
-    assert_page_has("/nights", "2026-12-22 13:40</a>, 2 nights");
+    assert_page_has("/nights", "2026-12-22 13:40</a>, 2 suite runs");
     assert_page_has("/nights", "rto.first_success_max is 92.2 ms");
     assert_page_has("/collections", "THRESHOLD MISSED");
     assert_page_has("/?verdict=missed", &missed);
@@ -334,7 +334,7 @@ fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     }
     assert_page_has(
         &format!("/files/{night}/{passed}/report.html"),
-        "no longer there",
+        "no longer exists",
     );
 
     fs::write(runs.join("compare-20261222T121902Z-9/compare.md"), "## a").unwrap();

@@ -149,7 +149,7 @@ fn compared() {
         "compared: environment ",
         " and ssh\n",
         "all nodes of both ran on one machine",
-        "not judged: too few repeats: 1 and 1",
+        "inconclusive: too few repeats: 1 and 1",
     ] {
         assert!(text.contains(expected), "{expected}\n{text}");
     }

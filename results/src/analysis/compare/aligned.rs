@@ -1,5 +1,4 @@
-//! Recoveries laid over each other: the rate of successful operations around each fault, counted from the
-//! moment the fault took effect.
+//! Aligns recoveries for overlay plots: the throughput around each fault, relative to the time at which it took effect.
 
 use super::Entry;
 use crate::analysis::measure::{lives, successes};
@@ -9,22 +8,23 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What is shown before the fault and after it, and the length of a bin, in milliseconds.
+/// Time shown before the fault, in milliseconds. `AFTER_MS` is the time after it, and `BIN_MS` the width of a bin.
 pub const BEFORE_MS: u64 = 2_000;
 pub const AFTER_MS: u64 = 8_000;
 pub const BIN_MS: u64 = 100;
 
 const BINS: usize = ((BEFORE_MS + AFTER_MS) / BIN_MS) as usize;
 
-/// One fault of a run.
+/// The throughput around one fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Aligned {
     pub kind: String,
-    /// Successful operations a second, bin by bin; none outside the load or where the next fault has begun.
+    /// Successful operations per second in each bin. `None` outside the load phase and after the next fault has
+    /// started.
     pub rate: Vec<Option<f64>>,
 }
 
-/// All faults of a kind, both sides.
+/// The throughput around all faults of one kind, for both sides.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Overlay {
     pub kind: String,
@@ -34,7 +34,7 @@ pub struct Overlay {
     pub new: Band,
 }
 
-/// Bin by bin: the median over the faults, and between which rates the middle 80 % of them lie.
+/// The median throughput over the faults in each bin, with the 10th and 90th percentiles.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Band {
     pub faults: usize,
@@ -43,14 +43,14 @@ pub struct Band {
     pub high: Vec<Option<f64>>,
 }
 
-/// The recoveries of a run.
+/// Returns the throughput around each effective fault of a run.
 pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
     let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     let marks = &recorded.marks;
     let lives = lives(recorded);
     let faults = lives.iter().filter_map(|life| {
         let t0 = life.effective?;
-        // Until the next fault: what comes then is another's doing.
+        // Stop at the next fault, because later effects are attributed to it.
         let until = life.window_end.min(marks.load_end);
         let rate = |bin: usize| {
             let from = (t0 + bin as u64 * BIN_MS * 1_000_000).checked_sub(BEFORE_MS * 1_000_000)?;
@@ -69,7 +69,7 @@ pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
     faults.collect()
 }
 
-/// By kind of fault, of those that both sides had.
+/// Returns an overlay for each kind of fault that occurred on both sides.
 pub(super) fn overlays(base: &[&Entry], new: &[&Entry]) -> Vec<Overlay> {
     let theirs = by_kind(new);
     let both = by_kind(base).into_iter().filter_map(|(kind, base)| {

@@ -1,11 +1,12 @@
-//! What must be alike before two figures are held against each other, and what is the point of doing so.
+//! Finds the differences between the two sides of a comparison: in their circumstances, which must match, and in the
+//! subject that is being compared.
 
 use super::Entry;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Something that the sides do not have in common.
+/// A property whose value differs between the sides.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Difference {
     pub name: String,
@@ -13,14 +14,14 @@ pub struct Difference {
     pub new: String,
 }
 
-/// Circumstances whose names begin so are never a matter of intention.
+/// Prefix of the circumstances that describe the machine. A difference in these never counts as intended.
 pub const MACHINE: &str = "host: ";
 
-/// The boots of the machines that the nodes were on, which tell whether two runs were made on one machine. A machine that
-/// has started anew is the same still, so they are never a difference.
+/// The boot IDs of the nodes' machines, which show whether two runs used the same machine. They never count as a
+/// difference, because a rebooted machine is still the same machine.
 pub const BOOTS: &str = "host: boots";
 
-/// Why the runs of two sides can't be compared; none if they can.
+/// Returns the reason why the two sides cannot be compared, or `None` if they can.
 pub fn refusal(base: &[&Entry], new: &[&Entry], intended: bool) -> Option<String> {
     let found = differences(base, new, |entry| &entry.circumstances);
     let refused: Vec<String> = found
@@ -36,21 +37,21 @@ pub fn refusal(base: &[&Entry], new: &[&Entry], intended: bool) -> Option<String
     (!refused.is_empty()).then(|| refused.join("; "))
 }
 
-/// What differs of the load, the faults and the versions.
+/// Returns the differences in load, faults and versions.
 pub(super) fn load(base: &[&Entry], new: &[&Entry]) -> Vec<Difference> {
     let mut found = differences(base, new, |entry| &entry.circumstances);
     found.retain(|difference| !difference.name.starts_with(MACHINE));
     found
 }
 
-/// What differs of the machines; names begin as circumstances do.
+/// Returns the differences between the machines. Their names keep the [`MACHINE`] prefix.
 pub(super) fn machine(base: &[&Entry], new: &[&Entry]) -> Vec<Difference> {
     let mut found = differences(base, new, |entry| &entry.circumstances);
     found.retain(|difference| difference.name.starts_with(MACHINE));
     found
 }
 
-/// What is the same in all of these runs.
+/// Returns the circumstances that all of these runs share.
 pub(super) fn common<'a>(mut runs: impl Iterator<Item = &'a Entry>) -> BTreeMap<String, String> {
     let mut common = runs
         .next()
@@ -62,7 +63,7 @@ pub(super) fn common<'a>(mut runs: impl Iterator<Item = &'a Entry>) -> BTreeMap<
     common
 }
 
-/// What is compared.
+/// Returns the differences that are being compared. With `intended`, they include those of the load.
 pub fn subject(base: &[&Entry], new: &[&Entry], intended: bool) -> Vec<Difference> {
     let mut found = differences(base, new, |entry| &entry.subject);
     if intended {
@@ -71,7 +72,7 @@ pub fn subject(base: &[&Entry], new: &[&Entry], intended: bool) -> Vec<Differenc
     found
 }
 
-/// By name: the values of both sides, where they are not one and the same.
+/// Returns the properties that do not have the same value in all runs of both sides.
 fn differences(
     base: &[&Entry],
     new: &[&Entry],
@@ -90,7 +91,7 @@ fn differences(
     let both = names
         .into_iter()
         .map(|name| (name, values(base, name), values(new, name)));
-    // Mixed runs on one side are no less of a difference.
+    // Different values within one side also count as a difference.
     both.filter(|(_, base, new)| base != new || base.len() > 1)
         .map(|(name, base, new)| Difference {
             name: name.clone(),

@@ -1,5 +1,5 @@
-//! What an environment costs: the same store, settings, load, faults and seeds on both sides, in different environments.
-//! Then the machines belong to what is compared.
+//! Detects comparisons that measure the overhead of an environment: both sides have the same store, settings, load,
+//! faults and seeds, but different environments. The machines are then part of what is compared.
 
 use super::Entry;
 use super::circumstances::{self, BOOTS, Difference, MACHINE};
@@ -7,35 +7,35 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// The name of this circumstance.
+/// Name of the circumstance that holds the environment.
 pub const ENVIRONMENT: &str = "host: environment";
 
-/// Two environments, when nothing else differs.
+/// The environments of two sides that differ in nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Environments {
     pub base: String,
     pub new: String,
-    /// All nodes of both sides ran on one machine, and the machine did not start anew in between. Otherwise they may have
-    /// run on several.
+    /// Whether all nodes of both sides ran on one machine without a reboot in between. If not, they may have run on
+    /// several.
     pub one_machine: bool,
 }
 
-/// How runs of two environments stand to each other.
+/// How the environments of the two sides relate.
 pub(super) enum Found {
-    /// They ran in the same, or one side in several.
+    /// Both sides used the same environment, or one side used several.
     None,
-    /// Nothing else differs.
+    /// Only the environments differ.
     Alone(Environments),
-    /// These differ as well, so that nobody could tell what comes from where.
+    /// These properties differ as well, so an effect cannot be attributed to the environment.
     Among(Vec<String>),
 }
 
 impl Found {
-    /// What a refusal adds, so that the next comparison can be one of environments.
+    /// Returns a suffix for the refusal that explains how to make the environments comparable.
     pub fn hint(&self) -> String {
         match self {
             Found::Among(others) => format!(
-                "; environments are compared where all else is alike, but these differ as well: {}",
+                "; environments can be compared only if everything else is equal, but these differ as well: {}",
                 others.join(", ")
             ),
             Found::None | Found::Alone(_) => String::new(),
@@ -71,14 +71,14 @@ pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
     })
 }
 
-/// Whether all nodes of all runs were on one machine, as far as it is known.
+/// Returns whether all nodes of all runs are known to have run on one machine.
 fn is_one_machine<'a>(runs: impl Iterator<Item = &'a &'a Entry>) -> bool {
     let mut boots = runs.map(|entry| entry.circumstances.get(BOOTS));
-    // Of several machines the boots stand side by side.
+    // The boot IDs of several machines are separated by spaces.
     matches!(boots.all_equal_value(), Ok(Some(one)) if !one.is_empty() && !one.contains(' '))
 }
 
-/// That of all runs of a side, if they have one.
+/// Returns the environment that all runs of a side share, if any.
 fn environment<'a>(side: &[&'a Entry]) -> Option<&'a str> {
     let mut named = side
         .iter()
@@ -87,14 +87,15 @@ fn environment<'a>(side: &[&'a Entry]) -> Option<&'a str> {
 }
 
 impl Environments {
-    /// What is compared: the environments by their names, and what is known to differ of their machines.
+    /// Returns the differences that are being compared: the environments, and the known differences between their
+    /// machines.
     pub(super) fn subject(&self, base: &[&Entry], new: &[&Entry]) -> Vec<Difference> {
         let environment = Difference {
             name: "environment".into(),
             base: self.base.clone(),
             new: self.new.clone(),
         };
-        let told = |side: &[&Entry], name: &str| {
+        let is_recorded = |side: &[&Entry], name: &str| {
             side.iter()
                 .all(|entry| entry.circumstances.contains_key(name))
         };
@@ -104,13 +105,13 @@ impl Environments {
             let sides = [(base, &mut difference.base), (new, &mut difference.new)];
             let mut both = true;
             for (side, value) in sides {
-                if !told(side, &name) {
-                    // A node without a machine of its own is on that of the controller.
+                if !is_recorded(side, &name) {
+                    // A node without its own machine runs on the controller's.
                     *value = "the controller's machine".into();
                     both = false;
                 }
             }
-            // Of one machine nothing is told twice.
+            // If there is only one machine, omit the facts that only one side has recorded about it.
             if name != ENVIRONMENT && (both || !self.one_machine) {
                 difference.name = name.trim_start_matches(MACHINE).to_owned();
                 found.push(difference);
@@ -119,14 +120,15 @@ impl Environments {
         found
     }
 
-    /// How the rows are to be read.
+    /// Explains how to interpret the results.
     pub fn sentence(&self) -> String {
-        let machines = match self.one_machine {
-            true => "all nodes of both ran on one machine, which they shared",
-            false => "their machines may differ as well, and are part of it",
+        let machines = if self.one_machine {
+            "all nodes of both ran on one machine, which they shared"
+        } else {
+            "their machines may differ as well, which is included in the changes"
         };
         format!(
-            "the environment differs, all else is alike: the changes are what {} costs over {}; {machines}",
+            "only the environment differs, so the changes are the overhead of {} over {}; {machines}",
             self.new, self.base
         )
     }

@@ -1,8 +1,8 @@
-//! Which runs of one side belong to which of the other.
+//! Matches the runs of one side with the corresponding runs of the other.
 //!
-//! Runs of one side that differ among themselves (the cells of a sweep, the tests of a suite) are told apart by
-//! what differs: name, load, faults, system and settings. A side without such differences is one group, whatever
-//! the other side is called.
+//! If the runs of a side differ among themselves, as the cells of a sweep or the tests of a suite do, they are grouped
+//! by the properties that vary: name, load, faults, system and settings. If nothing varies, each side is one group,
+//! even if the two have different names.
 
 use super::Entry;
 use super::circumstances::MACHINE;
@@ -15,7 +15,7 @@ pub(super) struct Pair<'a> {
     pub new: Vec<&'a Entry>,
 }
 
-/// With what has no partner, a sentence each.
+/// Returns the matching groups, and a sentence for each group without a counterpart.
 pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> (Vec<Pair<'a>>, Vec<String>) {
     let varied: BTreeSet<String> = varied(base).union(&varied(new)).cloned().collect();
     if varied.is_empty() {
@@ -54,7 +54,7 @@ fn marks(entry: &Entry) -> BTreeMap<String, String> {
     marks
 }
 
-/// The names of what differs among the runs of a side.
+/// Returns the names of the properties that vary among the runs of a side.
 fn varied(runs: &[Entry]) -> BTreeSet<String> {
     let all: Vec<BTreeMap<String, String>> = runs.iter().map(marks).collect();
     let names = all.iter().flat_map(BTreeMap::keys).unique();

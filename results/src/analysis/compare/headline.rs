@@ -1,4 +1,4 @@
-//! The five measures that a comparison leads with, and which side is better at them.
+//! The five headline metrics of a comparison, and which side is better in each.
 
 use super::{Comparison, Entry, Group, Row, Side, Verdict};
 use crate::amounts::listed;
@@ -6,59 +6,59 @@ use crate::analysis::metrics::{Metric, value};
 use crate::analysis::statistics::family::Design;
 use crate::analysis::trials::{Effect, Finding};
 
-/// What the effect on recovery is called.
+/// Name of the effect on recovery time.
 pub const RECOVERY: &str = "recovery_ms";
 
 pub struct Headline {
     metric: &'static str,
-    /// Of its effect.
+    /// Name of the corresponding [`Effect`].
     on: &'static str,
     pub title: &'static str,
-    /// What the better side does.
-    praise: &'static str,
+    /// A predicate that describes the better side.
+    advantage: &'static str,
 }
 
-/// Of two with one effect, the first that both sides have is taken.
+/// The headline metrics. If two share an effect, the first one that both sides have is used.
 const ALL: [Headline; 6] = [
     Headline {
         metric: "rto.leader_kill_p50",
         on: RECOVERY,
         title: "Recovery from a killed leader",
-        praise: "recovers sooner from a killed leader",
+        advantage: "recovers sooner from a killed leader",
     },
     Headline {
         metric: "rto.first_success_p50",
         on: RECOVERY,
         title: "Recovery from a fault",
-        praise: "recovers sooner from faults",
+        advantage: "recovers sooner from faults",
     },
     Headline {
         metric: "outage.total",
         on: "outage_ms",
-        title: "Time without service in a run",
-        praise: "is out of service for less time",
+        title: "Downtime per run",
+        advantage: "has less downtime",
     },
     Headline {
         metric: "latency.p50",
         on: "latency_p50_ms",
-        title: "Time of a typical request",
-        praise: "answers typical requests sooner",
+        title: "Median latency",
+        advantage: "has a lower median latency",
     },
     Headline {
         metric: "latency.p99",
         on: "latency_p99_ms",
-        title: "Time of the slowest request in 100",
-        praise: "answers its slowest requests sooner",
+        title: "99th percentile latency",
+        advantage: "has a lower tail latency",
     },
     Headline {
         metric: "throughput.ok",
         on: "throughput_per_s",
         title: "Successful requests",
-        praise: "completes more requests",
+        advantage: "completes more requests",
     },
 ];
 
-/// Those that both sides of a group have.
+/// Returns the headline metrics that both sides of a group have.
 pub fn of(group: &Group) -> Vec<(&'static Headline, &Row)> {
     let mut found = Vec::from_iter(ALL.iter().filter_map(|headline| {
         let row = group
@@ -80,7 +80,7 @@ impl Headline {
     }
 }
 
-/// The one thing that a reader would tell the sides by, with its two values.
+/// Returns the name and both values of the one property that distinguishes the sides, if there is one.
 fn varied(group: &Group) -> Option<[&str; 3]> {
     let system = group.subject.iter().find(|one| one.name == "system");
     let only = group
@@ -91,7 +91,7 @@ fn varied(group: &Group) -> Option<[&str; 3]> {
     Some([&one.name, &one.base, &one.new])
 }
 
-/// Short names of the base and of the new side.
+/// Returns short names for the base side and the new side.
 pub fn names(group: &Group) -> [String; 2] {
     match varied(group) {
         Some(["system", base, new]) => [base, new].map(str::to_owned),
@@ -100,7 +100,7 @@ pub fn names(group: &Group) -> [String; 2] {
     }
 }
 
-/// The place of the better side among the [`names`].
+/// Returns the index of the better side in [`names`].
 pub fn better(row: &Row) -> Option<usize> {
     [Verdict::Regressed, Verdict::Improved]
         .iter()
@@ -133,7 +133,7 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
             &Vec::from_iter(base.runs.iter().filter_map(pair)),
             0.0,
         )?;
-        // The verdict allows for all measures of the comparison, and has the last word.
+        // The row's verdict takes precedence, because it is corrected for the number of metrics.
         if effect.differs() && better(row).is_none() {
             effect.finding = Finding::NotShown;
         }
@@ -160,7 +160,7 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
             runs.paths.len()
         ));
     }
-    // The side that wins the first measure comes first.
+    // Start with the side that wins the first metric.
     let first = headlines
         .iter()
         .find_map(|(_, row)| better(row))
@@ -169,7 +169,7 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
         let won = headlines
             .iter()
             .filter(|(_, row)| better(row) == Some(side));
-        let mut praises = Vec::from_iter(won.map(|(headline, row)| {
+        let mut advantages = Vec::from_iter(won.map(|(headline, row)| {
             let amount = |amount| value(amount, row.unit());
             match headline
                 .effect(comparison)
@@ -177,12 +177,12 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
             {
                 Some(effect) => format!(
                     "{} (by {}; {} in {} pairs of runs)",
-                    headline.praise,
+                    headline.advantage,
                     amount(effect.difference.abs()),
                     effect.range(amount),
                     effect.pairs
                 ),
-                None => headline.praise.to_owned(),
+                None => headline.advantage.to_owned(),
             }
         }));
         let in_all = group
@@ -190,23 +190,24 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
             .iter()
             .filter(|row| better(row) == Some(side))
             .count();
-        if praises.is_empty() && in_all > 0 {
-            praises.push(format!(
-                "is better in {in_all} of the {} detailed measures",
+        if advantages.is_empty() && in_all > 0 {
+            advantages.push(format!(
+                "is better in {in_all} of the {} detailed metrics",
                 group.rows.len()
             ));
         }
-        clauses.extend(listed(&praises).map(|praises| format!("{} {praises}", names[side])));
+        clauses
+            .extend(listed(&advantages).map(|advantages| format!("{} {advantages}", names[side])));
     }
     match clauses.join("; ") {
-        said if said.is_empty() => format!(
+        joined if joined.is_empty() => format!(
             "No difference was shown between {} and {} in {} and {} runs.",
             names[0],
             names[1],
             group.base.paths.len(),
             group.new.paths.len()
         ),
-        said if said.starts_with("the ") => format!("{}.", text::shown::capital(&said)),
-        said => said + ".",
+        joined if joined.starts_with("the ") => format!("{}.", text::shown::capital(&joined)),
+        joined => joined + ".",
     }
 }

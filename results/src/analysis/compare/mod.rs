@@ -1,9 +1,8 @@
-//! Whether two sets of runs differ: by how much, how surely, and whether they may be compared at all.
+//! Compares two sets of runs: whether they are comparable, how much they differ, and with what confidence.
 //!
-//! [`compare`] puts the runs of both sides into groups that belong together ([`grouping`]), says what differs
-//! between their circumstances ([`circumstances`]), or whether only their [`environments`] do, and judges each measure
-//! ([`row`]). [`aligned`] lays the recoveries over each other. A [`Comparison`] is what is shown, by
-//! `report::compare`.
+//! [`compare`] matches the runs of both sides into groups ([`grouping`]), finds differences in their [`circumstances`]
+//! or [`environments`], and tests each metric ([`row`]). [`aligned`] overlays their recoveries. `report::compare`
+//! renders the resulting [`Comparison`].
 
 pub mod aligned;
 pub mod circumstances;
@@ -25,18 +24,18 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// How likely a single false alarm in a whole comparison may be.
+/// Family-wise error rate: the probability of any false positive in a whole comparison.
 pub const ALPHA: f64 = 0.05;
 
-/// One run as it goes into a comparison.
+/// One run as the input of a comparison.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Where it is, to be shown.
+    /// Path of the run, for display.
     pub path: String,
     pub results: Results,
-    /// What must be alike for figures to be comparable: machine, load, versions. By name.
+    /// The properties that must match for metrics to be comparable, by name: machine, load and versions.
     pub circumstances: BTreeMap<String, String>,
-    /// What may differ because it is what people compare: the system and its settings. By name.
+    /// The properties that may differ because they are being compared, by name: the system and its settings.
     pub subject: BTreeMap<String, String>,
     pub recoveries: Vec<Aligned>,
 }
@@ -53,33 +52,33 @@ pub struct Comparison {
     pub new: String,
     pub alpha: f64,
     pub groups: Vec<Group>,
-    /// What could not be put against anything, one sentence each.
+    /// What was omitted from the comparison, one sentence each.
     pub left_out: Vec<String>,
-    /// Which side is better at what: the sentence at the top of the page.
+    /// The sentence at the top of the report, which states which side is better at what.
     #[serde(default)]
     pub sentence: String,
-    /// On the [`headline`] measures, where all runs are one group of pairs.
+    /// Effects on the [`headline`] metrics, if all runs form one paired group.
     #[serde(default)]
     pub effects: Vec<Effect>,
-    /// What all runs had in common, by name.
+    /// The circumstances that all runs share, by name.
     #[serde(default)]
     pub conditions: BTreeMap<String, String>,
 }
 
-/// Runs of both sides that belong together: all of them, or those of one cell or test.
+/// Corresponding runs of both sides: all runs, or those of one cell or test.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Group {
-    /// Empty when it is the only one.
+    /// Name of the group, which is empty if there is only one.
     pub name: String,
     pub base: Runs,
     pub new: Runs,
     pub design: Design,
-    /// What is compared: settings and systems that differ.
+    /// The settings and systems that differ between the sides.
     pub subject: Vec<Difference>,
-    /// Set where the runs differ in their environments alone.
+    /// Set if the sides differ only in their environments.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub environments: Option<Environments>,
-    /// Why no measure can be judged.
+    /// The reason why no metric can be compared, if any.
     pub not_comparable: Option<String>,
     pub rows: Vec<Row>,
     pub overlays: Vec<Overlay>,
@@ -93,20 +92,20 @@ pub struct Runs {
     pub unknown: usize,
 }
 
-/// How many measures came to which verdict.
+/// The number of metrics with each verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
     pub regressed: usize,
     pub improved: usize,
     pub within_noise: usize,
-    /// Known on both sides, by too few runs to judge.
+    /// Metrics that both sides have, but from too few runs for a verdict.
     #[serde(default)]
     pub not_judged: usize,
     pub not_comparable: usize,
 }
 
 impl Tally {
-    fn of(groups: &[Group]) -> Self {
+    fn from_groups(groups: &[Group]) -> Self {
         let mut tally = Tally::default();
         for row in groups.iter().flat_map(|group| &group.rows) {
             match row.verdict {
@@ -127,30 +126,30 @@ impl std::fmt::Display for Tally {
             (self.regressed, "regressed"),
             (self.improved, "improved"),
             (self.within_noise, "within noise"),
-            (self.not_judged, "not judged"),
+            (self.not_judged, "inconclusive"),
             (self.not_comparable, "not comparable"),
         ];
         let seen = counts.iter().filter(|(count, _)| *count > 0);
-        let said = seen.map(|(n, word)| format!("{n} {word}")).join(", ");
-        f.write_str(&crate::amounts::or_else(said, "no measure on both sides"))
+        let summary = seen.map(|(n, word)| format!("{n} {word}")).join(", ");
+        f.write_str(&crate::amounts::or_else(summary, "no metric in common"))
     }
 }
 
 impl Group {
     pub fn tally(&self) -> Tally {
-        Tally::of(std::slice::from_ref(self))
+        Tally::from_groups(std::slice::from_ref(self))
     }
 }
 
 impl Comparison {
     pub fn tally(&self) -> Tally {
-        Tally::of(&self.groups)
+        Tally::from_groups(&self.groups)
     }
 
-    /// How many measures came to which verdict, in words.
+    /// Summarizes the number of metrics with each verdict.
     pub fn sentence(&self) -> String {
         let counts = self.tally().to_string();
-        // All groups of two sides differ in the same.
+        // The environments are the same in all groups.
         match self
             .groups
             .iter()
@@ -162,22 +161,24 @@ impl Comparison {
     }
 }
 
-/// Compares `new` with `base`. With `intended`, differences of the load and of the schedule are what is
-/// compared and no reason to refuse. Those of the machines always are, unless the environment is all that differs.
+/// Compares `new` with `base`.
+///
+/// With `intended`, differences in load and schedule are part of what is compared instead of a reason to refuse.
+/// Different machines always prevent a comparison, unless the environment is the only other difference.
 pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
     compare_at(base, new, intended, ALPHA)
 }
 
-/// The same with another chance of a false alarm than [`ALPHA`].
-pub fn compare_at(base: &Side, new: &Side, intended: bool, in_all: f64) -> Comparison {
+/// Like [`compare`], but with a family-wise error rate other than [`ALPHA`].
+pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> Comparison {
     let (pairs, left_out) = grouping::matched(&base.runs, &new.runs);
-    // One false alarm in the whole comparison, so each group has its share.
-    let alpha = in_all / pairs.len().max(1) as f64;
+    // Bonferroni correction: divide the error rate among the groups.
+    let alpha = total_alpha / pairs.len().max(1) as f64;
     let groups = pairs.iter().map(|pair| group(pair, intended, alpha));
     let mut comparison = Comparison {
         base: base.label.clone(),
         new: new.label.clone(),
-        alpha: in_all,
+        alpha: total_alpha,
         groups: groups.collect(),
         left_out,
         sentence: String::new(),
@@ -203,7 +204,7 @@ fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {
     let mut rows = row::rows(ours, theirs, design, alpha, not_comparable.as_deref());
     let subject = match &environments {
         Some(environments) => {
-            rows.iter_mut().for_each(Row::leave_to_reader);
+            rows.iter_mut().for_each(Row::mark_inconclusive);
             environments.subject(ours, theirs)
         }
         None => circumstances::subject(ours, theirs, intended),
@@ -221,8 +222,9 @@ fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {
     }
 }
 
-/// Runs with the same seeds on both sides had the same faults and operations: they are partners, provided that
-/// there are enough of them; in pairs it takes a few more to be sure.
+/// Sorts both sides by seed and chooses the design of the test. Runs with the same seed had the same faults and
+/// operations, so they are paired if there are enough of them. A paired test needs a few more runs to reach
+/// significance.
 fn arranged<'a>(
     base: &[&'a Entry],
     new: &[&'a Entry],
@@ -238,9 +240,10 @@ fn arranged<'a>(
     let (ours, theirs) = (seeds(&base), seeds(&new));
     let each_once = ours.windows(2).all(|two| two[0] != two[1]);
     let enough = family::least_p(ours.len(), theirs.len(), Design::Paired) <= alpha;
-    let design = match ours == theirs && each_once && enough {
-        true => Design::Paired,
-        false => Design::Free,
+    let design = if ours == theirs && each_once && enough {
+        Design::Paired
+    } else {
+        Design::Free
     };
     (design, base, new)
 }

@@ -1,4 +1,4 @@
-//! One measure on both sides: its values, its change with an interval, and what may be concluded.
+//! Compares one metric: its values on both sides, the change with a confidence interval, and the verdict.
 
 use super::Entry;
 use crate::analysis::metrics::{self, Better, Metric, Unit};
@@ -8,13 +8,13 @@ use crate::analysis::statistics::{Interval, bootstrap, mean, median, student};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Of the interval of a change.
+/// Confidence level of the interval of a change.
 pub const CONFIDENCE: f64 = 0.95;
 
-/// A ratio nearer to 1 than this is of no interest, however sure it is.
+/// A relative change below this is ignored, even if it is statistically significant.
 pub const NEGLIGIBLE: f64 = 0.02;
 
-/// Chance is part of the method; the same runs must give the same table.
+/// Fixed seed for resampling, so that the same runs always give the same table.
 const SEED: u64 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,7 +23,7 @@ pub enum Verdict {
     Regressed,
     Improved,
     WithinNoise,
-    /// The same measure of comparable runs, but of too few to tell a change from noise.
+    /// The runs are comparable, but there are too few to distinguish a change from noise.
     NotJudged,
     NotComparable,
 }
@@ -34,7 +34,7 @@ impl fmt::Display for Verdict {
             Verdict::Regressed => "regressed",
             Verdict::Improved => "improved",
             Verdict::WithinNoise => "within noise",
-            Verdict::NotJudged => "not judged",
+            Verdict::NotJudged => "inconclusive",
             Verdict::NotComparable => "not comparable",
         })
     }
@@ -42,30 +42,30 @@ impl fmt::Display for Verdict {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// As in [`metrics::ALL`].
+    /// Name of the metric, as in [`metrics::ALL`].
     pub metric: String,
     pub base: Option<Summary>,
     pub new: Option<Summary>,
     pub change: Option<Change>,
-    /// Corrected for the number of measures.
+    /// The p-value, corrected for the number of metrics.
     pub p: Option<f64>,
     pub verdict: Verdict,
-    /// Why it can't be compared; else empty.
+    /// The reason why the metric cannot be compared, or an empty string.
     pub reason: String,
 }
 
-/// The runs of one side, in the metric's unit.
+/// The values of one side, in the metric's unit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     pub median: f64,
-    /// Only a bound is known: the median is at least that.
+    /// Whether `median` is only a lower bound.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_least: bool,
-    /// Of the median, by bootstrap; none of a single run, and where recoveries were cut off.
+    /// Bootstrap interval of the median. `None` for a single run, or if any value is censored.
     pub interval: Option<Interval>,
-    /// Of the runs that have it, in their order.
+    /// The values of the runs that have this metric, in order.
     pub values: Vec<f64>,
-    /// The places of those values that are only known to be at least that.
+    /// Indexes of the values that are only lower bounds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bounds: Vec<usize>,
 }
@@ -81,11 +81,12 @@ impl Summary {
     }
 }
 
-/// How much more the new side has. The interval is for this measure alone; the verdict is corrected for all.
+/// The change from the base to the new side. Unlike the verdict, the interval is not corrected for the number of
+/// metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "as", rename_all = "kebab-case")]
 pub enum Change {
-    /// Ratio of the geometric means minus 1: where all values are above 0.
+    /// Ratio of the geometric means minus 1. This is used if all values are positive.
     Relative {
         value: f64,
         interval: Option<Interval>,
@@ -106,26 +107,27 @@ impl Row {
         self.metric().map_or(Unit::Count, |metric| metric.unit)
     }
 
-    /// Of runs that may be compared: where only their number forbids a verdict, the values are worth reading still.
-    pub(super) fn leave_to_reader(&mut self) {
+    /// Marks the row as inconclusive instead of not comparable if only the number of runs prevents a verdict. Its
+    /// values are still informative.
+    pub(super) fn mark_inconclusive(&mut self) {
         if self.verdict == Verdict::NotComparable && self.base.is_some() && self.new.is_some() {
             self.verdict = Verdict::NotJudged;
         }
     }
 }
 
-/// Why so few runs can't tell; none if they can.
+/// Returns an explanation if there are too few runs to reach significance.
 pub(super) fn too_few(base: usize, new: usize, design: Design, alpha: f64) -> Option<String> {
     if family::least_p(base, new, design) <= alpha {
         return None;
     }
     let enough = (2..).find(|n| family::least_p(*n, *n, design) <= alpha)?;
     Some(format!(
-        "too few repeats: {base} and {new}; {enough} and {enough} can tell"
+        "too few repeats: {base} and {new}; at least {enough} per side are needed"
     ))
 }
 
-/// A row for each metric that any run has, in the order of [`metrics::ALL`].
+/// Returns a row for each metric that any run has, in the order of [`metrics::ALL`].
 pub(super) fn rows(
     base: &[&Entry],
     new: &[&Entry],
@@ -144,7 +146,7 @@ pub(super) fn rows(
         new: values(new, metric),
     });
     let all: Vec<Compared> = all.filter(Compared::is_measured).collect();
-    // Those that can't be judged take no part in the correction.
+    // Metrics that cannot be tested are excluded from the multiple-testing correction.
     let refusals: Vec<Option<String>> = all
         .iter()
         .map(|compared| {
@@ -171,7 +173,7 @@ pub(super) fn rows(
 
 struct Compared<'a> {
     metric: &'a Metric,
-    /// If paired, partners are at the same place.
+    /// In a paired design, the runs of a pair have the same index.
     design: Design,
     base: Vec<Option<Reading>>,
     new: Vec<Option<Reading>>,
@@ -182,19 +184,19 @@ impl Compared<'_> {
         self.base.iter().chain(&self.new).any(Option::is_some)
     }
 
-    /// Whether all values are known, and not only bounds of some.
+    /// Returns whether no value is censored.
     fn is_exact(&self) -> bool {
         let mut readings = self.base.iter().chain(&self.new).flatten();
         readings.all(|reading| reading.is_exact())
     }
 
-    /// What is compared: the values, or, where recoveries were cut off, by how many of the others each run is
-    /// certainly exceeded or exceeds them.
+    /// Returns the numbers to compare: the values themselves or, if any is censored, their Gehan scores.
     fn scaled(&self) -> (Vec<Option<f64>>, Vec<Option<f64>>) {
         let all = [&self.base[..], &self.new].concat();
-        let mut base = match self.is_exact() {
-            true => all.iter().map(|one| one.map(Reading::known)).collect(),
-            false => censored::scores(&all),
+        let mut base = if self.is_exact() {
+            all.iter().map(|one| one.map(Reading::known)).collect()
+        } else {
+            censored::scores(&all)
         };
         let new = base.split_off(self.base.len());
         (base, new)
@@ -210,16 +212,16 @@ impl Compared<'_> {
         let (ours, theirs) = self.sides();
         let (ours, theirs) = (ours.len(), theirs.len());
         match (base, new) {
-            (0, _) => Some("the base does not have it".into()),
-            (_, 0) => Some("the new runs do not have it".into()),
+            (0, _) => Some("not measured in the base runs".into()),
+            (_, 0) => Some("not measured in the new runs".into()),
             _ => too_few(ours, theirs, self.design, alpha).map(|_| match self.design {
-                Design::Free => format!("too few runs have it: {base} and {new}"),
-                Design::Paired => format!("too few pairs have it: {ours}"),
+                Design::Free => format!("measured in too few runs: {base} and {new}"),
+                Design::Paired => format!("measured in too few pairs: {ours}"),
             }),
         }
     }
 
-    /// Both sides as they are compared, on one scale; of pairs only the whole ones.
+    /// Returns the numbers to compare without missing values. A paired design drops incomplete pairs.
     fn sides(&self) -> (Vec<f64>, Vec<f64>) {
         let (base, new) = self.scaled();
         match self.design {
@@ -234,14 +236,14 @@ impl Compared<'_> {
         }
     }
 
-    /// By how much they differ; of bounds nobody knows.
+    /// Returns the size of the change, which is unknown if any value is censored.
     fn change(&self) -> Option<Change> {
         let (base, new) = self.sides();
         let known = self.is_exact();
         known.then(|| change(&base, &new, self.design)).flatten()
     }
 
-    /// Whether the new side has more, if the difference is worth a word.
+    /// Returns whether the new side is higher, or `None` if the difference is negligible.
     fn direction(&self, change: Option<Change>) -> Option<bool> {
         if let Some(change) = change {
             return change.matters().then(|| change.is_more());
@@ -256,9 +258,10 @@ impl Compared<'_> {
         let change = self.change();
         let verdict = match (p, self.direction(change)) {
             (Some(p), Some(is_more)) if p <= alpha => {
-                match is_more == (self.metric.better == Better::Higher) {
-                    true => Verdict::Improved,
-                    false => Verdict::Regressed,
+                if is_more == (self.metric.better == Better::Higher) {
+                    Verdict::Improved
+                } else {
+                    Verdict::Regressed
                 }
             }
             (Some(_), _) => Verdict::WithinNoise,
@@ -277,7 +280,7 @@ impl Compared<'_> {
 }
 
 impl Change {
-    /// Whether its interval, which is for this measure alone, lies on one side of zero.
+    /// Returns whether the uncorrected confidence interval excludes zero.
     pub fn excludes_zero(self) -> bool {
         let (Change::Relative { interval, .. } | Change::Absolute { interval, .. }) = self;
         interval.is_some_and(|interval| !interval.contains(0.0))
@@ -332,14 +335,15 @@ fn change(base: &[f64], new: &[f64], design: Design) -> Option<Change> {
             student::of_mean(&steps, CONFIDENCE)
         }
     };
-    Some(match positive {
-        true => Change::Relative {
+    Some(if positive {
+        Change::Relative {
             value: value.exp_m1(),
             interval: interval.map(|Interval { low, high }| Interval {
                 low: low.exp_m1(),
                 high: high.exp_m1(),
             }),
-        },
-        false => Change::Absolute { value, interval },
+        }
+    } else {
+        Change::Absolute { value, interval }
     })
 }

@@ -1,15 +1,15 @@
-//! Availability as the probes saw it, in windows of intended time.
+//! Availability as observed by the probes, in windows of their scheduled send times.
 //!
-//! A probe counts as served if it succeeded no later than [`late`](crate::records::recorded::Method::late) after it was meant
-//! to be sent. An outage is a maximal run of windows whose share of served probes is under the
-//! threshold; a window without probes says nothing and neither begins nor ends one. Its ends are the
-//! first probe not served and the first one served again, so its resolution is the probe interval.
+//! A probe counts as served if it succeeded within [`late`](crate::records::recorded::Method::late) of its scheduled
+//! time. An outage is a maximal sequence of windows in which the fraction of served probes is below the threshold. A
+//! window without probes neither starts nor ends an outage. An outage lasts from the first unserved probe to the next
+//! served one, so its resolution is the probe interval.
 //!
-//! Replicas of some stores turn every write away, and clients ask another server: of the service as a whole only the
-//! share is asked for that the other servers have.
+//! In some stores, replicas reject all writes and clients use another server. The threshold for the whole service is
+//! therefore scaled by the fraction of probes that go to servers which accept writes.
 //!
-//! Looked at are the probes of the load. An outage that goes on when the load ends is followed to its own end, by the
-//! probes after it: cut off, it would look shorter than it was.
+//! Only probes of the load phase count. However, an outage that is ongoing when the load ends is followed to its end
+//! with later probes, because truncating it would make it look shorter than it was.
 
 use super::{latency::connection_name, ms};
 use crate::analysis::statistics::nearest_rank;
@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Availability {
-    /// All probes of all nodes together: the service as a whole.
+    /// The service as a whole: the probes of all nodes.
     pub service: Lane,
     pub by_connection: BTreeMap<String, Lane>,
     pub by_node: BTreeMap<String, Lane>,
@@ -29,11 +29,11 @@ pub struct Availability {
     pub resolution_ms: f64,
     pub window_ms: f64,
     pub threshold: f64,
-    /// Share of the probes that went to servers which took writes before the first fault. The threshold of the service
-    /// and of each kind of connection is so much of `threshold`.
+    /// Fraction of the probes that went to servers which accepted writes before the first fault. It scales `threshold`
+    /// for the service and for each kind of connection.
     #[serde(default = "whole")]
     pub taking_writes: f64,
-    /// An answer later than this counts as not served.
+    /// A probe whose response takes longer than this counts as not served.
     pub late_ms: f64,
 }
 
@@ -41,14 +41,14 @@ fn whole() -> f64 {
     1.0
 }
 
-/// A group of probes.
+/// The availability observed by a group of probes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Lane {
     pub probes: u64,
     pub served: u64,
-    /// Served of all; null without probes.
+    /// Fraction of the probes that were served, or null without probes.
     pub ratio: Option<f64>,
-    /// Share of the time that was no outage; null without probes.
+    /// Fraction of the time outside outages, or null without probes.
     pub up_ratio: Option<f64>,
     pub outages: Outages,
 }
@@ -63,22 +63,22 @@ pub struct Outages {
     pub intervals: Vec<Outage>,
 }
 
-/// One outage; times since the start of the run.
+/// One outage. Times are relative to the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outage {
     pub from_ms: f64,
     pub to_ms: f64,
-    /// False: still going on when the probes ended, so it was longer.
+    /// False if the outage was still ongoing when probing stopped, so that its length is a lower bound.
     pub ended: bool,
 }
 
-/// Whether the probe's client was served in time.
+/// Returns whether the probe succeeded in time.
 pub(crate) fn served(probe: &Probe, method: &Method) -> bool {
     probe.ok && probe.done.saturating_sub(probe.intended) <= method.late
 }
 
-/// The share of the probes that went to servers which took writes, as long as nothing was broken. A server does not take
-/// any that served none and mostly said so in time.
+/// Returns the fraction of the probes before the first fault that went to servers which accept writes. A server is
+/// considered to reject writes if none succeeded and most of its responses were timely.
 fn taking_writes(recorded: &Recorded) -> f64 {
     let broken = recorded.faults.iter().map(|record| record.time).min();
     let broken = broken.unwrap_or(u64::MAX);
@@ -95,15 +95,16 @@ fn taking_writes(recorded: &Recorded) -> f64 {
         }
     }
     let all: u64 = nodes.values().map(|node| node.probes).sum();
-    let taking = nodes.values().filter(|node| !node.turns_away());
+    let taking = nodes.values().filter(|node| !node.rejects_writes());
     let taking: u64 = taking.map(|node| node.probes).sum();
-    match nodes.values().any(|node| node.served > 0) {
-        true => taking as f64 / all as f64,
-        false => 1.0,
+    if nodes.values().any(|node| node.served > 0) {
+        taking as f64 / all as f64
+    } else {
+        1.0
     }
 }
 
-/// What became of the probes of one node, and of those that wrote.
+/// The number of probes of one node, and the outcomes of its write probes.
 #[derive(Default)]
 struct Writes {
     probes: u64,
@@ -113,22 +114,24 @@ struct Writes {
 }
 
 impl Writes {
-    fn turns_away(&self) -> bool {
+    fn rejects_writes(&self) -> bool {
         self.served == 0 && self.in_time > self.late
     }
 }
 
-/// How the service as a whole is judged: where not all servers take writes, in windows in which each of them is asked.
-pub(crate) fn of_service(recorded: &Recorded) -> Method {
+/// Returns the parameters for the service as a whole. If some servers reject writes, each window must cover every
+/// server.
+pub(crate) fn service_method(recorded: &Recorded) -> Method {
     let method = recorded.method;
     let share = taking_writes(recorded);
     let nodes: BTreeSet<&str> = in_load(recorded).map(|probe| &*probe.node).collect();
     let round = nodes.len() as u64 * method.probe_interval;
     Method {
         threshold: method.threshold * share,
-        window: match share < 1.0 {
-            true => method.window.max(round),
-            false => method.window,
+        window: if share < 1.0 {
+            method.window.max(round)
+        } else {
+            method.window
         },
         ..method
     }
@@ -136,7 +139,7 @@ pub(crate) fn of_service(recorded: &Recorded) -> Method {
 
 pub(super) fn availability(recorded: &Recorded) -> Availability {
     let method = &recorded.method;
-    let service = of_service(recorded);
+    let service = service_method(recorded);
     let one_node = Method {
         window: service.window,
         ..*method
@@ -165,7 +168,7 @@ pub(super) fn availability(recorded: &Recorded) -> Availability {
     }
 }
 
-/// The probes that were meant for the load phase.
+/// Returns the probes that were scheduled during the load phase.
 pub(crate) fn in_load(recorded: &Recorded) -> impl Iterator<Item = &Probe> {
     recorded
         .probes
@@ -177,7 +180,7 @@ fn is_in_load(recorded: &Recorded, probe: &Probe) -> bool {
     (recorded.marks.load_start..=recorded.marks.load_end).contains(&probe.intended)
 }
 
-/// Of a group of probes, with those after the load.
+/// Computes the availability of a group of probes. `all` includes the probes after the load phase.
 fn lane(all: &[&Probe], recorded: &Recorded, method: &Method) -> Lane {
     let (probes, others): (Vec<&Probe>, Vec<&Probe>) =
         all.iter().partition(|probe| is_in_load(recorded, probe));
@@ -201,13 +204,13 @@ fn lane(all: &[&Probe], recorded: &Recorded, method: &Method) -> Lane {
     }
 }
 
-/// The outages of a group of probes, in order.
+/// Returns the outages that a group of probes observed, in chronological order.
 pub(crate) fn outages(probes: &[&Probe], method: &Method) -> Outages {
     let mut sorted: Vec<&Probe> = probes.to_vec();
     sorted.sort_by_key(|probe| probe.intended);
     let window = method.window.max(1);
     let mut intervals = Vec::new();
-    // The intended times of the first and the last probe not served of the outage that goes on.
+    // Scheduled times of the first and the last unserved probe of the current outage.
     let mut open: Option<(u64, u64)> = None;
     for chunk in sorted.chunk_by(|a, b| a.intended / window == b.intended / window) {
         let in_time = chunk.iter().filter(|probe| served(probe, method)).count();
@@ -235,7 +238,7 @@ pub(crate) fn outages(probes: &[&Probe], method: &Method) -> Outages {
     if let Some((from, last)) = open {
         intervals.push((from, last + method.probe_interval, false));
     }
-    Outages::of(
+    Outages::from_intervals(
         intervals
             .into_iter()
             .map(|(from, to, ended)| Outage {
@@ -248,14 +251,14 @@ pub(crate) fn outages(probes: &[&Probe], method: &Method) -> Outages {
 }
 
 impl Outages {
-    fn of(intervals: Vec<Outage>) -> Self {
+    fn from_intervals(intervals: Vec<Outage>) -> Self {
         let length = |outage: &Outage| ((outage.to_ms - outage.from_ms) * 1e3).round() / 1e3;
         let mut lengths: Vec<f64> = intervals.iter().map(length).collect();
         lengths.sort_by(f64::total_cmp);
         Self {
             count: lengths.len() as u64,
             longest_ms: lengths.last().copied().unwrap_or_default(),
-            // The sum of no floats is -0.
+            // Fold from 0.0, because the sum of no floats is -0.0.
             total_ms: (lengths.iter().fold(0.0, |sum, ms| sum + ms) * 1e3).round() / 1e3,
             p50_ms: nearest_rank(&lengths, 0.5),
             p95_ms: nearest_rank(&lengths, 0.95),
@@ -263,12 +266,12 @@ impl Outages {
         }
     }
 
-    /// Whether one still went on when the last probe had ended.
+    /// Returns whether an outage was still ongoing when probing stopped.
     pub fn goes_on(&self) -> bool {
         self.intervals.iter().any(|outage| !outage.ended)
     }
 
-    /// Ends the outage that still went on with the first of the later probes that was served.
+    /// Extends an ongoing outage until the first of the `later` probes that was served.
     fn follow(&mut self, later: &[&Probe], method: &Method) {
         let Some(last) = self.intervals.last_mut().filter(|outage| !outage.ended) else {
             return;
@@ -285,7 +288,7 @@ impl Outages {
         } else if let Some(end) = missed.max() {
             last.to_ms = ms(end);
         }
-        *self = Self::of(std::mem::take(&mut self.intervals));
+        *self = Self::from_intervals(std::mem::take(&mut self.intervals));
     }
 }
 
@@ -327,14 +330,14 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_is_an_outage_until_it_came() {
+    fn late_responses_count_as_an_outage() {
         let probes: Vec<Probe> = (0..100)
             .map(|n| {
                 let stalled = (20..45).contains(&n);
                 probe(n * 20, if stalled { 900 - n * 20 } else { 1 }, true)
             })
             .collect();
-        // Those meant less than `late` before the end of the stall were served in time.
+        // Probes scheduled less than `late` before the end of the stall were served in time.
         let found = outages_of(&probes);
         assert_eq!(found.count, 1);
         assert_eq!(found.intervals[0].from_ms, 400.0);
@@ -363,7 +366,7 @@ mod tests {
         assert_eq!((outage.from_ms, outage.to_ms), (900.0, 1_600.0));
         assert!(outage.ended && !service.outages.goes_on());
         assert_eq!(service.outages.longest_ms, 700.0);
-        // Of the time under load, it took a tenth.
+        // Only the part within the load phase counts, which is about a tenth of that phase.
         assert!(
             (service.up_ratio.unwrap() - 0.882).abs() < 0.001,
             "{service:?}"
@@ -377,8 +380,8 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_turn_writes_away_are_no_outage_of_the_service() {
-        // Three servers in turn; n1 takes writes until 1.2 s, nobody then, and n2 from 1.5 s on.
+    fn replicas_that_reject_writes_are_not_a_service_outage() {
+        // Three servers are probed in turn. n1 accepts writes until 1.2 s, and n2 from 1.5 s on.
         let mut probes: Vec<Probe> = (0..300).map(|n| probe(n * 10, 1, true)).collect();
         for (n, probe) in probes.iter_mut().enumerate() {
             let leader = match n {
@@ -403,7 +406,7 @@ mod tests {
         assert_eq!(outages.count, 1, "{outages:?}");
         assert!((300.0..350.0).contains(&outages.longest_ms), "{outages:?}");
         assert_eq!(found.by_node["n3"].up_ratio, Some(0.0));
-        // Those that say nothing are missed.
+        // Servers that time out instead of rejecting writes still count toward the threshold.
         for probe in &mut recorded.probes {
             probe.done += if probe.ok { 0 } else { 1_000 * MS };
         }
@@ -411,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_that_never_ended_says_so() {
+    fn an_ongoing_outage_is_marked_as_not_ended() {
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 20, 1, n < 50)).collect();
         let found = outages_of(&probes);
         assert_eq!(found.longest_ms, 1_000.0);

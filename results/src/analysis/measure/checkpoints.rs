@@ -1,5 +1,4 @@
-//! What checkpoints cost over the run: the length of the chains, the bytes written for the bytes changed, and
-//! how long the servers stood still. From the servers' own counters.
+//! The cost of checkpoints during a run, from the servers' own counters: chain length, write amplification and pauses.
 
 use super::growth::growth;
 use crate::records::recorded::Recorded;
@@ -8,11 +7,11 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// All servers together.
+/// Checkpoint metrics, in total and for each node.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Checkpoints {
-    /// False: no server told of a checkpoint, and the rest says nothing.
+    /// False if no server reported a checkpoint. The other fields are then meaningless.
     pub measured: bool,
     #[serde(flatten)]
     pub all: CheckpointFigures,
@@ -24,14 +23,14 @@ pub struct Checkpoints {
 pub struct CheckpointFigures {
     pub written: u64,
     pub bytes_written: u64,
-    /// Of the pages that had changed between them.
+    /// Total size of the pages that changed between checkpoints.
     pub bytes_changed: u64,
-    /// Bytes written for a byte changed; null where nothing had changed.
+    /// Bytes written per byte changed, or null if nothing changed.
     pub write_amplification: Option<f64>,
-    /// Files that a restart would have read, at the most and at the end.
+    /// Maximum number of files that a restart would have read. `chain_last` is that number at the end of the run.
     pub chain_longest: u64,
     pub chain_last: u64,
-    /// Longest time that taking a checkpoint stopped the server.
+    /// Longest time for which a checkpoint paused the server.
     pub longest_pause_us: f64,
 }
 
@@ -39,7 +38,7 @@ pub(super) fn checkpoints(recorded: &Recorded) -> Checkpoints {
     checkpoints_since(recorded, 0)
 }
 
-/// Those of a part of the run that begins at this time.
+/// Computes the checkpoint metrics of the part of the run that starts at `from`.
 pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
     let up = recorded.samples.iter().filter(|sample| sample.up);
     let nodes = up.into_group_map_by(|sample| &sample.node);
@@ -48,7 +47,7 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
         .map(|(node, samples)| {
             let (before, counted) =
                 samples.split_at(samples.partition_point(|sample| sample.time < from));
-            let figures = CheckpointFigures::of(before.last().copied(), counted);
+            let figures = CheckpointFigures::from_samples(before.last().copied(), counted);
             (node.to_owned(), figures)
         })
         .collect();
@@ -62,8 +61,8 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
 }
 
 impl CheckpointFigures {
-    /// `before`: the sample from which counters go on.
-    fn of(before: Option<&Sample>, samples: &[&Sample]) -> Self {
+    /// Computes the metrics of one node. `before` is the sample that holds the initial values of the counters.
+    fn from_samples(before: Option<&Sample>, samples: &[&Sample]) -> Self {
         let grown = |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);
         let pauses = samples.iter().map(|s| s.checkpoint_longest_pause_us);
         let chains = || samples.iter().map(|sample| sample.checkpoint_chain);

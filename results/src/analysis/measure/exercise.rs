@@ -1,6 +1,8 @@
-//! What a run could have exercised and did not: a check that never met the case it is there for has not
-//! passed it. One sentence each, led by what it is about. None of them changes the verdict; what must not be
-//! missing is a gate ([`super::gates`]).
+//! Lists what a run could have exercised but did not. A check that never met the case it exists for proves nothing
+//! about that case.
+//!
+//! Each gap is one sentence that starts with its topic. Gaps do not change the verdict; mandatory coverage is enforced
+//! by [`super::gates`].
 
 use super::faults::FaultSummary;
 use crate::records::recorded::Recorded;
@@ -8,15 +10,15 @@ use checker::history::observed::Sample;
 use checker::{Key, Phase};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// The sentences: first those that the run itself was given, then those that its records tell.
+/// Returns the gaps that were noted during the run, followed by those that its records reveal.
 pub(super) fn not_exercised(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
     let mut found = recorded.run.not_exercised.clone();
-    let told = [
+    let gaps = [
         clients(recorded),
         servers(recorded, faults),
         schedule(recorded, faults),
     ];
-    for sentence in told.into_iter().flatten() {
+    for sentence in gaps.into_iter().flatten() {
         if !found.contains(&sentence) {
             found.push(sentence);
         }
@@ -24,57 +26,57 @@ pub(super) fn not_exercised(recorded: &Recorded, faults: &[FaultSummary]) -> Vec
     found
 }
 
-/// How the operations of one name ended.
+/// The outcomes of the operations of one kind.
 #[derive(Default)]
-struct Ends {
+struct Outcomes {
     ok: u64,
     fail: u64,
 }
 
 fn clients(recorded: &Recorded) -> Vec<String> {
-    let mut ends: BTreeMap<&'static str, Ends> = BTreeMap::new();
+    let mut outcomes: BTreeMap<&'static str, Outcomes> = BTreeMap::new();
     let mut invoked = 0u64;
     let mut completed = 0u64;
     let mut info = 0u64;
     for event in &recorded.history.events {
-        let ends = ends.entry(event.op.name()).or_default();
+        let outcomes = outcomes.entry(event.op.name()).or_default();
         match event.phase {
             Phase::Invoke => invoked += 1,
-            Phase::Ok(_) => ends.ok += 1,
-            Phase::Fail(_) => ends.fail += 1,
+            Phase::Ok(_) => outcomes.ok += 1,
+            Phase::Fail(_) => outcomes.fail += 1,
             Phase::Info(_) => info += 1,
         }
         completed += u64::from(event.phase != Phase::Invoke);
     }
     let mut found = Vec::new();
     if invoked == 0 {
-        return vec!["Operations: no client asked for anything.".into()];
+        return vec!["Operations: no client sent a request.".into()];
     }
-    for (name, ends) in &ends {
-        if ends.ok == 0 {
+    for (name, outcomes) in &outcomes {
+        if outcomes.ok == 0 {
             found.push(format!("Operations: no {name} succeeded."));
         }
     }
-    if ends.get("cas").is_some_and(|cas| cas.fail == 0) {
-        found.push("Conditions: no cas failed, so none was seen to compare before it set.".into());
+    if outcomes.get("cas").is_some_and(|cas| cas.fail == 0) {
+        found.push("Conditions: no cas failed, so its comparison was not tested.".into());
     }
     if info == 0 && completed == invoked {
         found.push(
-            "Unknown outcomes: every operation was answered, so none had to be allowed to have happened or not."
+            "Unknown outcomes: every operation got a definite response, so indeterminate operations were not tested."
                 .into(),
         );
     }
-    if !contested(recorded) {
+    if !has_conflict(recorded) {
         found.push(
-            "Concurrency: no two operations, of which one writes, were open on one key at the same time.".into(),
+            "Concurrency: no write overlapped with another operation on the same key.".into(),
         );
     }
     found
 }
 
-/// Whether two operations of which one writes were ever open on one key at once. What names no single key
-/// meets all others.
-fn contested(recorded: &Recorded) -> bool {
+/// Returns whether a write was ever concurrent with another operation on the same key. An operation without a single
+/// key conflicts with all keys.
+fn has_conflict(recorded: &Recorded) -> bool {
     let mut open: HashMap<_, (Option<&Key>, bool)> = HashMap::new();
     for event in &recorded.history.events {
         match event.phase {
@@ -92,7 +94,7 @@ fn contested(recorded: &Recorded) -> bool {
                 }
                 open.insert(event.process, (key, writes));
             }
-            // An operation of unknown outcome stays open, but nobody waits for it any more.
+            // An indeterminate operation may still take effect, but its client no longer waits for it.
             _ => {
                 open.remove(&event.process);
             }
@@ -104,11 +106,10 @@ fn contested(recorded: &Recorded) -> bool {
 fn servers(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
     let up = || recorded.samples.iter().filter(|sample| sample.up);
     if up().next().is_none() {
-        return match recorded.run.nodes.is_empty() {
-            true => Vec::new(),
-            false => {
-                vec!["Servers: none told its status, so elections, images and checkpoints were not seen.".into()]
-            }
+        return if recorded.run.nodes.is_empty() {
+            Vec::new()
+        } else {
+            vec!["Servers: none reported its status, so elections, snapshots and checkpoints were not observed.".into()]
         };
     }
     let mut found = Vec::new();
@@ -117,25 +118,24 @@ fn servers(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
         .map(|sample| (sample.term, sample.node.as_str()))
         .collect();
     match leaders.len() {
-        0 => found.push("Elections: no server was seen to lead.".into()),
+        0 => found.push("Elections: no server reported being the leader.".into()),
         1 => found.push("Elections: the leader never changed.".into()),
         _ => {}
     }
-    let most = |counter: fn(&Sample) -> Option<u64>| up().filter_map(counter).max();
+    let max_count = |counter: fn(&Sample) -> Option<u64>| up().filter_map(counter).max();
     // A restart can reset a counter before any sample shows it.
     let proven = faults.iter().map(|fault| fault.snapshots_installed).max();
-    let sampled = most(|s| s.snapshots_installed.max(s.snapshots_installed_total));
+    let sampled = max_count(|s| s.snapshots_installed.max(s.snapshots_installed_total));
     match sampled.max(proven.filter(|count| *count > 0)) {
-        None => found.push("Images: no server tells whether it was sent a snapshot.".into()),
+        None => found.push("Snapshots: no server reports whether it received one.".into()),
         Some(0) => found.push(
-            "Images: no server was sent a snapshot; all that were away came back by the log."
-                .into(),
+            "Snapshots: no server received one; all lagging servers caught up from the log.".into(),
         ),
         Some(_) => {}
     }
-    match most(|sample| sample.checkpoints_written) {
-        None => found.push("Checkpoints: no server tells whether it wrote one.".into()),
-        Some(0) => found.push("Checkpoints: no server was seen to write one.".into()),
+    match max_count(|sample| sample.checkpoints_written) {
+        None => found.push("Checkpoints: no server reports whether it wrote one.".into()),
+        Some(0) => found.push("Checkpoints: no server wrote one.".into()),
         Some(_) => {}
     }
     let restarts: Vec<_> = faults
@@ -150,9 +150,9 @@ fn servers(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
             && records.any(|record| record.fault == fault.id && record.traits().ends_servers)
     };
     if restarts.is_empty() && faults.iter().any(ends_servers) {
-        found.push("Restarts: no server tells what it read from its disk.".into());
+        found.push("Restarts: no server reports what it read from its disk.".into());
     } else if restarts.is_empty() {
-        found.push("Restarts: no server came back from its disk.".into());
+        found.push("Restarts: no server recovered from its disk.".into());
     } else if restarts
         .iter()
         .all(|recovery| !recovery.counts.get("replayed_entries").is_none_or(replayed))
@@ -166,7 +166,7 @@ fn schedule(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
     let mut found = Vec::new();
     if recorded.ledgers.is_empty() {
         found.push(
-            "Durability: no ledger was kept, so the count of lost writes (RPO) is not known."
+            "Durability: no ledger workload ran, so the number of lost writes (RPO) is unknown."
                 .into(),
         );
     }
@@ -178,16 +178,16 @@ fn schedule(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
     for kind in &recorded.run.nemesis {
         if !effective().any(|fault| fault.kind == *kind) {
             found.push(format!(
-                "Faults: {kind} was asked for and none took effect."
+                "Faults: {kind} was requested but never took effect."
             ));
         }
     }
     let hit = |what: &str| effective().any(|fault| fault.role.split('+').any(|role| role == what));
     if !hit("leader") {
-        found.push("Faults: none took the leader away.".into());
+        found.push("Faults: none hit the leader.".into());
     }
     if !hit("majority") {
-        found.push("Faults: none took the majority away.".into());
+        found.push("Faults: none hit a majority.".into());
     }
     found
 }
@@ -223,20 +223,20 @@ mod tests {
     }
 
     #[test]
-    fn operations_one_after_the_other_that_all_succeed_leave_three_things_out() {
-        let told = clients(&recorded(vec![
+    fn sequential_successful_operations_leave_three_gaps() {
+        let gaps = clients(&recorded(vec![
             event(0, cas(), Phase::Invoke),
             event(0, cas(), Phase::Ok(Ret::Done)),
             event(1, cas(), Phase::Invoke),
             event(1, cas(), Phase::Ok(Ret::Done)),
         ]));
-        let about: Vec<&str> = told.iter().filter_map(|s| s.split(':').next()).collect();
+        let about: Vec<&str> = gaps.iter().filter_map(|s| s.split(':').next()).collect();
         assert_eq!(about, ["Conditions", "Unknown outcomes", "Concurrency"]);
     }
 
     #[test]
-    fn a_contested_key_a_failed_condition_and_an_unknown_outcome_leave_nothing_out() {
-        let told = clients(&recorded(vec![
+    fn a_conflict_a_failed_cas_and_an_unknown_outcome_leave_no_gap() {
+        let gaps = clients(&recorded(vec![
             event(0, cas(), Phase::Invoke),
             event(1, cas(), Phase::Invoke),
             event(0, cas(), Phase::Ok(Ret::Done)),
@@ -244,23 +244,23 @@ mod tests {
             event(2, cas(), Phase::Invoke),
             event(2, cas(), Phase::Info(Reason::new("timeout"))),
         ]));
-        assert!(told.is_empty(), "{told:?}");
+        assert!(gaps.is_empty(), "{gaps:?}");
     }
 
     #[test]
     fn an_operation_that_never_succeeded_is_named() {
-        let told = clients(&recorded(vec![
+        let gaps = clients(&recorded(vec![
             event(0, cas(), Phase::Invoke),
             event(0, cas(), Phase::Fail(Reason::new("cas-failed"))),
         ]));
         assert!(
-            told.contains(&"Operations: no cas succeeded.".to_owned()),
-            "{told:?}"
+            gaps.contains(&"Operations: no cas succeeded.".to_owned()),
+            "{gaps:?}"
         );
     }
 
     #[test]
-    fn one_leader_for_the_whole_run_is_no_election() {
+    fn a_single_leader_means_that_elections_were_not_exercised() {
         let lead = |term| Sample {
             up: true,
             node: "n1".into(),

@@ -1,4 +1,4 @@
-//! The faults of a run: their lives from the journal's steps, and the summary of each.
+//! Reconstructs the lifecycle of each fault from the journal, and summarizes it.
 
 use super::ms;
 use super::returns::{self, Return};
@@ -7,7 +7,7 @@ use crate::records::recorded::Recorded;
 use checker::history::faults::{FaultColor, FaultRecord, FaultTraits, Step};
 use serde::{Deserialize, Serialize};
 
-/// One fault from its first step to its last. Times are nanoseconds since the start.
+/// The lifecycle of one fault. Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FaultLife {
     pub id: u32,
@@ -19,35 +19,35 @@ pub struct FaultLife {
     pub hit_leader: bool,
     pub hit_majority: bool,
     pub intend: u64,
-    /// The fault's t0.
+    /// The time at which the fault took effect, called t0.
     pub effective: Option<u64>,
     pub heal: Option<u64>,
     pub healed: Option<u64>,
     pub error: Option<String>,
     pub proof: serde_json::Map<String, serde_json::Value>,
     pub healed_proof: serde_json::Map<String, serde_json::Value>,
-    /// What follows is attributed to this fault until here: the next fault's t0, or the end. A recovery is not cut short
-    /// by a fault that overlaps with it and leaves the service alone.
+    /// End of the window that is attributed to this fault: the next fault's t0, or the end of the run. An overlapping
+    /// fault that hits neither the leader nor a majority does not end the window of a fault that does.
     pub window_end: u64,
     /// The fault whose t0 ends the window.
     pub next: Option<u32>,
-    /// The faults that were in force at some time at which this one was.
+    /// The faults that overlapped with this one.
     pub together: Vec<u32>,
-    /// The nodes of those that were in force at its t0.
+    /// The targets of the faults that were already in force at this fault's t0.
     pub already_hit: Vec<String>,
 }
 
-/// A fault's entry in `results.json`. Times are since the start of the run.
+/// A fault's entry in `results.json`. Times are relative to the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultSummary {
     pub id: u32,
     pub kind: String,
-    /// In pictures; absent in results of before.
+    /// Color of the fault in plots. It is absent in the results of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub color: Option<FaultColor>,
     pub variant: String,
     pub targets: Vec<String>,
-    /// Who led when the fault was injected.
+    /// The leader at the time of injection.
     pub leader: Option<String>,
     /// `leader`, `majority`, `leader+majority`, or `minority`.
     pub role: String,
@@ -60,13 +60,13 @@ pub struct FaultSummary {
     pub healed_ms: Option<f64>,
     pub proof: serde_json::Map<String, serde_json::Value>,
     pub healed_proof: serde_json::Map<String, serde_json::Value>,
-    /// Images that the targets received between this fault's start and the next one on the same node.
+    /// Snapshots that the targets received between the start of this fault and the next fault on the same node.
     pub snapshots_installed: u64,
-    /// How the nodes that were hit got the others' state: after faults that keep a server away for long, and
-    /// wherever an image was installed.
+    /// How the targets caught up. This is recorded after faults that keep a server away for long, and whenever a
+    /// snapshot was installed.
     #[serde(default)]
     pub returns: Vec<Return>,
-    /// The faults that were in force at some time at which this one was.
+    /// The faults that overlapped with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub together: Vec<u32>,
     /// Null for a fault that never took effect.
@@ -74,7 +74,7 @@ pub struct FaultSummary {
 }
 
 impl FaultLife {
-    /// Whether an RTO is due: the leader or the majority was taken away.
+    /// Returns whether the fault counts toward the RTO, because it hit the leader or a majority.
     pub fn rto_due(&self) -> bool {
         self.hit_leader || self.hit_majority
     }
@@ -88,7 +88,7 @@ impl FaultLife {
         }
     }
 
-    /// Kind and variant as one word.
+    /// Returns the kind and the variant as one label.
     pub fn title(&self) -> String {
         title(&self.kind, &self.variant)
     }
@@ -127,8 +127,8 @@ impl FaultLife {
                 self.healed_proof = record.proof.clone();
             }
             Step::Failed => {
-                let unsaid = || "no reason given".to_owned();
-                self.error = Some(record.error.clone().unwrap_or_else(unsaid));
+                let no_reason = || "no reason given".to_owned();
+                self.error = Some(record.error.clone().unwrap_or_else(no_reason));
             }
         }
         self.hit_leader |= record.hit_leader;
@@ -140,7 +140,7 @@ impl FaultLife {
 }
 
 impl FaultSummary {
-    /// Also of results that do not say.
+    /// Returns the color of the fault in plots, with a fallback for older results.
     pub fn color(&self) -> FaultColor {
         self.color
             .unwrap_or_else(|| FaultTraits::of_old_record(&self.kind, &self.variant).color)
@@ -159,7 +159,7 @@ fn title(kind: &str, variant: &str) -> String {
     }
 }
 
-/// The faults in the order of their first step, each with the window that is attributed to it.
+/// Returns the faults in the order of their first journal entry, each with the window that is attributed to it.
 pub fn lives(recorded: &Recorded) -> Vec<FaultLife> {
     let mut lives: Vec<FaultLife> = Vec::new();
     for record in recorded.faults.iter().filter(|record| !record.is_exit()) {
@@ -198,7 +198,7 @@ pub fn lives(recorded: &Recorded) -> Vec<FaultLife> {
 }
 
 pub(super) fn summaries(recorded: &Recorded, lives: &[FaultLife]) -> Vec<FaultSummary> {
-    let rtos = rto::of_each(recorded, lives);
+    let rtos = rto::measure_each(recorded, lives);
     lives
         .iter()
         .zip(rtos)

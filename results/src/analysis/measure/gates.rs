@@ -1,4 +1,4 @@
-//! Gates against empty success: a run in which nothing was really tested is unknown, never valid.
+//! Gates that prevent vacuous success: a run that did not really test anything is unknown, never valid.
 
 use super::faults::{FaultLife, FaultSummary};
 use super::{Ops, returns};
@@ -12,26 +12,27 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gate {
     pub passed: bool,
-    /// What was found, whether passed or not.
+    /// What was observed, whether or not the gate passed.
     pub reason: String,
 }
 
-/// The verdict of the run: the worst of the checks; a gate that was not passed makes a valid run
-/// unknown. An invalid run stays invalid: a proved violation needs no further evidence.
+/// Returns the verdict of a run, which is the worst verdict of its checks. A failed gate turns a valid run into an
+/// unknown one. An invalid run stays invalid, because a proven violation needs no further evidence.
 pub fn overall<'a>(
     verdicts: impl IntoIterator<Item = &'a Verdict>,
     gates: impl IntoIterator<Item = &'a Gate>,
 ) -> Validity {
     let checks = verdicts.into_iter().map(|verdict| verdict.valid).max();
-    let gates = match gates.into_iter().all(|gate| gate.passed) {
-        true => Validity::Valid,
-        false => Validity::Unknown,
+    let gates = if gates.into_iter().all(|gate| gate.passed) {
+        Validity::Valid
+    } else {
+        Validity::Unknown
     };
-    // No verdict at all: nothing was judged.
+    // Without any verdict, nothing was checked.
     checks.unwrap_or(Validity::Unknown).max(gates)
 }
 
-/// The verdict's reason in one sentence.
+/// Returns the reason for the verdict in one sentence.
 pub fn overall_reason(
     verdicts: &BTreeMap<String, Verdict>,
     gates: &BTreeMap<String, Gate>,
@@ -57,7 +58,7 @@ pub fn overall_reason(
         }
     }
     if verdicts.is_empty() {
-        return "no checker judged the run".into();
+        return "no checker ran".into();
     }
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let checks = several(verdicts.len(), "check");
@@ -75,10 +76,10 @@ pub(super) fn gates(
     ops: &Ops,
 ) -> BTreeMap<String, Gate> {
     let gates = [
-        // Whether clients did enough, and somebody judged it.
+        // Clients completed enough operations, and the checkers ran.
         ("enough-operations", enough_operations(recorded, ops)),
         ("checkers-ran", checkers_ran(recorded)),
-        // Whether faults took effect, ended, and did what they are for.
+        // Faults took effect, were healed, and achieved their purpose.
         ("faults-injected", faults_injected(recorded, lives)),
         ("every-fault-effective", every_fault_effective(lives)),
         ("every-fault-healed", every_fault_healed(lives)),
@@ -87,7 +88,7 @@ pub(super) fn gates(
             lag_installs_snapshot(recorded, lives),
         ),
     ];
-    // Whether somebody watched, where somebody could.
+    // These apply only if the system can be probed.
     let watched = [
         ("probes-recorded", probes_recorded(recorded)),
         ("recovery-observed", recovery_observed(faults)),
@@ -116,7 +117,7 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
     if verdicts.is_empty() {
         return Gate {
             passed: false,
-            reason: "no checker judged the run".into(),
+            reason: "no checker ran".into(),
         };
     }
     let expected = recorded.run.expected_checks.iter();
@@ -126,15 +127,15 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
 }
 
 fn faults_injected(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
-    let asked = recorded.run.faults_asked;
+    let requested = recorded.run.faults_asked;
     let effective = lives.iter().filter(|life| life.effective.is_some()).count();
     Gate {
-        passed: asked == 0 || effective > 0,
-        reason: match asked {
+        passed: requested == 0 || effective > 0,
+        reason: match requested {
             0 => "no fault was asked for".into(),
             _ => format!(
                 "{effective} of {} asked for took effect",
-                several(asked as usize, "fault")
+                several(requested as usize, "fault")
             ),
         },
     }
@@ -144,7 +145,8 @@ fn every_fault_effective(lives: &[FaultLife]) -> Gate {
     let idle = lives
         .iter()
         .filter(|life| life.effective.is_none() && life.error.as_deref() != Some(RUN_STOPPED));
-    let idle = idle.map(|life| said(life, life.error.as_deref().unwrap_or("never confirmed")));
+    let idle =
+        idle.map(|life| describe_fault(life, life.error.as_deref().unwrap_or("never confirmed")));
     Gate::unless(idle, "every fault injected has its proof")
 }
 
@@ -152,8 +154,9 @@ fn every_fault_healed(lives: &[FaultLife]) -> Gate {
     let broken = lives
         .iter()
         .filter(|life| life.effective.is_some() && life.healed.is_none());
-    let unsaid = "no heal was recorded";
-    let broken = broken.map(|life| said(life, life.error.as_deref().unwrap_or(unsaid)));
+    let no_reason = "no heal was recorded";
+    let broken =
+        broken.map(|life| describe_fault(life, life.error.as_deref().unwrap_or(no_reason)));
     Gate::unless(broken, "every fault was healed")
 }
 
@@ -179,7 +182,7 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
         } else {
             "the server counted no InstallSnapshot"
         };
-        said(life, what)
+        describe_fault(life, what)
     });
     Gate::unless(plain, &all_installed)
 }
@@ -211,22 +214,26 @@ fn recovery_observed(faults: &[FaultSummary]) -> Gate {
 }
 
 impl Gate {
-    /// Passed if there is no complaint: then `otherwise` holds. Else the first few of them in one line.
-    fn unless(complaints: impl Iterator<Item = String>, otherwise: &str) -> Self {
-        const SHOWN: usize = 3;
-        let complaints: Vec<String> = complaints.collect();
+    /// Returns a gate that passes with the reason `otherwise` if there are no problems, and else lists the first few.
+    fn unless(problems: impl Iterator<Item = String>, otherwise: &str) -> Self {
+        const MAX_SHOWN: usize = 3;
+        let problems: Vec<String> = problems.collect();
         Self {
-            passed: complaints.is_empty(),
-            reason: match complaints.len() {
+            passed: problems.is_empty(),
+            reason: match problems.len() {
                 0 => otherwise.to_owned(),
-                n if n <= SHOWN => complaints.join("; "),
-                n => format!("{}; and {} more", complaints[..SHOWN].join("; "), n - SHOWN),
+                n if n <= MAX_SHOWN => problems.join("; "),
+                n => format!(
+                    "{}; and {} more",
+                    problems[..MAX_SHOWN].join("; "),
+                    n - MAX_SHOWN
+                ),
             },
         }
     }
 }
 
-fn said(life: &FaultLife, what: &str) -> String {
+fn describe_fault(life: &FaultLife, what: &str) -> String {
     format!(
         "fault {} ({} {}): {what}",
         life.id,

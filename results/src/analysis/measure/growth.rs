@@ -1,10 +1,9 @@
-//! What a server's counters grew by. They begin at 0 with every start of the server, so a difference of two
-//! samples says too little when a restart lies between them.
+//! Computes the increase of server counters. They reset to 0 when the server restarts, so subtracting two samples would
+//! undercount.
 
 use checker::history::observed::Sample;
 
-/// The growth of a counter over these samples of one node, in the order of their time; from 0, or from the
-/// sample that came before them.
+/// Returns the increase of a counter over chronological samples of one node, starting from `before` or from 0.
 pub(crate) fn growth<'a>(
     before: Option<&'a Sample>,
     samples: impl Iterator<Item = &'a Sample>,
@@ -19,7 +18,7 @@ pub(crate) fn growth<'a>(
     grown
 }
 
-/// Returns the growth of a counter between two consecutive samples of one node.
+/// Returns the increase of a counter between two consecutive samples of one node.
 pub(crate) fn increase(
     last: Option<&Sample>,
     sample: &Sample,
@@ -33,7 +32,8 @@ pub(crate) fn increase(
         .unwrap_or(count)
 }
 
-/// Whether the server is younger than it was, or started after the last sample. An uptime of zero is unknown.
+/// Returns whether the uptime has decreased or is shorter than the time since the last sample. An uptime of zero means
+/// unknown.
 fn has_restarted(last: &Sample, sample: &Sample) -> bool {
     let gap_ms = sample.time.saturating_sub(last.time) / 1_000_000;
     sample.uptime_ms < last.uptime_ms || (1..gap_ms).contains(&sample.uptime_ms)
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_begins_at_nothing_and_loses_nothing() {
+    fn counts_are_summed_across_restarts() {
         let samples = [
             sample(100, 3),
             sample(200, 5),
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(of(None, &[]), 0);
         // Without an uptime, only the counter shows the restart.
         assert_eq!(of(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]), 8);
-        // The second process is older than the first was, but started after the first sample.
+        // The second process has a longer uptime than the first had, but started after the first sample.
         let later = Sample {
             time: 1_000_000_000,
             ..sample(400, 1)

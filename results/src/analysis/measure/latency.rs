@@ -1,6 +1,8 @@
-//! How long operations took: of the history's clients (closed loop: a client waits for its answer, so a
-//! stall counts once per client) and of the probes (open loop: counted from the intended send, so a
-//! stall counts as often as it would have been felt). Both are stated with the numbers.
+//! Latency of the workload's clients and of the probes.
+//!
+//! Clients run in a closed loop: each waits for its response, so a stall counts once per client. Probes run in an open
+//! loop and are timed from their scheduled send time, which avoids coordinated omission. The results state the method
+//! of each.
 
 use super::availability::in_load;
 use super::quantiles::{Latencies, Quantiles};
@@ -12,9 +14,9 @@ use std::collections::{BTreeMap, HashMap};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Closed loop, successful operations of the load phase, by operation name; `all` together.
+    /// Closed-loop latency of the successful operations of the load phase, by operation name and in total (`all`).
     pub operations: BTreeMap<String, Quantiles>,
-    /// Open loop from the intended send, successful probes of the load phase: `read`, `write`, and by connection.
+    /// Open-loop latency of the successful probes of the load phase, for `read`, `write` and each kind of connection.
     pub probes: BTreeMap<String, Quantiles>,
     pub operations_loop: String,
     pub probes_loop: String,
@@ -29,7 +31,7 @@ pub(crate) struct Completion<'a> {
     pub phase: &'a Phase,
 }
 
-/// The completed operations in the order of their completion.
+/// Returns the completed operations in completion order.
 pub(crate) fn completions(recorded: &Recorded) -> impl Iterator<Item = Completion<'_>> {
     let mut open = HashMap::new();
     recorded.history.events.iter().filter_map(move |event| {
@@ -47,7 +49,7 @@ pub(crate) fn completions(recorded: &Recorded) -> impl Iterator<Item = Completio
     })
 }
 
-/// Those that succeeded: when they completed, and how long they had taken.
+/// Returns the completion time and the latency of each successful operation.
 pub(crate) fn successes(recorded: &Recorded) -> Vec<(u64, u64)> {
     completions(recorded)
         .filter(|completion| matches!(completion.phase, Phase::Ok(_)))
@@ -86,7 +88,7 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
     Latency {
         operations: quantiles(operations),
         probes: quantiles(probes),
-        operations_loop: "closed: each client waits for its answer".into(),
+        operations_loop: "closed: each client waits for its response".into(),
         probes_loop: "open: timed from the intended send".into(),
     }
 }

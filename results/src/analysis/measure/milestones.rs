@@ -1,5 +1,5 @@
-//! The moments of a recovery in their order, each counted from t0: what a reader of one fault wants to see at
-//! a glance, with the reason where a moment never came.
+//! The timeline of the recovery from one fault: when each milestone was reached, relative to t0 (the time at which the
+//! fault took effect), or why it was not reached.
 
 use super::faults::FaultLife;
 use super::rto::Rto;
@@ -8,7 +8,7 @@ use super::{ms, ms_between};
 use crate::records::recorded::Method;
 use serde::{Deserialize, Serialize};
 
-/// One moment of a fault's recovery. In a file by its kebab-case name.
+/// A kind of milestone in the recovery from a fault. It is serialized in kebab-case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Moment {
@@ -26,21 +26,21 @@ pub enum Moment {
     Rejoined,
 }
 
-/// When a moment came.
+/// The time at which a milestone was reached.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Milestone {
     pub moment: Moment,
-    /// After t0; null: it did not come, or was not seen.
+    /// Time after t0, or null if the milestone was not reached or not observed.
     pub at_ms: Option<f64>,
-    /// How finely that is known; 0: as finely as the clock.
+    /// Resolution of `at_ms`. 0 means the resolution of the clock.
     pub resolution_ms: f64,
-    /// Why there is no time.
+    /// The reason why `at_ms` is null.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
 impl Moment {
-    /// In the order in which a recovery usually passes them.
+    /// All milestones, in the order in which a recovery usually reaches them.
     pub const ALL: [Self; 12] = [
         Self::Effective,
         Self::FirstFailed,
@@ -56,59 +56,56 @@ impl Moment {
         Self::Rejoined,
     ];
 
-    /// A name for readers.
+    /// Returns the display name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Effective => "fault in effect",
             Self::FirstFailed => "first request failed",
-            Self::Detected => "noticed",
+            Self::Detected => "detected",
             Self::Elected => "new leader",
             Self::FirstOkNew => "first success, new",
             Self::FirstOkKept => "first success, kept",
             Self::FirstWrite => "first write",
-            Self::ThroughputBack => "throughput back",
-            Self::P99Back => "p99 back",
-            Self::HealBegun => "heal begun",
+            Self::ThroughputBack => "throughput recovered",
+            Self::P99Back => "p99 recovered",
+            Self::HealBegun => "heal started",
             Self::Healed => "healed",
             Self::Rejoined => "caught up",
         }
     }
 
-    /// What it is, in one sentence without a full stop.
+    /// Returns a one-sentence definition without a final period.
     pub fn meaning(self) -> &'static str {
         match self {
             Self::Effective => "t0: the fault was shown to have taken effect",
             Self::FirstFailed => {
-                "the first probe of the nodes that were not hit that failed, or was answered too late, because of \
-                 the fault"
+                "the first probe of an unaffected node that failed or was late because of the fault"
             }
             Self::Detected => {
-                "a server was seen with a higher term, as a candidate or without a leader"
+                "a server reported a higher term, being a candidate or having no leader"
             }
-            Self::Elected => "a leader of a higher term, or another one, was seen",
-            Self::FirstOkNew => {
-                "the first probe after the failure that was served on a connection opened for it"
-            }
+            Self::Elected => "a different leader, or one with a higher term, was observed",
+            Self::FirstOkNew => "the first successful probe after the failure on a new connection",
             Self::FirstOkKept => {
-                "the first probe after the failure that was served on a connection kept open since before it"
+                "the first successful probe after the failure on a connection opened before it"
             }
-            Self::FirstWrite => "the first probe after the failure that wrote and was acknowledged",
+            Self::FirstWrite => "the first acknowledged write probe after the failure",
             Self::ThroughputBack => {
-                "from here the clients' throughput was, for the hold time, what it had been before"
+                "the clients' throughput returned to its baseline for a whole measurement window"
             }
             Self::P99Back => {
-                "from here, with throughput back, the clients' p99 was what it had been before"
+                "the clients' p99 latency returned to its baseline, after throughput had"
             }
-            Self::HealBegun => "the fault began to be undone",
-            Self::Healed => "the fault was shown to be undone",
+            Self::HealBegun => "healing of the fault started",
+            Self::Healed => "the fault was shown to be healed",
             Self::Rejoined => {
-                "every node that was hit had applied all that was known to be committed when it came back"
+                "every target had applied all entries that were known to be committed when it returned"
             }
         }
     }
 }
 
-/// The moments of a fault that took effect, in the order of [`Moment::ALL`].
+/// Returns the milestones of an effective fault, in the order of [`Moment::ALL`].
 pub(super) fn milestones(
     method: &Method,
     life: &FaultLife,
@@ -120,11 +117,11 @@ pub(super) fn milestones(
     let sample = ms(method.sample_interval);
     let window = ms(method.hold / 10);
     let step = |time: Option<u64>| Some(ms_between(life.effective?, time?));
-    let never_away = "no request failed because of it, as far as probes could see";
+    let no_outage = "no request failed because of the fault, as far as probes could observe";
     let served = |of: Option<f64>, name: &str| match of {
-        _ if rto.below_resolution => Err(never_away.to_owned()),
-        // Nothing failed on this kind of connection, though it did on another.
-        Some(0.0) => Err("no such request failed because of it".to_owned()),
+        _ if rto.below_resolution => Err(no_outage.to_owned()),
+        // Probes failed only on the other kind of connection.
+        Some(0.0) => Err("no such request failed because of the fault".to_owned()),
         Some(after) => Ok(after),
         None if rto.cut_off(name) => Err(format!(
             "not within {:.0} ms, when the next fault took effect or the run ended",
@@ -132,15 +129,15 @@ pub(super) fn milestones(
         )),
         None => Err("no such probe was sent".to_owned()),
     };
-    let told = |of: Option<f64>, what: &str| match (of, rto.due) {
+    let from_status = |of: Option<f64>, what: &str| match (of, rto.due) {
         (Some(after), _) => Ok(after),
-        (None, false) => Err("neither the leader nor the majority was taken away".to_owned()),
+        (None, false) => Err("the fault hit neither the leader nor a majority".to_owned()),
         (None, true) => Err(what.to_owned()),
     };
     let back = |of: Option<u64>| {
-        let unsaid = || "never again before the next fault or the end".to_owned();
+        let no_reason = || "not before the next fault or the end of the run".to_owned();
         of.map(ms)
-            .ok_or_else(|| steady.reason.clone().unwrap_or_else(unsaid))
+            .ok_or_else(|| steady.reason.clone().unwrap_or_else(no_reason))
     };
     let elected = rto
         .elect_ms
@@ -151,7 +148,7 @@ pub(super) fn milestones(
     let not_rejoined = || {
         rto.rejoin_reason
             .clone()
-            .unwrap_or_else(|| "not seen".into())
+            .unwrap_or_else(|| "not observed".into())
     };
     let not_healed = |at: Option<u64>| step(at).ok_or_else(|| "not recorded".to_owned());
     Moment::ALL
@@ -161,13 +158,16 @@ pub(super) fn milestones(
                 Moment::Effective => (Ok(0.0), 0.0),
                 Moment::FirstFailed => {
                     let failed = first_failure.map(ms);
-                    (failed.ok_or_else(|| never_away.to_owned()), probe)
+                    (failed.ok_or_else(|| no_outage.to_owned()), probe)
                 }
-                Moment::Detected => (told(rto.detect_ms, "no server was seen to notice"), sample),
+                Moment::Detected => (
+                    from_status(rto.detect_ms, "no server was observed to detect the fault"),
+                    sample,
+                ),
                 Moment::Elected => (
-                    told(
+                    from_status(
                         elected,
-                        "no new leader was seen before the next fault or the end",
+                        "no new leader was observed before the next fault or the end of the run",
                     ),
                     sample,
                 ),

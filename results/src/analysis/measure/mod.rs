@@ -1,7 +1,7 @@
-//! Measures: from what was recorded to numbers with their resolution. One measure a file.
+//! Computes the metrics of a run from its records. Each submodule computes one group of metrics.
 //!
-//! [`measure`] reads as the table of contents of `results.json`. Times are milliseconds with the unit
-//! in the key; a number that could not be had is null with its reason beside it, never a guess.
+//! Start at [`measure`], which builds `results.json`. Times are in milliseconds, and keys include the unit. A value
+//! that could not be measured is null and comes with a reason; it is never guessed.
 
 mod availability;
 mod checkpoints;
@@ -46,11 +46,11 @@ use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What `results.json` holds.
+/// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {
     pub valid: Validity,
-    /// One sentence: why it is not valid, or what was shown to hold.
+    /// One sentence that states why the run is not valid, or what it showed.
     pub reason: String,
     pub seed: u64,
     pub system: String,
@@ -63,32 +63,32 @@ pub struct Results {
     pub rto: RtoReport,
     pub rpo: Rpo,
     pub faults: Vec<FaultSummary>,
-    /// By kind of fault: from the order until it was in force.
+    /// Time from the request for a fault until it took effect, by kind of fault.
     #[serde(default)]
     pub onset: BTreeMap<String, Onset>,
     #[serde(default)]
     pub checkpoints: Checkpoints,
     pub gates: BTreeMap<String, Gate>,
     pub run: Run,
-    /// Nanoseconds since the start.
+    /// The phase boundaries, in nanoseconds since the start of the run.
     pub marks: Marks,
-    /// Nanoseconds and ratios.
+    /// The measurement parameters, in nanoseconds and ratios.
     pub method: Method,
 }
 
-/// How the operations of the clients ended.
+/// The number of client operations with each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ops {
     pub ok: u64,
     pub fail: u64,
-    /// Unknown outcome, among them the operations that never completed.
+    /// Operations with an unknown outcome, including those that never completed.
     pub info: u64,
 }
 
-/// Measures a run and judges it as a whole.
+/// Computes the metrics and the overall verdict of a run.
 pub fn measure(recorded: &Recorded) -> Results {
     let lives = faults::lives(recorded);
-    let ops = Ops::of(&recorded.history.events);
+    let ops = Ops::from_events(&recorded.history.events);
     let mut faults = faults::summaries(recorded, &lives);
     faults.iter_mut().for_each(restore::complete);
     let mut run = recorded.run.clone();
@@ -120,14 +120,15 @@ pub fn measure(recorded: &Recorded) -> Results {
 }
 
 impl Results {
-    /// Reads `results.json`. Those of earlier versions are summed up as those of today are.
+    /// Parses `results.json`. Aggregates over faults are recomputed, so that older results follow the current
+    /// definitions.
     pub fn parse(json: &str) -> serde_json::Result<Self> {
         let mut results: Self = serde_json::from_str(json)?;
         results.sum_up_faults();
         Ok(results)
     }
 
-    /// Length of the load phase.
+    /// Returns the duration of the load phase.
     pub fn load_seconds(&self) -> f64 {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
     }
@@ -142,7 +143,7 @@ impl Results {
             faults: &self.faults,
             marks: &self.marks,
             method: &self.method,
-            told: self
+            reporting: self
                 .checkpoints
                 .by_node
                 .keys()
@@ -153,7 +154,7 @@ impl Results {
 }
 
 impl Stretch {
-    /// Its measures, with the verdict of the whole run.
+    /// Computes the metrics of this interval, but keeps the verdict of the whole run.
     pub fn measure(&self, part: &Recorded, whole: &Results) -> Results {
         Results {
             valid: whole.valid,
@@ -166,7 +167,7 @@ impl Stretch {
 }
 
 impl Ops {
-    fn of<'a>(events: impl IntoIterator<Item = &'a checker::Event>) -> Self {
+    fn from_events<'a>(events: impl IntoIterator<Item = &'a checker::Event>) -> Self {
         let mut ops = Ops::default();
         let mut invoked = 0;
         for event in events {
@@ -177,18 +178,18 @@ impl Ops {
                 Phase::Info(_) => ops.info += 1,
             }
         }
-        // What was still open when the run ended has an unknown outcome too.
+        // Operations that were still pending when the run ended also have an unknown outcome.
         ops.info += u64::saturating_sub(invoked, ops.ok + ops.fail + ops.info);
         ops
     }
 }
 
-/// Nanoseconds to milliseconds, to the microsecond: more digits would only be noise.
+/// Converts nanoseconds to milliseconds, rounded to microseconds. More digits would only be noise.
 pub(crate) fn ms(nanoseconds: u64) -> f64 {
     (nanoseconds as f64 / 1e3).round() / 1e3
 }
 
-/// The time from `from` to `to` in milliseconds.
+/// Returns the time from `from` to `to` in milliseconds.
 pub(crate) fn ms_between(from: u64, to: u64) -> f64 {
     ms(to.saturating_sub(from))
 }

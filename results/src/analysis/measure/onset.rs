@@ -1,4 +1,4 @@
-//! Onset: how long faults took from their order until they were in force, by kind.
+//! Onset: the time from the request for a fault until it took effect, by kind of fault.
 
 use super::faults::FaultSummary;
 use super::quantiles::Distribution;
@@ -7,39 +7,39 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Over the faults of one kind that took effect.
+/// The onset times of the effective faults of one kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Onset {
-    /// Of the faults whose journal has both moments.
+    /// Distribution over the faults whose journal entries have both times.
     #[serde(flatten)]
     pub took: Distribution,
-    /// The others: how long they took is not known.
+    /// Number of faults whose onset time is unknown.
     #[serde(default, skip_serializing_if = "crate::records::recorded::is_zero")]
     pub unknown: u64,
 }
 
 impl Onset {
-    /// For a reader: the number of faults, the median and the worst.
+    /// Returns the table cells for the number of faults, the median and the maximum.
     pub(crate) fn cells(&self) -> [String; 3] {
         let all = self.took.n + self.unknown;
-        let told = |ms: Option<f64>| ms.map_or("unknown".to_owned(), duration);
+        let cell = |ms: Option<f64>| ms.map_or("unknown".to_owned(), duration);
         [
             match (self.took.n, self.unknown) {
                 (0, _) | (_, 0) => all.to_string(),
                 (known, _) => format!("{known} of {all} known"),
             },
-            told(self.took.p50_ms),
-            told(self.took.max_ms),
+            cell(self.took.p50_ms),
+            cell(self.took.max_ms),
         ]
     }
 }
 
 impl FaultSummary {
-    /// From the order until the fault was in force. A journal that lacks the order begins with the effect; both are one
-    /// moment then, and nothing is known.
+    /// Returns the time from the request until the fault took effect. It is unknown if the journal lacks the request,
+    /// in which case both times are equal.
     pub fn onset_ms(&self) -> Option<f64> {
         let took = self.effective_ms? - self.intend_ms;
-        // Both are known to the microsecond.
+        // Both times have microsecond precision.
         (took > 0.0).then_some((took * 1e3).round() / 1e3)
     }
 }

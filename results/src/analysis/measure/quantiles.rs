@@ -5,7 +5,7 @@ use crate::analysis::statistics::nearest_rank;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// Of many values: latencies in milliseconds. All zero when `n` is.
+/// Quantiles of many latencies, in milliseconds. All are zero if `n` is zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Quantiles {
     pub n: u64,
@@ -16,17 +16,17 @@ pub struct Quantiles {
     pub max_ms: f64,
 }
 
-/// Of few values: recovery times in milliseconds, nearest rank. What was cut off counts as longer than all that ended
+/// Nearest-rank quantiles of a few recovery times, in milliseconds. Censored values rank above all exact ones
 /// ([`crate::analysis::statistics::censored`]).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Distribution {
     pub n: u64,
-    /// Null when there are none, and where the rank falls on one that was cut off: then the bound below tells what is
-    /// known.
+    /// A quantile is null if there are no values or if it falls on a censored value. In the latter case, the
+    /// corresponding `_at_least_ms` field holds a lower bound.
     pub p50_ms: Option<f64>,
     pub p95_ms: Option<f64>,
     pub max_ms: Option<f64>,
-    /// Of `n`, those that were not seen to end.
+    /// How many of the `n` values are censored.
     #[serde(default, skip_serializing_if = "crate::records::recorded::is_zero")]
     pub cut_off: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,7 +37,7 @@ pub struct Distribution {
     pub max_at_least_ms: Option<f64>,
 }
 
-/// Counts latencies: microseconds up to an hour, three significant digits.
+/// A latency histogram from one microsecond to one hour, with three significant digits.
 #[derive(Clone, Debug)]
 pub(crate) struct Latencies(Histogram<u64>);
 
@@ -69,7 +69,7 @@ impl Latencies {
 }
 
 impl Distribution {
-    /// Of values that all ended.
+    /// Computes the distribution of uncensored values.
     pub fn of(values_ms: impl IntoIterator<Item = f64>) -> Self {
         Self::of_readings(values_ms.into_iter().map(Reading::Exactly))
     }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_latency_beyond_the_scale_is_kept_at_its_end() {
+    fn a_latency_beyond_the_range_is_clamped() {
         let mut latencies = Latencies::new();
         latencies.record(u64::MAX);
         assert!(latencies.quantiles().max_ms >= 3_600_000.0);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rank_that_falls_on_what_was_cut_off_has_a_bound_and_no_number() {
+    fn a_quantile_on_a_censored_value_is_a_lower_bound() {
         let ended = [900.0, 1_100.0, 1_200.0].map(Reading::Exactly);
         let cut_off = [700.0, 800.0, 1_500.0].map(Reading::AtLeast);
         let d = Distribution::of_readings(ended.into_iter().chain(cut_off));

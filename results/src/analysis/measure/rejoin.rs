@@ -1,5 +1,5 @@
-//! When the nodes that were hit had caught up, and what the servers say of elections and restarts.
-//! All from status samples, so the resolution is the sampling interval.
+//! Measures catch-up, elections and restarts after a fault. All times come from status samples, so their resolution is
+//! the sampling interval.
 
 use super::faults::FaultLife;
 use super::ms;
@@ -8,25 +8,28 @@ use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
 use std::collections::BTreeMap;
 
-/// Why it is not measured at all. Stored results have these words.
-pub(super) const UNTOLD: &str = "no server says how far it has come";
+/// The reason given if servers do not report their commit and applied indexes. Stored results are matched against this
+/// text.
+pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has come";
 
-/// A node has rejoined when it has applied everything that anyone had seen committed at the moment it
-/// came back: its first answer after the heal began. How long after the heal began the slowest had, or why not.
+/// Returns the time from the start of the heal until the slowest target had rejoined, or the reason why it is unknown.
+///
+/// A node has rejoined when it has applied everything that any server had reported as committed by the time of its
+/// first response after the heal started.
 pub(crate) fn rejoin(
     recorded: &Recorded,
     lives: &[FaultLife],
     fault: &FaultLife,
 ) -> Result<u64, String> {
     let heal = fault.heal.ok_or("not healed")?;
-    let tells = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
-    if !recorded.samples.iter().any(tells) {
-        return Err(UNTOLD.into());
+    let reports_progress = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
+    if !recorded.samples.iter().any(reports_progress) {
+        return Err(NO_PROGRESS_REPORTED.into());
     }
     let mut slowest = None;
     for node in &fault.targets {
         let until = next_on(lives, fault, node).unwrap_or(recorded.marks.end);
-        // The indexes of a cluster that was lost mean nothing to the one that is restored.
+        // Log indexes from before a total loss do not apply to the restored cluster.
         let since = if fault.traits.takes_back { heal } else { 0 };
         slowest = slowest.max(Some(
             rejoined_at(recorded, node, since, heal..until)? - heal,
@@ -35,20 +38,21 @@ pub(crate) fn rejoin(
     Ok(slowest.ok_or("no node was hit")?)
 }
 
-/// Returns when, within `window`, a node had applied what was seen committed from `since` until its return.
+/// Returns the time within `window` at which a node had applied all entries reported as committed between `since` and
+/// its return.
 fn rejoined_at(
     recorded: &Recorded,
     node: &str,
     since: u64,
     window: std::ops::Range<u64>,
 ) -> Result<u64, String> {
-    let mut told = recorded
+    let mut reported = recorded
         .status_of(node)
         .filter(|sample| window.contains(&sample.time))
         .peekable();
-    let first = told.peek();
+    let first = reported.peek();
     let back = first
-        .ok_or_else(|| format!("{node} did not answer after the heal"))?
+        .ok_or_else(|| format!("{node} did not respond after the heal"))?
         .time;
     let goal = recorded
         .samples
@@ -56,15 +60,18 @@ fn rejoined_at(
         .filter(|sample| sample.up && (since..=back).contains(&sample.time))
         .filter_map(|sample| sample.commit)
         .max()
-        .ok_or(UNTOLD)?;
-    told.find(|sample| sample.applied >= Some(goal))
+        .ok_or(NO_PROGRESS_REPORTED)?;
+    reported
+        .find(|sample| sample.applied >= Some(goal))
         .map(|sample| sample.time)
         .ok_or_else(|| {
-            format!("{node} had not applied index {goal} before its next fault or the end")
+            format!(
+                "{node} had not applied index {goal} before its next fault or the end of the run"
+            )
         })
 }
 
-/// When the next fault hits this node, if one does.
+/// Returns the time of the next fault on this node, if any.
 pub(super) fn next_on(lives: &[FaultLife], fault: &FaultLife, node: &str) -> Option<u64> {
     let from = fault.effective.unwrap_or(fault.intend);
     lives
@@ -75,12 +82,12 @@ pub(super) fn next_on(lives: &[FaultLife], fault: &FaultLife, node: &str) -> Opt
         .min()
 }
 
-/// How long it took until somebody noticed, and from then until there was a new leader.
+/// The times at which a fault was detected and a new leader was elected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Election {
-    /// After t0: the first sample with a candidate, a higher term, or a server without a leader.
+    /// Time from t0 to the first sample with a candidate, a higher term, or a server without a leader.
     pub detected: Option<u64>,
-    /// After t0: the first sample of a leader of a higher term or on another node.
+    /// Time from t0 to the first sample of a leader with a higher term or on another node.
     pub elected: Option<u64>,
 }
 
@@ -93,26 +100,26 @@ pub(crate) fn election(recorded: &Recorded, fault: &FaultLife, t0: u64) -> Elect
         .unwrap_or_default();
     let old = fault.leader.as_deref();
     let window = || up().filter(|s| s.time > t0 && s.time < fault.window_end);
-    // A leader on another node without a higher term: only if it is known who led before.
+    // Within the same term, a leader counts as new only if the previous leader is known.
     let replaced = |s: &Sample| s.term == term && old.is_some_and(|old| s.node != old);
     let elected = window()
         .find(|s| s.role == "leader" && (s.term > term || replaced(s)))
         .map(|sample| sample.time);
-    // Only where servers say who leads at all.
-    let told = up().any(|sample| sample.leader.is_some());
-    let orphaned = |s: &Sample| told && s.leader.is_none();
+    // A missing leader is meaningful only if the servers report their leader at all.
+    let reported = up().any(|sample| sample.leader.is_some());
+    let orphaned = |s: &Sample| reported && s.leader.is_none();
     let detected = window()
         .filter(|sample| Some(sample.node.as_str()) != old || fault.hit_majority)
         .find(|s| s.term > term || s.role.ends_with("candidate") || orphaned(s))
         .map(|sample| sample.time);
     Election {
-        // Both between two samples: then it was noticed no later than it was over.
+        // If both happened between two samples, detection was no later than the election.
         detected: detected.min(elected.or(detected)).map(|time| time - t0),
         elected: elected.map(|time| time - t0),
     }
 }
 
-/// The restarted servers' own account of their recovery.
+/// Returns the recovery statistics that restarted servers reported, by node.
 pub(crate) fn recoveries(
     recorded: &Recorded,
     lives: &[FaultLife],
@@ -126,7 +133,7 @@ pub(crate) fn recoveries(
         .iter()
         .filter_map(|node| {
             let until = next_on(lives, fault, node).unwrap_or(u64::MAX);
-            // Started since the heal: its uptime does not reach back beyond it.
+            // A server has restarted since the heal if its uptime is shorter than the time since then.
             let restarted = |s: &&Sample| {
                 (heal..until).contains(&s.time)
                     && s.uptime_ms * 1_000_000 <= s.time - heal + recorded.method.sample_interval

@@ -1,11 +1,12 @@
-//! When clients were served again after a fault: the first success, judged from the probes.
+//! Determines from the probes when service was restored after a fault (the "first success").
 //!
-//! The service is what the nodes that were *not* hit offer (all nodes, when the majority or every node
-//! was hit): that a killed server does not answer is no news. Where the others never serve, as replicas that
-//! did not take over, it is back when a healed node serves. The moment of restoration is when the
-//! first answer came to a probe that was meant and sent after t0 and that follows a failure caused by
-//! the fault. Where none failed, they may all have waited: then it is when the first of them was answered. Else there was
-//! no outage as far as probes can see: it was shorter than the probe interval.
+//! Only the nodes that the fault did *not* hit count, because a killed server is expected not to respond. If the fault
+//! hit a majority or every node, all nodes count. If the other nodes never serve, as with replicas that do not take
+//! over, service is restored when a healed node serves.
+//!
+//! Service is restored at the first successful response to a probe that was scheduled and sent after t0, when the fault
+//! took effect, and that follows a failure caused by the fault. If no probe failed, they may all have been delayed, and
+//! the first response counts. Otherwise any outage was shorter than the probe interval.
 
 use super::availability::served;
 use super::faults::FaultLife;
@@ -14,17 +15,17 @@ use checker::history::observed::{Connection, Probe};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Restoration {
-    /// No probe of the window was sent.
+    /// No probe was sent in the fault's window.
     NoProbes,
-    /// No probe failed because of the fault, or waited for longer than the probe interval.
+    /// No probe failed because of the fault or was delayed by more than the probe interval.
     BelowResolution,
-    /// Served again this long after t0.
+    /// Service was restored this long after t0.
     After(u64),
-    /// Not served again before the window ended.
+    /// Service was not restored before the window ended.
     Censored,
 }
 
-/// Which probes are looked at.
+/// A subset of the probes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Class {
     Connection(Connection),
@@ -40,18 +41,18 @@ impl Class {
     }
 }
 
-/// The probes that a fault can have met: those of the nodes whose clients were to be served through it.
-pub(crate) struct Watch<'a> {
+/// The probes in a fault's window that went to nodes which should have kept serving.
+pub(crate) struct FaultProbes<'a> {
     probes: Vec<&'a Probe>,
-    /// Those of the other nodes.
-    of_hit: Vec<&'a Probe>,
+    /// The probes of the remaining nodes, which the fault hit.
+    target_probes: Vec<&'a Probe>,
     fault: &'a FaultLife,
     t0: u64,
     method: &'a Method,
 }
 
-impl<'a> Watch<'a> {
-    pub fn of(recorded: &'a Recorded, fault: &'a FaultLife, t0: u64) -> Self {
+impl<'a> FaultProbes<'a> {
+    pub fn new(recorded: &'a Recorded, fault: &'a FaultLife, t0: u64) -> Self {
         let mut probes: Vec<&Probe> = recorded
             .probes
             .iter()
@@ -60,20 +61,20 @@ impl<'a> Watch<'a> {
         let hit = |probe: &&Probe| {
             fault.targets.contains(&probe.node) || fault.already_hit.contains(&probe.node)
         };
-        let mut of_hit = Vec::new();
+        let mut target_probes = Vec::new();
         if !fault.hit_majority && !probes.iter().all(hit) {
-            (of_hit, probes) = probes.into_iter().partition(hit);
+            (target_probes, probes) = probes.into_iter().partition(hit);
         }
         Self {
             probes,
-            of_hit,
+            target_probes,
             fault,
             t0,
             method: &recorded.method,
         }
     }
 
-    /// The first success of the service after the fault.
+    /// Returns when the first probe of this class succeeded after the fault.
     pub fn first_success(&self, class: Class) -> Restoration {
         let (fault, t0) = (self.fault, self.t0);
         let probes = self.class(class);
@@ -96,13 +97,13 @@ impl<'a> Watch<'a> {
     fn served_by_healed(&self, class: Class) -> Option<u64> {
         let heal = self.fault.heal?;
         let served = self
-            .of_hit
+            .target_probes
             .iter()
             .filter(|probe| class.holds(probe) && probe.ok && sent_after(probe, heal));
         served.map(|probe| probe.done - self.t0).min()
     }
 
-    /// A store may hold requests until it can serve them, and be back before any is late.
+    /// Handles a store that queues requests during an outage and recovers before any of them counts as late.
     fn waited(&self, probes: &[&Probe]) -> Restoration {
         let sent = || probes.iter().filter(|probe| sent_after(probe, self.t0));
         let first = sent().map(|probe| probe.intended).min();
@@ -117,8 +118,8 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// When the first probe failed because of the fault, on any connection, after t0; one that was under way
-    /// at t0 failed from then on.
+    /// Returns the time after t0 of the first probe on any connection that failed because of the fault. A probe that
+    /// was in flight at t0 counts as failing at t0.
     pub fn first_failure(&self) -> Option<u64> {
         [Connection::Kept, Connection::New]
             .into_iter()
@@ -136,8 +137,8 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// How long after the heal the nodes that were hit served again, by connection kind; `None` if they
-/// had served all along, were not probed, or did not serve again in time.
+/// Returns how long after the heal the targets served this kind of connection again. Returns `None` if they never
+/// stopped serving, were not probed, or did not recover within the window.
 pub(crate) fn reconnect(
     recorded: &Recorded,
     fault: &FaultLife,
@@ -161,12 +162,12 @@ pub(crate) fn reconnect(
         .min()
 }
 
-/// The intended time of the first probe that the fault broke.
+/// Returns the scheduled time of the first probe that failed because of the fault.
 fn broken_from(probes: &[&Probe], fault: &FaultLife, t0: u64, method: &Method) -> Option<u64> {
     let mut missed: Vec<u64> = probes
         .iter()
         .filter(|probe| !served(probe, method) && probe.intended <= t0 + method.attribution)
-        // An answer that was under way at t0 and came late was late before the fault.
+        // A late but successful probe that was already in flight at t0 is not attributed to the fault.
         .filter(|probe| probe.intended >= t0 || !probe.ok)
         .map(|probe| probe.intended)
         .collect();
@@ -184,12 +185,12 @@ fn broken_from(probes: &[&Probe], fault: &FaultLife, t0: u64, method: &Method) -
     {
         return missed.first().copied();
     }
-    // The first probe after t0 was still served (a lease lets an old leader answer reads for a while).
-    // Then only a stall of the whole service counts, and only after a fault that can cause one: a
-    // window in which nobody was served.
+    // The first probe after t0 was still served, for example because a lease lets the old leader serve reads for a
+    // while. In that case only a stall of the whole service counts, meaning a window without a served probe, and only
+    // after a fault that can cause one.
     missed.into_iter().find(|from| {
         let window = *from..*from + method.window;
-        // What fails just before the next fault is shown to have taken effect was broken by that one.
+        // Failures just before the next fault is confirmed are attributed to that fault.
         fault.rto_due()
             && window.end <= fault.window_end
             && !probes

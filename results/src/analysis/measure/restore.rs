@@ -1,11 +1,11 @@
-//! The parts of a recovery from a backup. They add up to the time from the loss until the first successful write.
+//! The phases of a recovery from a backup. They add up to the time from the loss until the first successful write.
 
 use super::faults::FaultSummary;
 
-/// The keys of the parts in the proof of a healed fault, in their order.
+/// The keys of the phases in the proof of a healed fault, in chronological order.
 pub(crate) const PARTS: [&str; 4] = ["wait_ms", "restore_ms", "start_ms", "catch_up_ms"];
 
-/// Adds the parts that only the probes can tell to a fault that has restored a backup.
+/// Adds the phases that are derived from probes to a fault that has restored a backup.
 pub(super) fn complete(fault: &mut FaultSummary) {
     let part = |key| fault.healed_proof.get(key)?.as_f64();
     let first_write = fault.rto.as_ref().and_then(|rto| rto.first_write_ms);
@@ -31,7 +31,8 @@ pub(super) fn complete(fault: &mut FaultSummary) {
 }
 
 impl FaultSummary {
-    /// Returns the parts in the order of [`PARTS`], if the fault has restored a backup and a write has succeeded afterwards.
+    /// Returns the phases in the order of [`PARTS`], if the fault has restored a backup and a write has succeeded
+    /// afterwards.
     pub(crate) fn restore_parts_ms(&self) -> Option<[f64; 4]> {
         let parts = PARTS
             .iter()

@@ -1,5 +1,5 @@
-//! How a server that was away got the state of the others: by the log, by what had changed, or in full.
-//! All from status samples: what happened between two of them is known by the counters' differences.
+//! Determines how a server caught up after a fault: from the log, from delta snapshots, or from a full snapshot. This
+//! is derived from the differences between the counters in status samples.
 
 use super::faults::FaultLife;
 use super::growth::{growth, increase};
@@ -8,32 +8,32 @@ use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
 use serde::{Deserialize, Serialize};
 
-/// By what a server came back.
+/// The means by which a server caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum By {
-    /// The entries of the log alone.
+    /// Log entries only.
     Log,
-    /// Images of what had changed.
+    /// Snapshots that contained only changes.
     Delta,
-    /// At least one image of the whole state.
+    /// At least one full snapshot.
     Full,
 }
 
-/// One server's way back after one fault.
+/// How one server caught up after one fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Return {
     pub node: String,
     pub by: By,
-    /// Installed, and how many of them brought only what had changed.
+    /// Number of snapshots installed. `deltas` is how many of them contained only changes.
     pub images: u64,
     pub deltas: u64,
-    /// The index that the last image was added to; null: to nothing.
+    /// The index that the last snapshot was a delta against, or null if it was a full one.
     pub base: Option<u64>,
-    /// Of the images installed, on the wire; and what full images would have taken. 0: the server did not say.
+    /// Bytes transferred for the snapshots, or 0 if not reported. `full_bytes` is what full snapshots would have taken.
     pub bytes: u64,
     pub full_bytes: u64,
-    /// The one by the other.
+    /// `bytes` divided by `full_bytes`.
     pub ratio: Option<f64>,
 }
 
@@ -47,8 +47,8 @@ impl By {
     }
 }
 
-/// The ways back of the nodes that a fault hit, until the next fault on the same node. The log goes without
-/// saying, except after faults that are made to keep a server away for long.
+/// Returns how each target of a fault caught up before the next fault on that node. Catching up from the log is the
+/// normal case, so it is listed only for faults that are meant to keep a server away for long.
 pub(super) fn returns(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife) -> Vec<Return> {
     if fault.effective.is_none() {
         return Vec::new();
@@ -57,13 +57,17 @@ pub(super) fn returns(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLif
     let found = fault
         .targets
         .iter()
-        .filter(|node| told(recorded, node) || fault.healed_proof.contains_key("proved_by"))
-        .map(|node| way(recorded, lives, fault, node));
-    found.filter(|way| way.images > 0 || expected).collect()
+        .filter(|node| {
+            reports_snapshots(recorded, node) || fault.healed_proof.contains_key("proved_by")
+        })
+        .map(|node| catch_up(recorded, lives, fault, node));
+    found
+        .filter(|catch_up| catch_up.images > 0 || expected)
+        .collect()
 }
 
-fn way(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Return {
-    let window = Window::of(recorded, lives, fault, node);
+fn catch_up(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Return {
+    let window = Window::new(recorded, lives, fault, node);
     let images = window.images();
     let delta = |sample: &Sample| sample.snapshots_installed_delta;
     let deltas = growth(window.before, window.after.iter().copied(), delta).min(images);
@@ -93,41 +97,41 @@ fn way(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) 
     }
 }
 
-/// Images that the nodes of this fault received because of it, by the count that outlives restarts.
+/// Returns the number of snapshots that the targets received because of this fault.
 pub(crate) fn images(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife) -> u64 {
-    let of = |node: &String| Window::of(recorded, lives, fault, node).images();
+    let of = |node: &String| Window::new(recorded, lives, fault, node).images();
     fault.targets.iter().map(of).sum()
 }
 
-/// What a node said while its state is put down to one fault.
+/// The status samples of a node during the interval that is attributed to one fault.
 struct Window<'a> {
     before: Option<&'a Sample>,
     after: Vec<&'a Sample>,
-    /// Images counted when it began, by a count that outlives restarts; `None`: the server counts from its start.
-    had: Option<u64>,
+    /// The persistent snapshot count at the start of the window, or `None` if the server's count resets on restart.
+    initial_count: Option<u64>,
     /// Snapshots that the fault itself counted. It keeps counting when another fault ends this window.
     proven: u64,
 }
 
 impl<'a> Window<'a> {
-    fn of(recorded: &'a Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Self {
+    fn new(recorded: &'a Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Self {
         let until = next_on(lives, fault, node).unwrap_or(u64::MAX);
         let own = || recorded.status_of(node);
-        // Data that was removed took its counts along; the server begins at nothing when the fault is healed.
-        let anew = fault.traits.removes_data;
-        let from = match (anew, fault.heal) {
+        // Removing a node's data also resets its counters, so they start from zero when the fault is healed.
+        let is_wiped = fault.traits.removes_data;
+        let from = match (is_wiped, fault.heal) {
             (true, Some(heal)) => heal,
             _ => fault.effective.unwrap_or(fault.intend),
         };
-        let mut before = own().filter(|s| s.time <= from && !anew);
-        // Where the two never differ, both begin at nothing with each process.
-        let outlives = own().any(|sample| {
+        let mut before = own().filter(|s| s.time <= from && !is_wiped);
+        // If the two counters never differ, both reset on restart.
+        let is_persistent = own().any(|sample| {
             let total = sample.snapshots_installed_total;
             total.is_some() && total != sample.snapshots_installed
         });
-        let had = before.clone().map(counted).max().unwrap_or_default();
+        let initial_count = before.clone().map(counted).max().unwrap_or_default();
         Self {
-            had: outlives.then_some(had),
+            initial_count: is_persistent.then_some(initial_count),
             proven: (fault.healed_proof.get("images_installed"))
                 .and_then(serde_json::Value::as_u64)
                 .unwrap_or_default(),
@@ -137,21 +141,21 @@ impl<'a> Window<'a> {
     }
 
     fn images(&self) -> u64 {
-        self.sampled_images().max(self.proven)
+        self.sampled_snapshots().max(self.proven)
     }
 
-    fn sampled_images(&self) -> u64 {
-        let Some(had) = self.had else {
+    fn sampled_snapshots(&self) -> u64 {
+        let Some(initial_count) = self.initial_count else {
             return growth(self.before, self.after.iter().copied(), counted);
         };
-        // While a server loads it has no count: the highest one is that of now.
+        // A server reports no count while it is loading, so use the highest one.
         let now = self.after.iter().map(|sample| counted(sample)).max();
-        now.unwrap_or_default().saturating_sub(had)
+        now.unwrap_or_default().saturating_sub(initial_count)
     }
 
-    /// The samples in which an image was seen for the first time.
+    /// Returns the samples that show a newly installed snapshot.
     fn installs(&self) -> impl Iterator<Item = &'a Sample> {
-        let (mut highest, mut last) = (self.had, self.before);
+        let (mut highest, mut last) = (self.initial_count, self.before);
         self.after.iter().copied().filter(move |sample| {
             let previous = last.replace(sample);
             match &mut highest {
@@ -166,13 +170,13 @@ impl<'a> Window<'a> {
     }
 }
 
-/// Whether a node's server counts the images that it was sent: of one that does not, nobody knows how it came back.
-fn told(recorded: &Recorded, node: &str) -> bool {
+/// Returns whether a node reports the snapshots that it received. If it does not, it is unknown how it caught up.
+fn reports_snapshots(recorded: &Recorded, node: &str) -> bool {
     let mut own = recorded.samples.iter().filter(|sample| sample.node == node);
     own.any(|sample| sample.snapshots_installed.is_some())
 }
 
-/// 0 also where the server does not tell.
+/// Returns the number of installed snapshots, or 0 if the server does not report it.
 fn counted(sample: &Sample) -> u64 {
     sample
         .snapshots_installed_total

@@ -1,21 +1,21 @@
-//! RPO: acknowledged work that was gone afterwards, from the durability ledgers.
+//! Recovery point (RPO): the acknowledged writes that were lost, according to the durability ledgers.
 
 use crate::records::recorded::{LedgerFigures, Recorded};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Rpo {
-    /// False: no ledger was kept, or none was read in the end, so nothing is known.
+    /// False if there was no ledger or the final reads did not read any, so that nothing is known.
     pub measured: bool,
     /// Acknowledged writes that were missing in the final reads.
     pub lost: u64,
-    /// Lists of ledgers that were not read in the end: more may be lost.
+    /// Number of ledger lists that the final reads did not read. If nonzero, `lost` is a lower bound.
     #[serde(default, skip_serializing_if = "crate::records::recorded::is_zero")]
     pub unread_lists: u64,
-    /// The worst ledger's: last acknowledged minus last surviving write.
+    /// Time from the last surviving write to the last acknowledged one, in the worst ledger.
     pub lost_seconds: f64,
     pub acknowledged: u64,
-    /// Writes without a known outcome, and how many of them survived.
+    /// Number of writes with an unknown outcome. `unacknowledged_survived` is how many of them survived.
     pub unacknowledged: u64,
     pub unacknowledged_survived: u64,
     pub ledgers: Vec<LedgerFigures>,
@@ -39,15 +39,16 @@ pub(super) fn rpo(recorded: &Recorded) -> Rpo {
 }
 
 impl Rpo {
-    /// Why nothing was measured.
+    /// Returns the reason why the RPO was not measured.
     pub(crate) fn obstacle(&self) -> &'static str {
-        match self.ledgers.is_empty() {
-            true => "no ledger was kept",
-            false => "the ledger was not read in the end",
+        if self.ledgers.is_empty() {
+            "no ledger workload ran"
+        } else {
+            "the final read of the ledger failed"
         }
     }
 
-    /// From the first lost write to the last.
+    /// Returns the time from the first lost write to the last.
     pub fn span_seconds(&self) -> f64 {
         self.ledgers
             .iter()
@@ -55,7 +56,7 @@ impl Rpo {
             .fold(0.0, f64::max)
     }
 
-    /// The figure as a sentence.
+    /// Describes the RPO in one sentence.
     pub fn sentence(&self) -> String {
         let count = crate::amounts::count;
         if !self.measured {
@@ -71,13 +72,13 @@ impl Rpo {
         }
         if self.unread_lists > 0 {
             sentence += &format!(
-                "; at least: {} lists were not read in the end",
-                count(self.unread_lists)
+                "; possibly more, because the final read of {} failed",
+                crate::amounts::several(self.unread_lists as usize, "list")
             );
         }
         if self.unacknowledged > 0 {
             sentence += &format!(
-                "; of {} without an answer {} survived",
+                "; of {} with an unknown outcome, {} survived",
                 count(self.unacknowledged),
                 count(self.unacknowledged_survived)
             );
@@ -92,7 +93,7 @@ mod tests {
     use checker::Verdict;
 
     #[test]
-    fn what_was_not_read_in_the_end_is_not_known_to_be_kept() {
+    fn unread_lists_do_not_count_as_intact() {
         let of = |lists: u64, unread: u64| {
             let mut recorded = Recorded {
                 ledgers: vec![LedgerFigures {
@@ -110,12 +111,12 @@ mod tests {
         assert!(of(20, 0).measured);
         let some = of(20, 3);
         assert!(some.measured && some.unread_lists == 3);
-        assert!(some.sentence().contains("3 lists were not read"));
+        assert!(some.sentence().contains("the final read of 3 lists failed"));
         let none = of(20, 20);
         assert!(!none.measured);
         assert_eq!(
             none.sentence(),
-            "not measured: the ledger was not read in the end"
+            "not measured: the final read of the ledger failed"
         );
         // Nothing was ever written.
         assert!(of(0, 0).measured);

@@ -1,10 +1,10 @@
-//! RTO: from the moment a fault took effect until service was restored, per fault and over all.
+//! Recovery time (RTO): the time from when a fault took effect until service was restored, per fault and aggregated.
 
 use super::faults::{FaultLife, FaultSummary};
 use super::milestones::{Milestone, milestones};
 use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
-use super::restoration::{Class, Restoration, Watch, reconnect};
+use super::restoration::{Class, FaultProbes, Restoration, reconnect};
 use super::steady::{Load, Rate, Steady};
 use super::{availability, ms, ms_between, rejoin};
 use crate::records::recorded::Recorded;
@@ -13,22 +13,22 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The recovery of one fault. Times count from t0, when the fault took effect, unless their comment
-/// says otherwise.
+/// The recovery from one fault. Unless noted otherwise, times are relative to t0, when the fault took effect.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Rto {
-    /// The fault took the leader or the majority away, so that service had to be restored.
+    /// Whether this fault counts toward the RTO, because it hit the leader or a majority.
     pub due: bool,
-    /// No probe failed because of the fault: the outage, if any, was shorter than the resolution, and
-    /// the first successes are given as 0.
+    /// Whether no probe failed because of the fault. Any outage was then shorter than the resolution, and the
+    /// first-success times are 0.
     pub below_resolution: bool,
-    /// The service was still away because of the fault before: the first successes count from this
-    /// fault's t0, but what they end is that fault's outage.
+    /// Whether the service was still down from the previous fault. The first-success times are relative to this fault's
+    /// t0, but they end the previous fault's outage.
     pub carried_over: bool,
-    /// Another fault hit the service while this one was in force and nobody was served yet: the recovery is due from that one.
+    /// The overlapping fault that hit the service before it had recovered from this one. The RTO is measured from that
+    /// fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_from: Option<u32>,
-    /// Any client: the smaller of the two below.
+    /// First success on any connection: the minimum of the next two fields.
     pub first_success_ms: Option<f64>,
     pub first_success_kept_ms: Option<f64>,
     pub first_success_new_ms: Option<f64>,
@@ -36,31 +36,31 @@ pub struct Rto {
     pub steady_ms: Option<f64>,
     pub steady_reason: Option<String>,
     pub baseline: Option<Rate>,
-    /// From the beginning of the heal until the nodes that were hit had caught up.
+    /// Time from the start of the heal until the targets had caught up.
     pub rejoin_ms: Option<f64>,
     pub rejoin_reason: Option<String>,
-    /// Until a server was seen to notice.
+    /// Time until a server was observed to detect the fault.
     pub detect_ms: Option<f64>,
-    /// From then until a new leader was seen.
+    /// Time from detection until a new leader was observed.
     pub elect_ms: Option<f64>,
-    /// From the beginning of the heal until the nodes that were hit served again.
+    /// Time from the start of the heal until the targets served again.
     pub reconnect_kept_ms: Option<f64>,
     pub reconnect_new_ms: Option<f64>,
-    /// What restarted servers say of their recovery, by node.
+    /// The recovery statistics that restarted servers reported, by node.
     pub recovery: BTreeMap<String, Recovery>,
-    /// Length of what is attributed to this fault: until the next fault's t0, or the end.
+    /// Length of the window that is attributed to this fault, which ends at the next fault's t0 or the end of the run.
     pub window_ms: f64,
-    /// The measures that the end of the window cut off: they took longer than `window_ms`.
+    /// Names of the metrics that are censored: they took longer than `window_ms`.
     pub censored: Vec<String>,
-    /// Outages of the service that began within the window.
+    /// Number of service outages that started within the window.
     pub outages: u64,
     pub outage_ms: f64,
-    /// The moments of the recovery in their order. Empty in results of earlier versions.
+    /// The milestones of the recovery, in order. It is empty in the results of older versions.
     #[serde(default)]
     pub timeline: Vec<Milestone>,
 }
 
-/// A restarted server's own account.
+/// The recovery statistics that a restarted server reported.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Recovery {
     pub phases_ms: BTreeMap<String, f64>,
@@ -68,17 +68,17 @@ pub struct Recovery {
 }
 
 impl Rto {
-    /// Whether probes were sent and none had succeeded when the window ended.
+    /// Returns whether probes were sent but none had succeeded by the end of the window.
     pub(crate) fn is_open(&self) -> bool {
         self.first_success_ms.is_none() && !self.censored.is_empty()
     }
 
-    /// Whether the end of the window cut off the measure of this name.
+    /// Returns whether the metric with this name is censored.
     pub(crate) fn cut_off(&self, measure: &str) -> bool {
         self.censored.iter().any(|name| name == measure)
     }
 
-    /// For how long nobody was served, as far as is known.
+    /// Returns how long the service was down, or a lower bound if it did not recover within the window.
     pub fn away_ms(&self) -> f64 {
         let open = (self.due && self.is_open()).then_some(self.window_ms);
         self.first_success_ms.or(open).unwrap_or_default()
@@ -86,12 +86,12 @@ impl Rto {
 }
 
 impl Recovery {
-    /// What a phase is a part of: loading reads the full image, then what changed since.
+    /// Returns the parent of a sub-phase. Loading consists of reading the full checkpoint and then the deltas.
     pub fn part_of(phase: &str) -> Option<&'static str> {
         matches!(phase, "full" | "deltas").then_some("load")
     }
 
-    /// The phases in the order in which a server goes through them; names that are not known come last.
+    /// Returns the phases in the order in which a server goes through them. Unknown phases come last.
     pub fn phases(&self) -> impl Iterator<Item = (&str, f64)> {
         const ORDER: [&str; 6] = ["open", "load", "full", "deltas", "replay", "join"];
         let mut phases: Vec<(&str, f64)> = self
@@ -99,32 +99,32 @@ impl Recovery {
             .iter()
             .map(|(name, ms)| (name.as_str(), *ms))
             .collect();
-        let place = |name| ORDER.iter().position(|known| *known == name);
-        phases.sort_by_key(|(name, _)| place(*name).unwrap_or(ORDER.len()));
+        let rank = |name| ORDER.iter().position(|known| *known == name);
+        phases.sort_by_key(|(name, _)| rank(*name).unwrap_or(ORDER.len()));
         phases.into_iter()
     }
 }
 
-/// `rto` in `results.json`.
+/// The `rto` object in `results.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RtoReport {
-    /// Faults that took the leader or the majority away.
+    /// Number of faults that hit the leader or a majority.
     pub due: u64,
-    /// Of these, how many had a first success within their window.
+    /// How many of these had a first success within their window.
     pub measured: u64,
-    /// Of first success: the probe interval.
+    /// Resolution of the first-success times: the probe interval.
     pub resolution_ms: f64,
-    /// Of detect, elect and rejoin: the sampling interval.
+    /// Resolution of the detection, election and rejoin times: the sampling interval.
     pub sample_resolution_ms: f64,
     pub steady_hold_ms: f64,
-    /// Over the faults for which an RTO is due.
+    /// The distributions over all kinds of faults.
     #[serde(flatten)]
     pub all: KindRto,
     pub by_kind: BTreeMap<String, KindRto>,
 }
 
-/// Distributions over faults. First success, detect, elect, steady: over those for which an RTO is
-/// due; rejoin: over all that took effect. What had not come when its observation ended is among them.
+/// Distributions of recovery times, including censored values. `rejoin` covers all effective faults, and the others
+/// cover the faults that count toward the RTO.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct KindRto {
     pub effective: u64,
@@ -136,17 +136,17 @@ pub struct KindRto {
     pub elect: Distribution,
     pub steady: Distribution,
     pub rejoin: Distribution,
-    /// First successes that did not come within their window.
+    /// Number of faults without a first success within their window.
     pub censored: u64,
 }
 
-pub(super) fn of_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rto>> {
-    let load = Load::of(recorded);
+pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rto>> {
+    let load = Load::new(recorded);
     let first_t0 = lives.iter().filter_map(|life| life.effective).min();
     let first_quiet = load.baseline(0, first_t0.unwrap_or(recorded.marks.load_end));
-    // When the effects of the faults so far were over, if they were.
+    // The time at which the effects of all earlier faults had ended, if they had.
     let mut over = Some(recorded.marks.load_start);
-    let mut still_away = false;
+    let mut still_down = false;
     lives
         .iter()
         .map(|life| {
@@ -154,9 +154,9 @@ pub(super) fn of_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rt
             let baseline = over
                 .and_then(|from| load.baseline(from, t0))
                 .or(first_quiet);
-            let (mut rto, steady) = of_one(recorded, lives, life, t0, &load, baseline);
-            rto.carried_over = still_away && !rto.below_resolution;
-            still_away = rto.cut_off("first_success");
+            let (mut rto, steady) = measure_one(recorded, lives, life, t0, &load, baseline);
+            rto.carried_over = still_down && !rto.below_resolution;
+            still_down = rto.cut_off("first_success");
             if rto.due && rto.first_success_ms.is_none() {
                 rto.measured_from = life.next.filter(|next| life.together.contains(next));
                 rto.due = rto.measured_from.is_none();
@@ -170,7 +170,7 @@ pub(super) fn of_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rt
         .collect()
 }
 
-fn of_one(
+fn measure_one(
     recorded: &Recorded,
     lives: &[FaultLife],
     life: &FaultLife,
@@ -187,10 +187,10 @@ fn of_one(
         reconnect_new_ms: reconnect(recorded, life, Connection::New).map(ms),
         ..Rto::default()
     };
-    let watch = Watch::of(recorded, life, t0);
+    let fault_probes = FaultProbes::new(recorded, life, t0);
     let mut seen = Vec::new();
     let mut restored = |name: &str, class| {
-        let restoration = watch.first_success(class);
+        let restoration = fault_probes.first_success(class);
         seen.push(restoration);
         match restoration {
             Restoration::NoProbes => None,
@@ -216,7 +216,7 @@ fn of_one(
     if rto.is_open() {
         rto.censored.push("first_success".into());
     }
-    // Steady begins no earlier than service: what clients catch up on after an outage must not make up for it.
+    // Steady state cannot start before service is restored. Otherwise the burst after an outage could mask the outage.
     let served = rto.first_success_ms.map_or(0, |after| (after * 1e6) as u64);
     let steady = load.steady(t0, t0 + served, life.window_end, life.next, baseline);
     rto.steady_ms = steady.after.map(ms);
@@ -235,10 +235,10 @@ fn of_one(
     let window: Vec<&Probe> = availability::in_load(recorded)
         .filter(|probe| probe.intended >= t0 && probe.intended < life.window_end)
         .collect();
-    let outages = availability::outages(&window, &availability::of_service(recorded));
+    let outages = availability::outages(&window, &availability::service_method(recorded));
     rto.outages = outages.count;
     rto.outage_ms = outages.total_ms;
-    let first_failure = watch.first_failure();
+    let first_failure = fault_probes.first_failure();
     rto.timeline = milestones(&recorded.method, life, &rto, &steady, first_failure);
     (rto, steady)
 }

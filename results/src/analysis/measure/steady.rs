@@ -1,9 +1,9 @@
-//! Steady state: when throughput and latency were back where they had been.
+//! Steady state: the time at which throughput and latency had returned to their baseline.
 //!
-//! Seen through a window as long as the hold time that slides by a tenth of it over the successful
-//! operations of the history. The baseline is the median over the windows of the quiet stretch before
-//! the fault: from the moment the previous fault's effects were over, or, if that left less than two
-//! windows, of the stretch before the run's first fault.
+//! A window of the length [`Method::hold`] slides over the successful operations in steps of a tenth of that length.
+//! The baseline is the median over the windows of the fault-free interval before the fault, which starts when the
+//! previous fault's effects ended. If that interval is shorter than two windows, the interval before the run's first
+//! fault is used.
 
 use super::latency::successes;
 use super::{ms, ms_between};
@@ -11,16 +11,16 @@ use crate::analysis::statistics::{by_rank, rank_of};
 use crate::records::recorded::{Method, Recorded};
 use serde::{Deserialize, Serialize};
 
-/// What a window saw.
+/// The throughput and p99 latency in one window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Rate {
     pub ops_per_second: f64,
     pub p99_ms: f64,
 }
 
-/// The successful operations of the load phase, ready for windows.
+/// The successful operations of the load phase, prepared for windowed queries.
 pub(crate) struct Load {
-    /// Time of completion and latency, in the order of completion.
+    /// Completion time and latency of each operation, in completion order.
     done: Vec<(u64, u64)>,
     method: Method,
     start: u64,
@@ -30,17 +30,18 @@ pub(crate) struct Load {
 /// Whether and when steady state was reached.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Steady {
-    /// After t0, the start of the first window that is good.
+    /// Time from t0 to the start of the first window that matches the baseline.
     pub after: Option<u64>,
-    /// The same for throughput alone.
+    /// Like `after`, but for throughput only.
     pub throughput: Option<u64>,
-    /// And from then on for p99 alone: of the few operations that got through before, it says nothing.
+    /// Like `after`, but for p99 only. It counts only once throughput has recovered, because the p99 of a few
+    /// operations is meaningless.
     pub p99: Option<u64>,
     pub reason: Option<String>,
 }
 
 impl Load {
-    pub fn of(recorded: &Recorded) -> Self {
+    pub fn new(recorded: &Recorded) -> Self {
         Self {
             done: successes(recorded),
             method: recorded.method,
@@ -49,7 +50,7 @@ impl Load {
         }
     }
 
-    /// The median of the windows between two times, if at least two hold times fit between them.
+    /// Returns the medians over the windows between two times, or `None` if they are less than two windows apart.
     pub fn baseline(&self, from: u64, to: u64) -> Option<Rate> {
         let from = from.max(self.start);
         if to.saturating_sub(from) < 2 * self.method.hold {
@@ -64,8 +65,7 @@ impl Load {
         .filter(|rate| rate.ops_per_second > 0.0)
     }
 
-    /// The first window that is as good as the baseline, begins once clients were `served` again after `t0`, and
-    /// ends before `end`.
+    /// Finds the first window that matches the baseline, starts no earlier than `served`, and ends by `end`.
     pub fn steady(
         &self,
         t0: u64,
@@ -77,7 +77,7 @@ impl Load {
         let Some(base) = baseline else {
             return Steady {
                 reason: Some(format!(
-                    "no baseline: no quiet stretch of {} ms before the fault",
+                    "no baseline: no fault-free interval of {} ms before the fault",
                     ms(2 * self.method.hold)
                 )),
                 ..Steady::default()
@@ -110,7 +110,7 @@ impl Load {
                 .map(|(_, rate)| rate)
                 .max_by(|a, b| a.ops_per_second.total_cmp(&b.ops_per_second));
             match best {
-                None => format!("no whole window of {} ms {until}", ms(self.method.hold)),
+                None => format!("no complete window of {} ms {until}", ms(self.method.hold)),
                 Some(rate) => format!(
                     "not {until}: at best {:.0} % of the baseline's throughput, with {:.1} times its p99",
                     100.0 * share(rate),

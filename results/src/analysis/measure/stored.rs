@@ -1,4 +1,4 @@
-//! The results of a run in its folder.
+//! Reads and writes the results in a run directory.
 
 use super::Results;
 use crate::records::folder::{Error, Folder, Result, io_error, write_document};
@@ -17,8 +17,8 @@ impl Folder {
         Results::parse(&text).map_err(|source| Error::Document { path, source })
     }
 
-    /// An earlier run as it was recorded, with what only its results know; for drawing and measuring
-    /// it again. `history` is read by the caller, who may also put new verdicts in.
+    /// Loads the records of an earlier run, completed from its results, so that it can be plotted or measured again.
+    /// The caller supplies the `history` and may replace the verdicts.
     pub fn recorded(&self, results: &Results, history: History) -> Result<Recorded> {
         let mut samples = self.read_status()?.items;
         samples.sort_by_key(|sample| sample.time);

@@ -1,18 +1,17 @@
-//! Intervals for any statistic without assuming a distribution: what the statistic would have been had other
-//! values of the same sample been drawn (Efron and Tibshirani, An Introduction to the Bootstrap, 1993,
-//! chapter 13: percentile intervals).
+//! Bootstrap percentile intervals for any statistic, without assuming a distribution (Efron and Tibshirani, An
+//! Introduction to the Bootstrap, 1993, chapter 13).
 //!
-//! The intervals of samples of fewer than about ten values are somewhat too narrow; of fewer than two there is
-//! none.
+//! The intervals are somewhat too narrow for samples of fewer than about ten values. A sample needs at least two
+//! values.
 
 use super::random::Random;
 use super::{Interval, quantile_of_sorted};
 
-/// Enough that the ends of a 95 % interval move little from seed to seed.
+/// Number of resamples, chosen so that the bounds of a 95 % interval vary little between seeds.
 pub const RESAMPLES: usize = 2_000;
 
-/// The interval of a statistic at a confidence such as 0.95. The same seed gives the same interval.
-/// None where there are fewer than two values or the statistic has no value.
+/// Returns the interval of a statistic at a confidence level such as 0.95. The result is deterministic for a given
+/// seed. Returns `None` if there are fewer than two values or the statistic is undefined.
 pub fn interval(
     values: &[f64],
     confidence: f64,
@@ -25,7 +24,7 @@ pub fn interval(
     percentiles(resampled(values, seed, statistic), confidence)
 }
 
-/// The same for a statistic of two samples that are drawn independently, such as the ratio of their medians.
+/// Like [`interval`], for a statistic of two independent samples, such as the ratio of their medians.
 pub fn interval_of_two(
     (a, b): (&[f64], &[f64]),
     confidence: f64,
@@ -75,13 +74,13 @@ mod tests {
     use super::super::{mean, median, variance};
     use super::*;
 
-    /// Survival of treated and of untreated mice: Efron and Tibshirani 1993, table 2.1.
+    /// Survival times of treated and untreated mice (Efron and Tibshirani 1993, table 2.1).
     const TREATED: [f64; 7] = [94.0, 197.0, 16.0, 38.0, 99.0, 141.0, 23.0];
     const CONTROL: [f64; 9] = [52.0, 104.0, 146.0, 10.0, 51.0, 30.0, 40.0, 27.0, 46.0];
 
     #[test]
-    fn the_spread_of_the_mice_is_the_published_one() {
-        // Table 2.2: the standard error of the mean goes to 23.36, that of the median to 37.83.
+    fn standard_errors_match_the_published_values() {
+        // Table 2.2: the standard error converges to 23.36 for the mean and to 37.83 for the median.
         let error = |statistic: fn(&[f64]) -> Option<f64>| {
             variance(&resampled(&TREATED, 1, statistic)).unwrap().sqrt()
         };
@@ -90,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interval_holds_the_estimate_and_repeats() {
+    fn an_interval_contains_the_estimate_and_is_deterministic() {
         let found = interval(&TREATED, 0.95, 7, mean).unwrap();
         assert!(found.contains(mean(&TREATED).unwrap()), "{found:?}");
         assert_eq!(Some(found), interval(&TREATED, 0.95, 7, mean));
@@ -98,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mice_of_both_groups_can_not_be_told_apart() {
+    fn the_two_groups_of_mice_do_not_differ_significantly() {
         let difference = |a: &[f64], b: &[f64]| Some(mean(a)? - mean(b)?);
         let found = interval_of_two((&TREATED, &CONTROL), 0.95, 7, difference).unwrap();
         assert!(found.contains(0.0), "{found:?}");

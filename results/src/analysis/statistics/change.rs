@@ -1,32 +1,32 @@
-//! Where a series changed its level: the nights of a trend.
+//! Change-point detection for trends.
 //!
-//! Binary segmentation: the split that best separates a stretch by the means of its ranks is kept if it is
-//! better than what shuffled orders of the same values give (the test of Pettitt 1979, with its p from
-//! permutations). It lies where the values are nearest to the medians of both sides: ranks say well that there is a
-//! change, but place one near an end too near to the middle. Then both sides are searched. Ranks and medians make
-//! it deaf to single outliers.
+//! The method is binary segmentation. The split that best separates a segment by mean rank is accepted if it beats the
+//! splits of random permutations (Pettitt 1979, with a permutation p-value). The change point is then placed where it
+//! minimizes the deviation from the medians of both sides, because ranks detect a change well but pull one near an end
+//! toward the middle. Both sides are then searched recursively. Ranks and medians make the method robust to single
+//! outliers.
 
 use super::censored::{self, Reading};
 use super::median;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
-/// A split leaves at least so many values on each side.
+/// Minimum number of values on each side of a split.
 pub const SHORTEST: usize = 3;
 const SHUFFLES: usize = 999;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ChangePoint {
-    /// The first value of the new level, counted from 0.
+    /// Zero-based index of the first value at the new level.
     pub at: usize,
-    /// Medians of the stretches to both sides, up to the next change points.
+    /// Median of the segment before the change point. `after` is that of the segment after it.
     pub before: f64,
     pub after: f64,
-    /// How likely so good a split is in a series that does not change.
+    /// Probability of a split at least this good in a series without a change.
     pub p: f64,
 }
 
-/// All change points in order, each with p of at most `alpha` (0.01 for a trend that is looked at daily).
+/// Returns all change points with a p-value of at most `alpha`, in order. 0.01 suits a trend that is reviewed daily.
 pub fn change_points(values: &[f64], alpha: f64, seed: u64) -> Vec<ChangePoint> {
     let mut found = Vec::new();
     search(values, 0, alpha, &mut Random::new(seed), &mut found);
@@ -48,13 +48,13 @@ pub fn change_points(values: &[f64], alpha: f64, seed: u64) -> Vec<ChangePoint> 
     points
 }
 
-/// The stretches between the changes: the first place of each, the one after its last, and its median, as far as that
-/// is known. The changes are those of the readings as they rank ([`censored::ranked`]).
+/// Returns the start index, exclusive end index and median of each segment between change points. `changes` must have
+/// been computed from [`censored::ranked`].
 pub fn levels(readings: &[Reading], changes: &[ChangePoint]) -> Vec<(usize, usize, Reading)> {
-    let places = || changes.iter().map(|change| change.at);
+    let indexes = || changes.iter().map(|change| change.at);
     [0].into_iter()
-        .chain(places())
-        .zip(places().chain([readings.len()]))
+        .chain(indexes())
+        .zip(indexes().chain([readings.len()]))
         .filter_map(|(from, to)| {
             let level = censored::quantile(&readings[from..to], median)?;
             Some((from, to, level))
@@ -88,7 +88,7 @@ fn search(
     search(&values[at..], offset + at, alpha, random, found);
 }
 
-/// Ranks with the mean 0, doubled.
+/// Returns the ranks, centered on 0 and doubled so that they are integers.
 pub(super) fn centred_ranks(values: &[f64]) -> Vec<i64> {
     let rank = |value: &f64| {
         let side = |other| value.total_cmp(other) as i64;
@@ -97,7 +97,7 @@ pub(super) fn centred_ranks(values: &[f64]) -> Vec<i64> {
     values.iter().map(rank).collect()
 }
 
-/// The greatest sum of ranks to the left of a split, by size: Pettitt's K.
+/// Returns Pettitt's K: the largest absolute sum of ranks to the left of any split.
 fn best_split(ranks: &[i64]) -> i64 {
     let sums = ranks[..ranks.len() - SHORTEST].iter().scan(0, |sum, rank| {
         *sum += rank;
@@ -107,7 +107,7 @@ fn best_split(ranks: &[i64]) -> i64 {
     sizes.max().unwrap_or_default()
 }
 
-/// The split with the least distance of all values from the medians of their sides.
+/// Returns the split that minimizes the absolute deviation of the values from the median of their side.
 fn nearest_split(values: &[f64]) -> usize {
     let away = |side: &[f64]| -> f64 {
         let middle = median(side).unwrap_or_default();
@@ -158,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn noise_alone_seldom_changes() {
+    fn noise_alone_rarely_yields_a_change_point() {
         let mut random = Random::new(5);
-        let fooled = (0..100).filter(|seed| {
+        let false_alarms = (0..100).filter(|seed| {
             let series: Vec<f64> = (0..30).map(|_| random.normal()).collect();
             !change_points(&series, 0.01, *seed).is_empty()
         });
-        let fooled = fooled.count();
-        assert!(fooled <= 5, "{fooled} of 100");
+        let false_alarms = false_alarms.count();
+        assert!(false_alarms <= 5, "{false_alarms} of 100");
     }
 
     #[test]

@@ -1,47 +1,47 @@
-//! Whether two sets of runs differ in any of many measures, without being fooled by their number.
+//! Tests whether two sets of runs differ in any of many metrics, with a correction for multiple testing.
 //!
-//! Thirty measures at 5 % each would cry wolf in three of four comparisons of equal sets. The correction here
-//! is the step-down maxT of Westfall and Young (Resampling-Based Multiple Testing, 1993, algorithm 2.8): the
-//! runs are dealt to the two sides anew, all measures of a run together, and a difference counts only if few
-//! deals have one of this size in *any* measure not yet found. So the chance of one false alarm in the whole
-//! table is at most alpha whatever the distributions, and measures that move together cost little.
+//! Testing thirty metrics at 5 % each would give a false positive in three of four comparisons of equal sets. This
+//! module uses the step-down maxT procedure of Westfall and Young (Resampling-Based Multiple Testing, 1993, algorithm
+//! 2.8). It permutes whole runs between the two sides, and a difference is significant only if few permutations produce
+//! one as large in *any* remaining metric. The family-wise error rate is therefore at most alpha for any distribution,
+//! and correlated metrics cost little power.
 //!
-//! The size of a difference is Student's t on the logarithms where all values are positive. A measure without
-//! spread would find the smallest difference infinitely large; [`FLOOR`] is added to the standard error.
+//! The test statistic is Student's t, computed on logarithms if all values are positive. [`FLOOR`] is added to the
+//! standard error, because otherwise the smallest difference in a metric without variance would be infinitely large.
 
 use super::mean;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
-/// Deals tried when there are more than that.
-const DEALS: usize = 10_000;
+/// Maximum number of permutations. If more exist, this many are sampled at random.
+const MAX_PERMUTATIONS: usize = 10_000;
 
-/// Added to the standard error, as a share of the mean: differences far below it are of no interest.
+/// Fraction of the mean that is added to the standard error, so that much smaller differences are never significant.
 pub const FLOOR: f64 = 0.01;
 
-/// Which deals are as likely as the one that was made, when nothing differs.
+/// The experimental design, which determines the permutations that are equally likely under the null hypothesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Design {
-    /// Any run could have been on either side.
+    /// Unpaired: any run could have been on either side.
     Free,
-    /// Each run of the base has a partner among the new ones, at the same place (one seed, one round): only the
-    /// partners could be exchanged. What both have in common cancels out.
+    /// Each base run is paired with the new run at the same index, which has the same seed or round. Runs are exchanged
+    /// only within a pair, so the effects that a pair shares cancel out.
     Paired,
 }
 
-/// The values of one measure in the runs of both sides; none: the run does not have it.
+/// The values of one metric in the runs of both sides. `None` marks a run that lacks the metric.
 #[derive(Clone, Debug)]
 pub struct Measure {
-    /// On the scale of comparison, with the mean 0.
+    /// The values on the scale of comparison, centered on 0.
     values: Vec<Option<f64>>,
-    /// Of a raw measure: what [`FLOOR`] is a share of. On a logarithmic scale it is 1.
+    /// The magnitude that [`FLOOR`] is multiplied by: the mean absolute value, or 1 on a logarithmic scale.
     scale: f64,
     logarithmic: bool,
 }
 
 impl Measure {
-    /// `base` and `new` are in the order of the runs, the same in all measures of a family.
+    /// Creates a metric from its value in each run. The order of the runs must be the same for all metrics of a family.
     pub fn new(base: &[Option<f64>], new: &[Option<f64>]) -> Self {
         let values: Vec<Option<f64>> = base.iter().chain(new).copied().collect();
         let present: Vec<f64> = values.iter().flatten().copied().collect();
@@ -55,20 +55,21 @@ impl Measure {
             .map(|value| value.map(|value| scaled(value) - centre));
         Self {
             values: values.collect(),
-            scale: match logarithmic {
-                true => 1.0,
-                false => mean(&size).unwrap_or_default(),
+            scale: if logarithmic {
+                1.0
+            } else {
+                mean(&size).unwrap_or_default()
             },
             logarithmic,
         }
     }
 
-    /// Whether differences are of logarithms, that is ratios.
+    /// Returns whether logarithms are compared, so that differences represent ratios.
     pub fn logarithmic(&self) -> bool {
         self.logarithmic
     }
 
-    /// The size of the difference when the runs marked are the new ones.
+    /// Returns the test statistic for the assignment in which `is_new` marks the runs of the new side.
     fn difference(&self, is_new: &[bool], design: Design) -> f64 {
         match design {
             Design::Free => self.free_difference(is_new),
@@ -101,8 +102,8 @@ impl Measure {
     }
 
     fn free_difference(&self, is_new: &[bool]) -> f64 {
-        // In one pass, because it is done for every deal: number, sum and sum of squares of each side. The values
-        // are centred, so that the squares lose no digits.
+        // This runs for every permutation, so it computes the count, sum and sum of squares of each side in one pass.
+        // The values are centered, which avoids a loss of precision in the squares.
         let mut sides = [(0f64, 0f64, 0f64); 2];
         for (value, is_new) in self.values.iter().zip(is_new) {
             if let Some(value) = value {
@@ -123,62 +124,65 @@ impl Measure {
     }
 }
 
-/// The least p that so many runs can give, however different they are. Of pairs both numbers are theirs.
+/// Returns the smallest p-value that these sample sizes can produce. In a paired design, both are the number of pairs.
 pub fn least_p(base: usize, new: usize, design: Design) -> f64 {
     match design {
-        Design::Free if base == new => 2.0 / ways(base + new, new),
-        Design::Free => 1.0 / ways(base + new, new),
+        Design::Free if base == new => 2.0 / binomial(base + new, new),
+        Design::Free => 1.0 / binomial(base + new, new),
         Design::Paired => 2.0 / 2f64.powi(base.min(new) as i32),
     }
 }
 
-/// How likely it is that so great a difference comes up in any measure of the family when nothing differs:
-/// one p for each measure, in order. All measures must have as many values as there are runs.
+/// Returns a corrected p-value for each metric: the probability of a difference this large in any metric of the family
+/// under the null hypothesis. Every metric must have one entry per run.
 ///
 /// # Panics
-/// If the design is paired and the sides are not of one size.
+/// Panics if the design is paired and the sides differ in size.
 pub fn corrected(
     measures: &[Measure],
     (base, new): (usize, usize),
     design: Design,
     seed: u64,
 ) -> Vec<f64> {
-    assert!(design == Design::Free || base == new, "pairs need partners");
+    assert!(
+        design == Design::Free || base == new,
+        "a paired design needs sides of equal size"
+    );
     let runs = base + new;
     let actual: Vec<bool> = (0..runs).map(|run| run >= base).collect();
     let observed: Vec<f64> = measures
         .iter()
         .map(|m| m.difference(&actual, design))
         .collect();
-    // From the greatest difference to the least.
+    // Sort from the largest difference to the smallest.
     let mut order: Vec<usize> = (0..measures.len()).collect();
     order.sort_by(|a, b| observed[*b].total_cmp(&observed[*a]));
 
     let mut exceeded = vec![0usize; measures.len()];
-    let mut deals = 0usize;
+    let mut permutations = 0usize;
     let mut count = |is_new: &[bool]| {
-        deals += 1;
-        let mut most = 0f64;
-        for place in (0..order.len()).rev() {
-            most = most.max(measures[order[place]].difference(is_new, design));
-            // What is equal but for rounding is as great.
-            if most >= observed[order[place]] * (1.0 - 1e-9) {
-                exceeded[place] += 1;
+        permutations += 1;
+        let mut max_statistic = 0f64;
+        for rank in (0..order.len()).rev() {
+            max_statistic = max_statistic.max(measures[order[rank]].difference(is_new, design));
+            // Treat values that differ only by rounding as equal.
+            if max_statistic >= observed[order[rank]] * (1.0 - 1e-9) {
+                exceeded[rank] += 1;
             }
         }
     };
     let all = match design {
-        Design::Free => ways(runs, new),
+        Design::Free => binomial(runs, new),
         Design::Paired => 2f64.powi(base as i32),
     };
-    match (all <= DEALS as f64, design) {
-        (true, Design::Free) => every_deal(runs, new, &mut count),
-        (true, Design::Paired) => every_exchange(base, &mut count),
+    match (all <= MAX_PERMUTATIONS as f64, design) {
+        (true, Design::Free) => for_each_assignment(runs, new, &mut count),
+        (true, Design::Paired) => for_each_exchange(base, &mut count),
         (false, _) => {
             count(&actual);
             let mut random = Random::new(seed);
             let mut is_new = actual.clone();
-            for _ in 1..DEALS {
+            for _ in 1..MAX_PERMUTATIONS {
                 match design {
                     Design::Free => random.shuffle(&mut is_new),
                     Design::Paired => exchange(&mut is_new, |_| random.below(2) == 1),
@@ -187,24 +191,24 @@ pub fn corrected(
             }
         }
     }
-    // A measure can't be surer than one with a greater difference.
+    // Enforce monotonicity: a metric cannot be more significant than one with a larger difference.
     let mut corrected = vec![1.0; measures.len()];
-    let mut least = 0f64;
-    for (place, measure) in order.iter().enumerate() {
-        least = least.max(exceeded[place] as f64 / deals as f64);
-        corrected[*measure] = least;
+    let mut min_p = 0f64;
+    for (rank, measure) in order.iter().enumerate() {
+        min_p = min_p.max(exceeded[rank] as f64 / permutations as f64);
+        corrected[*measure] = min_p;
     }
     corrected
 }
 
-/// In how many ways `chosen` of `all` can be chosen.
-fn ways(all: usize, chosen: usize) -> f64 {
+/// Returns the binomial coefficient: the number of ways to choose `chosen` items out of `all`.
+fn binomial(all: usize, chosen: usize) -> f64 {
     (0..chosen)
         .map(|n| (all - n) as f64 / (n + 1) as f64)
         .product()
 }
 
-fn every_deal(runs: usize, new: usize, visit: &mut impl FnMut(&[bool])) {
+fn for_each_assignment(runs: usize, new: usize, visit: &mut impl FnMut(&[bool])) {
     let mut chosen: Vec<usize> = (0..new).collect();
     loop {
         let mut is_new = vec![false; runs];
@@ -212,18 +216,18 @@ fn every_deal(runs: usize, new: usize, visit: &mut impl FnMut(&[bool])) {
             is_new[*run] = true;
         }
         visit(&is_new);
-        // The last place that can still move up.
-        let Some(place) = (0..new).rev().find(|n| chosen[*n] < runs - new + n) else {
+        // Find the last position that can still be incremented.
+        let Some(rank) = (0..new).rev().find(|n| chosen[*n] < runs - new + n) else {
             return;
         };
-        chosen[place] += 1;
-        for later in place + 1..new {
+        chosen[rank] += 1;
+        for later in rank + 1..new {
             chosen[later] = chosen[later - 1] + 1;
         }
     }
 }
 
-/// Puts the run of the base on the new side, and its partner on the other, where `exchanged` says so.
+/// Swaps the sides of the two runs in each pair for which `exchanged` returns true.
 fn exchange(is_new: &mut [bool], mut exchanged: impl FnMut(usize) -> bool) {
     let pairs = is_new.len() / 2;
     for pair in 0..pairs {
@@ -232,7 +236,7 @@ fn exchange(is_new: &mut [bool], mut exchanged: impl FnMut(usize) -> bool) {
     }
 }
 
-fn every_exchange(pairs: usize, visit: &mut impl FnMut(&[bool])) {
+fn for_each_exchange(pairs: usize, visit: &mut impl FnMut(&[bool])) {
     let mut is_new = vec![false; 2 * pairs];
     for mask in 0..1u64 << pairs {
         exchange(&mut is_new, |pair| mask >> pair & 1 == 1);
@@ -249,7 +253,7 @@ mod tests {
         values.collect()
     }
 
-    /// Thirty independent measures are the worst case for a correction.
+    /// Returns the p-values of thirty independent metrics, which is the worst case for the correction.
     fn alarms(random: &mut Random, n: usize, level_of_first: f64) -> Vec<f64> {
         let measures: Vec<Measure> = (0..30)
             .map(|number| {
@@ -261,24 +265,25 @@ mod tests {
     }
 
     #[test]
-    fn every_deal_is_visited_once() {
+    fn every_assignment_is_visited_once() {
         let mut seen = std::collections::BTreeSet::new();
-        every_deal(7, 3, &mut |is_new| assert!(seen.insert(is_new.to_vec())));
+        for_each_assignment(7, 3, &mut |is_new| assert!(seen.insert(is_new.to_vec())));
         assert_eq!(seen.len(), 35);
-        assert_eq!(ways(7, 3), 35.0);
+        assert_eq!(binomial(7, 3), 35.0);
     }
 
     #[test]
-    fn equal_sets_seldom_differ_in_any_of_thirty_measures() {
+    fn equal_sets_rarely_differ_in_any_of_thirty_metrics() {
         let mut random = Random::new(11);
         let tries = 100;
-        let fooled = (0..tries).filter(|_| alarms(&mut random, 5, 1.0).iter().any(|p| *p <= 0.05));
-        let fooled = fooled.count();
-        assert!(fooled <= 10, "{fooled} of {tries}");
+        let false_alarms =
+            (0..tries).filter(|_| alarms(&mut random, 5, 1.0).iter().any(|p| *p <= 0.05));
+        let false_alarms = false_alarms.count();
+        assert!(false_alarms <= 10, "{false_alarms} of {tries}");
     }
 
     #[test]
-    fn a_fifth_more_is_found_among_thirty_measures() {
+    fn a_20_percent_increase_is_found_among_thirty_metrics() {
         let mut random = Random::new(12);
         let tries = 40;
         let found = (0..tries).filter(|_| alarms(&mut random, 6, 1.2)[0] <= 0.05);
@@ -287,14 +292,14 @@ mod tests {
     }
 
     #[test]
-    fn four_runs_a_side_are_the_fewest_that_can_tell() {
+    fn significance_needs_four_runs_per_side() {
         assert!(least_p(3, 3, Design::Free) > 0.05);
         assert!(least_p(4, 4, Design::Free) <= 0.05);
         assert!((least_p(4, 4, Design::Free) - 2.0 / 70.0).abs() < 1e-12);
     }
 
     #[test]
-    fn a_measure_that_never_moves_does_not_differ() {
+    fn a_constant_metric_does_not_differ() {
         let zeros = [Some(0.0); 5];
         let measure = Measure::new(&zeros, &zeros);
         assert_eq!(corrected(&[measure], (5, 5), Design::Free, 1), [1.0]);
@@ -325,9 +330,9 @@ mod tests {
     }
 
     #[test]
-    fn pairs_find_what_the_noise_of_the_rounds_hides() {
+    fn pairing_detects_an_effect_that_noise_between_rounds_hides() {
         let mut random = Random::new(13);
-        // Rounds differ by a factor of two, partners by 10 % and little noise.
+        // Rounds vary by a factor of two. Within a pair, the runs differ by 10 % with little noise.
         let rounds: Vec<f64> = (0..7).map(|_| (0.7 * random.normal()).exp()).collect();
         let mut side = |level: f64| -> Vec<Option<f64>> {
             let noisy = |round: &f64| Some(round * level * (0.01 * random.normal()).exp());
@@ -344,22 +349,22 @@ mod tests {
     }
 
     #[test]
-    fn equal_pairs_seldom_differ_in_any_of_thirty_measures() {
+    fn equal_pairs_rarely_differ_in_any_of_thirty_metrics() {
         let mut random = Random::new(14);
         let tries = 100;
-        let fooled = (0..tries).filter(|_| {
+        let false_alarms = (0..tries).filter(|_| {
             let measures: Vec<Measure> = (0..30)
                 .map(|_| Measure::new(&noisy(&mut random, 7, 1.0), &noisy(&mut random, 7, 1.0)))
                 .collect();
             let p = corrected(&measures, (7, 7), Design::Paired, 1);
             p.iter().any(|p| *p <= 0.05)
         });
-        let fooled = fooled.count();
-        assert!(fooled <= 10, "{fooled} of {tries}");
+        let false_alarms = false_alarms.count();
+        assert!(false_alarms <= 10, "{false_alarms} of {tries}");
     }
 
     #[test]
-    fn six_pairs_are_the_fewest_that_can_tell() {
+    fn significance_needs_six_pairs() {
         assert!(least_p(5, 5, Design::Paired) > 0.05);
         assert!(least_p(6, 6, Design::Paired) <= 0.05);
     }

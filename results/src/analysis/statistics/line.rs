@@ -1,4 +1,4 @@
-//! A straight line through points, by least squares.
+//! Linear regression.
 
 use super::median;
 use serde::{Deserialize, Serialize};
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 pub struct Line {
     pub slope: f64,
     pub intercept: f64,
-    /// The share of the variance of y that the line explains; 1 if y is constant and met exactly.
+    /// Fraction of the variance of y that the line explains. It is 1 if y is constant and fitted exactly.
     pub r_squared: f64,
-    /// Standard deviation of the residuals; none of two points.
+    /// Standard deviation of the residuals, or `None` for two points.
     pub residual: Option<f64>,
     pub n: usize,
 }
@@ -20,7 +20,7 @@ impl Line {
     }
 }
 
-/// The line with the least sum of squared residuals. None where there are not two different x.
+/// Fits a line by least squares. Returns `None` unless there are at least two distinct x values.
 pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
     let n = points.len() as f64;
     let mean_x = points.iter().map(|(x, _)| x).sum::<f64>() / n;
@@ -48,8 +48,8 @@ pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
     })
 }
 
-/// The median of the slopes between all pairs of points whose x are apart by a fifth at least (Theil 1950, Sen 1968): a few
-/// points that are far off change nothing. None where no x are.
+/// Returns the Theil-Sen slope (Theil 1950, Sen 1968), which is robust to outliers: the median slope over all pairs of
+/// points whose x values differ by more than 20 %. Returns `None` if there is no such pair.
 pub fn median_slope(points: &[(f64, f64)]) -> Option<f64> {
     const APART: f64 = 0.2;
     let mut slopes = Vec::new();
@@ -62,9 +62,10 @@ pub fn median_slope(points: &[(f64, f64)]) -> Option<f64> {
     median(&slopes)
 }
 
-/// How much of the variance of what was measured a prediction explains that was made without it: pairs of
-/// (measured, predicted). 1 is perfect, 0 no better than the mean, below 0 worse. None of nothing, and where
-/// what was measured is constant and not met.
+/// Returns the coefficient of determination of `(measured, predicted)` pairs. 1 is perfect, 0 is no better than
+/// predicting the mean, and negative values are worse.
+///
+/// Returns `None` if there are no pairs, or if the measurements are constant and not predicted exactly.
 pub fn r_squared(pairs: impl Iterator<Item = (f64, f64)> + Clone) -> Option<f64> {
     let n = pairs.clone().count();
     if n == 0 {
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_that_is_far_off_does_not_turn_the_median_slope() {
+    fn an_outlier_does_not_change_the_median_slope() {
         let mut points: Vec<_> = (1..=9).map(f64::from).map(|x| (x, 3.0 * x + 1.0)).collect();
         points.push((5.0, 1_000.0));
         let slope = median_slope(&points).unwrap();
@@ -158,14 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn one_x_makes_no_line() {
+    fn a_line_needs_two_distinct_x_values() {
         assert_eq!(fit(&[(1.0, 2.0), (1.0, 3.0)]), None);
         assert_eq!(fit(&[(1.0, 2.0)]), None);
         assert_eq!(fit(&[]), None);
     }
 
     #[test]
-    fn a_bad_prediction_explains_less_than_nothing() {
+    fn a_bad_prediction_has_a_negative_r_squared() {
         let pairs = [(1.0, 3.0), (2.0, 2.0), (3.0, 1.0)];
         assert_eq!(r_squared(pairs.into_iter()), Some(-3.0));
     }

@@ -1,9 +1,11 @@
-//! What may be said of a few noisy numbers. Pure functions: no clock, and chance only from a seed.
+//! Statistics for small, noisy samples. All functions are pure, and randomness comes only from a seed.
 //!
-//! [`censored`] keeps what was not seen to end among what was, [`bootstrap`] gives intervals, [`proportion`] bounds for
-//! k of n (also for 0 of n), [`family`] asks whether two samples differ in any of many measures without being fooled
-//! by their number, [`mod@line`] fits a straight line, [`change`] finds where a series changed. [`student`] is
-//! the distribution that intervals of means need, [`random`] the chance.
+//! - [`censored`] handles values of which only a lower bound is known.
+//! - [`bootstrap`], [`proportion`] and [`student`] compute confidence intervals of any statistic, of a proportion and
+//!   of a mean.
+//! - [`family`] and [`rank`] test whether two samples differ.
+//! - [`mod@line`] fits a straight line, and [`change`] finds change points in a series.
+//! - [`random`] is the seeded random number generator.
 
 pub mod bootstrap;
 pub mod censored;
@@ -17,7 +19,7 @@ pub mod student;
 
 use serde::{Deserialize, Serialize};
 
-/// Where the true value lies, with the confidence that its maker states.
+/// A confidence interval. The function that returns it determines the confidence level.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Interval {
     pub low: f64,
@@ -25,8 +27,8 @@ pub struct Interval {
 }
 
 impl Interval {
-    fn around(middle: f64, reach: f64) -> Self {
-        let (low, high) = (middle - reach, middle + reach);
+    fn around(middle: f64, half_width: f64) -> Self {
+        let (low, high) = (middle - half_width, middle + half_width);
         Self { low, high }
     }
 
@@ -35,20 +37,20 @@ impl Interval {
     }
 }
 
-/// The arithmetic mean; none of nothing.
+/// Returns the arithmetic mean, or `None` if there are no values.
 pub fn mean(values: &[f64]) -> Option<f64> {
     (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
 }
 
-/// Of a sample: with n - 1 in the denominator; none of fewer than two.
+/// Returns the sample variance, with n - 1 in the denominator, or `None` for fewer than two values.
 pub fn variance(values: &[f64]) -> Option<f64> {
     let mean = mean(values)?;
     let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
     (values.len() > 1).then(|| squares / (values.len() - 1) as f64)
 }
 
-/// The quantile `q` from 0 to 1, linear between the two nearest values (type 7 of Hyndman and Fan 1996).
-/// None of nothing. The order of the values does not matter.
+/// Returns the quantile `q` (0 to 1) of unsorted values by linear interpolation (type 7 of Hyndman and Fan 1996), or
+/// `None` if there are no values.
 pub fn quantile(values: &[f64], q: f64) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -61,38 +63,39 @@ pub fn median(values: &[f64]) -> Option<f64> {
 
 pub(crate) fn quantile_of_sorted(sorted: &[f64], q: f64) -> Option<f64> {
     let last = sorted.len().checked_sub(1)?;
-    let place = q.clamp(0.0, 1.0) * last as f64;
+    let position = q.clamp(0.0, 1.0) * last as f64;
     let (below, above) = (
-        sorted[place.floor() as usize],
-        sorted[place.ceil() as usize],
+        sorted[position.floor() as usize],
+        sorted[position.ceil() as usize],
     );
-    // Two equal infinite neighbours have no difference to weigh.
+    // Interpolating between two equal infinities would give NaN.
     Some(if below == above {
         below
     } else {
-        below + (above - below) * place.fract()
+        below + (above - below) * position.fract()
     })
 }
 
-/// The smallest of the sorted values that at least this share of them do not exceed: nearest rank.
+/// Returns the nearest-rank quantile: the smallest of the sorted values that at least this fraction of them do not
+/// exceed.
 pub(crate) fn nearest_rank<T: Copy>(sorted: &[T], quantile: f64) -> Option<T> {
     Some(sorted[rank_of(sorted.len(), quantile)?])
 }
 
-/// The same of values in any order.
+/// Like [`nearest_rank`], for unsorted values.
 pub(crate) fn by_rank(values: &[f64], quantile: f64) -> Option<f64> {
-    let (mut values, place) = (values.to_vec(), rank_of(values.len(), quantile)?);
-    Some(*values.select_nth_unstable_by(place, f64::total_cmp).1)
+    let (mut values, position) = (values.to_vec(), rank_of(values.len(), quantile)?);
+    Some(*values.select_nth_unstable_by(position, f64::total_cmp).1)
 }
 
-/// Its place, once so many values are sorted. None of nothing.
+/// Returns the index of the nearest-rank quantile among `n` sorted values, or `None` if `n` is 0.
 pub(crate) fn rank_of(n: usize, quantile: f64) -> Option<usize> {
     let rank = (quantile * n as f64).ceil() as usize;
     (n > 0).then(|| rank.saturating_sub(1))
 }
 
-/// Where something ceases to hold between two bounds: the last place at which it was seen to, and the first at which it
-/// was not, after so many halvings.
+/// Bisects an interval `halvings` times to find where `holds` stops being true. Returns the bounds of the final
+/// interval.
 pub(crate) fn bisect(
     (mut low, mut high): (f64, f64),
     halvings: u32,
@@ -100,9 +103,10 @@ pub(crate) fn bisect(
 ) -> (f64, f64) {
     for _ in 0..halvings {
         let middle = 0.5 * (low + high);
-        match holds(middle) {
-            true => low = middle,
-            false => high = middle,
+        if holds(middle) {
+            low = middle
+        } else {
+            high = middle
         }
     }
     (low, high)
@@ -118,7 +122,7 @@ mod tests {
         assert_eq!(median(&values), Some(2.5));
         assert_eq!(quantile(&values, 0.0), Some(1.0));
         assert_eq!(quantile(&values, 1.0), Some(4.0));
-        // quantile(1:4, 0.95) of R.
+        // The value of `quantile(1:4, 0.95)` in R.
         assert!((quantile(&values, 0.95).unwrap() - 3.85).abs() < 1e-12);
         assert_eq!(median(&[]), None);
     }

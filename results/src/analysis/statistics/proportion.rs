@@ -1,11 +1,10 @@
-//! What k of n says of the true share: exact bounds (Clopper and Pearson 1934). For 0 of n the upper bound is
-//! 1 - (1 - confidence)^(1/n), about 3/n at 95 %.
+//! Exact confidence bounds for a proportion, given k events in n trials (Clopper and Pearson 1934). For k = 0 the upper
+//! bound is 1 - (1 - confidence)^(1/n), which is about 3/n at 95 %.
 
 use super::student::incomplete_beta;
 use super::{Interval, bisect};
 
-/// The share that is exceeded with probability `1 - confidence` at the most, when k of n were seen.
-/// Of nothing nothing is known: 1.
+/// Returns the one-sided upper confidence bound for k events in n trials. Without trials, it is 1.
 pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if k >= n {
         return 1.0;
@@ -18,7 +17,7 @@ pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     0.5 * (low + high)
 }
 
-/// The share that the true one lies above with this confidence, when k of n were seen.
+/// Returns the one-sided lower confidence bound for k events in n trials.
 pub fn lower_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if n == 0 {
         return 0.0;
@@ -27,7 +26,7 @@ pub fn lower_bound(k: u64, n: u64, confidence: f64) -> f64 {
     1.0 - upper_bound(n - k, n, confidence)
 }
 
-/// Both bounds, half of what is left of the confidence on each side.
+/// Returns the two-sided confidence interval, with equal tails.
 pub fn interval(k: u64, n: u64, confidence: f64) -> Interval {
     let each = 0.5 + confidence / 2.0;
     Interval {
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn none_of_n_leaves_about_three_in_n() {
+    fn zero_events_give_an_upper_bound_of_about_three_in_n() {
         for (n, expected) in [
             (1, 0.95),
             (10, 0.258_866),
@@ -53,7 +52,7 @@ mod tests {
         }
     }
 
-    /// Printed tables of Clopper-Pearson intervals.
+    /// The expected values come from published tables of Clopper-Pearson intervals.
     #[test]
     fn bounds_are_those_of_the_printed_tables() {
         let found = interval(2, 10, 0.95);
@@ -72,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_seen_says_nothing() {
+    fn zero_trials_give_the_widest_interval() {
         assert_eq!(upper_bound(0, 0, 0.95), 1.0);
         assert_eq!(lower_bound(0, 0, 0.95), 0.0);
     }

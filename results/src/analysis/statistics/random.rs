@@ -1,5 +1,5 @@
-//! Chance that repeats: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). Good enough for resampling, and the
-//! same numbers on every machine and in every version.
+//! A seeded random number generator: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). It is good enough for resampling,
+//! and produces the same numbers on every machine and in every version.
 
 pub struct Random(u64);
 
@@ -16,17 +16,17 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// From 0 to just under `bound`, which is at least 1.
+    /// Returns a uniform integer in `0..bound`. `bound` must be at least 1.
     pub fn below(&mut self, bound: usize) -> usize {
         ((u128::from(self.next_u64()) * bound as u128) >> 64) as usize
     }
 
-    /// From 0 to just under 1.
+    /// Returns a uniform number in `[0, 1)`.
     pub fn unit(&mut self) -> f64 {
         (self.next_u64() >> 11) as f64 / (1u64 << 53) as f64
     }
 
-    /// Normally distributed, mean 0, variance 1 (Box and Muller 1958).
+    /// Returns a standard normal variate (Box and Muller 1958).
     pub fn normal(&mut self) -> f64 {
         let radius = (-2.0 * (1.0 - self.unit()).ln()).sqrt();
         radius * (std::f64::consts::TAU * self.unit()).cos()

@@ -1,27 +1,27 @@
-//! Whether two samples differ, by the order of their values alone (Mann and Whitney 1947). Ties share their
-//! rank. Exact up to a total of [`EXACT`] values, beyond that normal with the correction for ties.
+//! The Mann-Whitney U test (Mann and Whitney 1947). Ties get their average rank. The p-value is exact for up to
+//! [`EXACT`] values in total, and beyond that uses the normal approximation with a tie correction.
 
-/// So many values together are judged exactly.
+/// Maximum total number of values for which the p-value is exact.
 pub const EXACT: usize = 60;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RankTest {
-    /// Pairs in which the value of `b` is the greater one; a tie counts half.
+    /// Number of pairs in which the value of `b` is greater. A tie counts as half.
     pub u: f64,
-    /// Two-sided: how likely a difference of at least this size is when there is none.
+    /// The two-sided p-value.
     pub p: f64,
-    /// `u` as a share of all pairs: 0.5 when neither is greater.
+    /// `u` as a fraction of all pairs. It is 0.5 if neither sample tends to be greater.
     pub greater: f64,
 }
 
-/// Compares `b` with `a`; none where one of them is empty.
+/// Compares `b` with `a`. Returns `None` if either is empty.
 pub fn mann_whitney(a: &[f64], b: &[f64]) -> Option<RankTest> {
     if a.is_empty() || b.is_empty() {
         return None;
     }
     let pairs = (a.len() * b.len()) as f64;
     let all = [a, b].concat();
-    // Twice the rank of each value, so that shared ranks are whole numbers.
+    // Double the ranks, so that the average ranks of ties are integers.
     let doubled = |centred| (centred + all.len() as i64 + 1) as usize;
     let ranks = Vec::from_iter(super::change::centred_ranks(&all).into_iter().map(doubled));
     let u = (ranks[a.len()..].iter().sum::<usize>() - b.len() * (b.len() + 1)) as f64 / 2.0;
@@ -37,10 +37,11 @@ pub fn mann_whitney(a: &[f64], b: &[f64]) -> Option<RankTest> {
     })
 }
 
-/// The share of all ways to choose `n` of the ranks whose sum is as far from the middle as the one seen.
+/// Returns the exact p-value: the fraction of all choices of `n` ranks whose sum is at least as extreme as the observed
+/// one.
 fn exact(ranks: &[usize], n: usize, u: f64) -> f64 {
     let total: usize = ranks.iter().sum();
-    // ways[k][s]: choices of k ranks with sum s.
+    // ways[k][s] is the number of choices of k ranks with the sum s.
     let mut ways = vec![vec![0f64; total + 1]; n + 1];
     ways[0][0] = 1.0;
     for rank in ranks {
@@ -52,7 +53,7 @@ fn exact(ranks: &[usize], n: usize, u: f64) -> f64 {
     }
     let all: f64 = ways[n].iter().sum();
     let others = ranks.len() - n;
-    // In doubled ranks: the least sum that n distinct ranks can have is n (n + 1), U is what exceeds it.
+    // With doubled ranks, the minimum sum of n ranks is n (n + 1), and 2U is the excess over it.
     let seen = 2.0 * u - (n * others) as f64;
     let as_far = ways[n].iter().enumerate().filter(|(sum, _)| {
         let doubled_u = *sum as f64 - (n * (n + 1)) as f64;
@@ -73,12 +74,13 @@ fn normal(all: &[f64], n_a: usize, n_b: usize, u: f64) -> f64 {
     if variance <= 0.0 {
         return 1.0;
     }
-    // Half a step towards the middle, because U takes whole or half values.
+    // Apply the continuity correction.
     let away = ((u - n_a * n_b / 2.0).abs() - 0.5).max(0.0);
     2.0 * upper_tail(away / variance.sqrt())
 }
 
-/// The share of the normal distribution above z >= 0 (Abramowitz and Stegun 26.2.17; error below 7.5e-8).
+/// Returns the upper tail of the standard normal distribution for z >= 0 (Abramowitz and Stegun 26.2.17; error below
+/// 7.5e-8).
 fn upper_tail(z: f64) -> f64 {
     let t = 1.0 / (1.0 + 0.231_641_9 * z);
     let sum = t
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn complete_separation_is_as_rare_as_its_one_arrangement() {
+    fn complete_separation_has_the_smallest_possible_p() {
         let found = mann_whitney(&[1.0, 2.0, 3.0, 4.0, 5.0], &[6.0, 7.0, 8.0, 9.0, 10.0]);
         let found = found.unwrap();
         assert!((found.p - 2.0 / 252.0).abs() < 1e-12, "{found:?}");
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_can_not_be_compared() {
+    fn an_empty_sample_cannot_be_compared() {
         assert_eq!(mann_whitney(&[], &[1.0]), None);
     }
 }

@@ -1,11 +1,11 @@
-//! Student's t distribution, and the regularised incomplete beta function that it and the binomial stand on
-//! (continued fraction of Lentz as in Abramowitz and Stegun 26.5.8).
+//! Student's t distribution, and the regularized incomplete beta function that underlies both it and the binomial
+//! distribution (Abramowitz and Stegun 26.5.8, evaluated by Lentz's method).
 
 use super::{Interval, bisect, mean, variance};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// The logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
+/// Returns the logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
 fn ln_gamma(x: f64) -> f64 {
     const TERMS: [f64; 8] = [
         676.520_368_121_885_1,
@@ -28,7 +28,7 @@ fn ln_gamma(x: f64) -> f64 {
     0.5 * std::f64::consts::TAU.ln() + (x + 0.5) * base.ln() - base + sum.ln()
 }
 
-/// I_x(a, b): the share of the beta distribution below x.
+/// Returns I_x(a, b), the cumulative distribution function of the beta distribution.
 pub(super) fn incomplete_beta(x: f64, a: f64, b: f64) -> f64 {
     if x <= 0.0 {
         return 0.0;
@@ -37,7 +37,7 @@ pub(super) fn incomplete_beta(x: f64, a: f64, b: f64) -> f64 {
         return 1.0;
     }
     let front = (ln_gamma(a + b) - ln_gamma(a) - ln_gamma(b) + a * x.ln() + b * (-x).ln_1p()).exp();
-    // The fraction converges fast on one side of the mean only.
+    // The continued fraction converges quickly on only one side of the mean.
     if x < (a + 1.0) / (a + b + 2.0) {
         front * fraction(x, a, b) / a
     } else {
@@ -69,42 +69,43 @@ fn fraction(x: f64, a: f64, b: f64) -> f64 {
     value
 }
 
-/// The share of the distribution with so many degrees of freedom that is below t.
+/// Returns the cumulative distribution function at `t`, for `freedom` degrees of freedom.
 pub fn below(t: f64, freedom: f64) -> f64 {
     let tail = 0.5 * incomplete_beta(freedom / (freedom + t * t), freedom / 2.0, 0.5);
     if t > 0.0 { 1.0 - tail } else { tail }
 }
 
-/// The t that a share of the distribution is below; `share` strictly between 0 and 1.
+/// Returns the inverse of [`below`]. `share` must be strictly between 0 and 1.
 pub fn quantile(share: f64, freedom: f64) -> f64 {
     thread_local! {
-        /// Planners ask for the same few after every round.
+        /// A cache, because planners request the same few quantiles after every round.
         static KNOWN: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
     }
     let search = || {
         let (low, high) = bisect((-1e9, 1e9), 200, |t| below(t, freedom) < share);
         0.5 * (low + high)
     };
-    match freedom.fract() == 0.0 {
-        true => KNOWN.with_borrow_mut(|known| {
+    if freedom.fract() == 0.0 {
+        KNOWN.with_borrow_mut(|known| {
             *known
                 .entry([share, freedom].map(f64::to_bits))
                 .or_insert_with(search)
-        }),
-        false => search(),
+        })
+    } else {
+        search()
     }
 }
 
-/// The interval of the mean that a sample was drawn from; none of fewer than two values.
+/// Returns the confidence interval of the population mean, or `None` for fewer than two values.
 pub fn of_mean(values: &[f64], confidence: f64) -> Option<Interval> {
     let (mean, variance) = (mean(values)?, variance(values)?);
     let n = values.len() as f64;
-    let reach = quantile(0.5 + confidence / 2.0, n - 1.0) * (variance / n).sqrt();
-    Some(Interval::around(mean, reach))
+    let half_width = quantile(0.5 + confidence / 2.0, n - 1.0) * (variance / n).sqrt();
+    Some(Interval::around(mean, half_width))
 }
 
-/// The interval of `mean(b) - mean(a)` for samples of unequal variance (Welch 1947). None where one of them
-/// has fewer than two values.
+/// Returns the confidence interval of `mean(b) - mean(a)` for samples of unequal variance (Welch 1947), or `None` if
+/// either has fewer than two values.
 pub fn difference(a: &[f64], b: &[f64], confidence: f64) -> Option<Interval> {
     let shift = mean(b)? - mean(a)?;
     let (part_a, part_b) = (variance(a)? / a.len() as f64, variance(b)? / b.len() as f64);
@@ -114,8 +115,8 @@ pub fn difference(a: &[f64], b: &[f64], confidence: f64) -> Option<Interval> {
     }
     let freedom = (part_a + part_b).powi(2)
         / (part_a.powi(2) / (a.len() - 1) as f64 + part_b.powi(2) / (b.len() - 1) as f64);
-    let reach = quantile(0.5 + confidence / 2.0, freedom) * error;
-    Some(Interval::around(shift, reach))
+    let half_width = quantile(0.5 + confidence / 2.0, freedom) * error;
+    Some(Interval::around(shift, half_width))
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
-//! Thresholds on the measures of a run: `rto.steady_p95: "< 5s"`, `rpo.lost: 0`, `throughput.ok: ">= 500/s"`.
+//! Thresholds on the metrics of a run: `rto.steady_p95: "< 5s"`, `rpo.lost: 0`, `throughput.ok: ">= 500/s"`.
 //!
-//! A threshold is read once, before anything runs: what could never hold because of a slip in writing is an error
-//! that names the metric. A measure that a run does not have is a threshold missed, never one met: "no data"
-//! must not look like "no loss". So is one of which only a bound is known, unless the bound alone meets it.
+//! Thresholds are parsed before anything runs, so a typo is an error that names the metric. A metric that a run did not
+//! measure misses its threshold, because "no data" must not look like "no loss". A censored metric misses it too,
+//! unless its lower bound alone satisfies it.
 //!
-//! `no regression`, alone or after a comma, is not judged of one run but [over the nights](super::regression).
+//! `no regression` may appear alone or after a comma. It is not evaluated for a single run but [over the history of
+//! suite runs](super::regression).
 
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use text::{similar, units};
 
-/// Thresholds by the name of their metric.
+/// Thresholds, keyed by metric name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct Expectations(BTreeMap<String, Expected>);
@@ -32,7 +33,8 @@ struct Expected {
 
 const NO_REGRESSION: &str = "no regression";
 
-/// If `no regression` is among what is expected: the day from which nights count, as their names begin. Empty: all count.
+/// If `expected` includes `no regression`, returns its start date in the format of suite run names. An empty string
+/// means that all suite runs count.
 pub(super) fn no_regression_since(expected: &str) -> Option<String> {
     let mut parts = expected.split(',');
     let rest = parts.find_map(|part| part.trim().strip_prefix(NO_REGRESSION))?;
@@ -47,7 +49,7 @@ impl Expected {
             .split(',')
             .partition(|part| plain(part).starts_with("no"));
         if !others.is_empty() {
-            // Together again: `1,000` is a slip, not two thresholds.
+            // Join the parts again, so that `1,000` is reported as a typo instead of being read as two thresholds.
             let threshold = Threshold::parse(&others.join(","), unit)?;
             parts.push(threshold.text.clone());
             fixed = Some(threshold);
@@ -62,7 +64,7 @@ impl Expected {
                 Some(("", _)) => part,
                 Some((_, Some(day))) => format!("{NO_REGRESSION} since {day}"),
                 _ => return Err(format!(
-                    "{part:?} is no threshold; expected \"{NO_REGRESSION}\" or \"{NO_REGRESSION} since 2026-01-31\""
+                    "{part:?} is not a threshold; expected \"{NO_REGRESSION}\" or \"{NO_REGRESSION} since 2026-01-31\""
                 )),
             });
         }
@@ -73,18 +75,18 @@ impl Expected {
     }
 }
 
-/// What a measure must be.
+/// A condition on the value of a metric.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Threshold {
-    /// How the measure may stand to the bound.
+    /// The allowed orderings of the value relative to the bound.
     allowed: &'static [Ordering],
-    /// In the unit of the metric.
+    /// The bound, in the unit of the metric.
     bound: f64,
-    /// As it was written, with its relation.
+    /// The threshold as written, including its relation.
     text: String,
 }
 
-/// Longest first: `<=` begins with `<`.
+/// The relations, longest first, because `<` is a prefix of `<=`.
 const RELATIONS: [(&str, &[Ordering]); 6] = [
     ("<=", &[Less, Equal]),
     (">=", &[Greater, Equal]),
@@ -95,7 +97,7 @@ const RELATIONS: [(&str, &[Ordering]); 6] = [
 ];
 
 impl Expectations {
-    /// Reads thresholds as they were written; an error names the metric.
+    /// Parses pairs of metric name and threshold. An error names the metric.
     pub fn parse<'a>(
         written: impl IntoIterator<Item = (&'a str, &'a str)>,
     ) -> Result<Self, String> {
@@ -113,14 +115,14 @@ impl Expectations {
         self.0.is_empty()
     }
 
-    /// Metric and threshold, as written.
+    /// Returns each metric name with the text of its threshold.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0
             .iter()
             .map(|(name, threshold)| (name.as_str(), threshold.text.as_str()))
     }
 
-    /// Holds a run against every threshold.
+    /// Evaluates every fixed threshold against the results of a run.
     pub fn judge(&self, results: &Results) -> Vec<Gate> {
         self.0
             .iter()
@@ -142,7 +144,7 @@ impl Threshold {
             .find_map(|(sign, relation)| Some((*relation, text.strip_prefix(sign)?)));
         let (allowed, amount) = related.unwrap_or((&[Equal], text));
         let bound = amount_in(amount.trim(), unit)
-            .ok_or_else(|| format!("{text:?} is no threshold; expected {}", expected(unit)))?;
+            .ok_or_else(|| format!("{text:?} is not a threshold; expected {}", expected(unit)))?;
         Ok(Self {
             allowed,
             bound,
@@ -154,10 +156,10 @@ impl Threshold {
     }
 
     fn holds(&self, found: Reading) -> bool {
-        let stands = found.known().partial_cmp(&self.bound);
-        // What was cut off may be any more.
+        let ordering = found.known().partial_cmp(&self.bound);
+        // A censored value may be arbitrarily large.
         let is_certain = found.is_exact() || self.allowed.contains(&Greater);
-        is_certain && stands.is_some_and(|stands| self.allowed.contains(&stands))
+        is_certain && ordering.is_some_and(|ordering| self.allowed.contains(&ordering))
     }
 
     fn gate(&self, metric: &str, found: Option<Reading>) -> Gate {
@@ -178,7 +180,7 @@ impl Serialize for Threshold {
 }
 
 impl Gate {
-    /// What was found, for a reader.
+    /// Formats the measured value.
     pub fn found(&self) -> String {
         match self.found {
             None => "not measured".to_owned(),
@@ -199,11 +201,11 @@ impl fmt::Display for Gate {
     }
 }
 
-/// An amount in the unit of a metric. A unit that belongs to another kind of measure is none.
+/// Parses an amount into the unit of a metric. Returns `None` if it has a unit of another dimension.
 fn amount_in(text: &str, unit: Unit) -> Option<f64> {
     let (digits, suffix) = units::number_and_unit(text);
     let number: f64 = digits.parse().ok()?;
-    // Nothing is nothing in every unit.
+    // Zero needs no unit.
     let bare = (number == 0.0 && suffix.is_empty()).then_some(1.0);
     let microseconds = || units::microseconds_in(suffix).map(|factor| factor as f64);
     let only = |expected: &str| (suffix == expected).then_some(1.0);
@@ -213,7 +215,7 @@ fn amount_in(text: &str, unit: Unit) -> Option<f64> {
         Unit::Bytes => units::bytes_in(suffix).map(|factor| factor as f64),
         Unit::Count => only(""),
         Unit::PerSecond => only("/s"),
-        // Read as a decimal: dividing would give the neighbour of 0.999 for 99.9 %.
+        // Parse as a decimal, because 99.9 / 100 is not exactly 0.999 in floating point.
         Unit::Ratio if suffix == "%" => return format!("{digits}e-2").parse().ok(),
         Unit::Ratio => only(""),
     };
@@ -235,7 +237,10 @@ fn unknown(name: &str) -> String {
     let known = || metrics::ALL.iter().map(|metric| metric.name);
     match similar::to(name, known()) {
         Some(near) => format!("{name}: no such metric; did you mean {near}?"),
-        None => format!("{name}: no such metric; there are {}", known().join(", ")),
+        None => format!(
+            "{name}: no such metric; the metrics are {}",
+            known().join(", ")
+        ),
     }
 }
 
@@ -282,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn each_relation_holds_where_it_says() {
+    fn each_relation_is_evaluated_correctly() {
         for (text, holds, fails) in [
             ("< 5", 4.0, 5.0),
             ("<= 5", 5.0, 6.0),
@@ -298,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_meets_only_what_it_proves() {
+    fn a_lower_bound_meets_only_thresholds_that_it_implies() {
         for (text, at_least, met) in [
             ("< 5", 1.0, false),
             ("<= 5", 5.0, false),
@@ -341,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_is_missed() {
+    fn an_unmeasured_metric_misses_its_threshold() {
         let gate = threshold("0", Unit::Count).gate("rpo.lost", None);
         assert!(!gate.passed);
         assert_eq!(gate.to_string(), "rpo.lost is not measured, expected == 0");
@@ -355,6 +360,6 @@ mod tests {
             "rto.steady_p96: no such metric; did you mean rto.steady_p95?"
         );
         let error = Expectations::parse([("x", "0")]).unwrap_err();
-        assert!(error.contains("there are throughput.ok"), "{error}");
+        assert!(error.contains("the metrics are throughput.ok"), "{error}");
     }
 }

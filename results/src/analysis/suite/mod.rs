@@ -1,8 +1,8 @@
-//! What a suite came to.
+//! Analysis of suite runs. The public API and the stored files call a suite run a "night".
 //!
-//! [`expect`] reads thresholds such as `rto.steady_p95: "< 5s"`, [`summary`] turns the runs of a night into a verdict,
-//! [`reds`] says of each test why it did not pass and whose fault that is. [`trend`] looks over all nights, and
-//! [`regression`] holds a night against those before it.
+//! [`expect`] parses thresholds such as `rto.steady_p95: "< 5s"`, and [`summary`] derives the verdict of a suite run.
+//! [`reds`] explains each failure and attributes it to the store, the test or the machine. [`trend`] finds change
+//! points over all suite runs, and [`regression`] compares the latest ones with their predecessors.
 
 pub mod expect;
 mod readings;

@@ -1,4 +1,4 @@
-//! Measures by their names, of a run and of a night's test: exact ones and bounds.
+//! Looks up and formats the metrics of a suite's runs and tests, which may be exact or censored.
 
 use super::summary::Tested;
 use crate::amounts::{duration, percent};
@@ -10,11 +10,11 @@ use itertools::Itertools;
 use std::collections::BTreeMap;
 
 impl Run {
-    /// Keeps every measure that the results have.
+    /// Records every metric that the results provide.
     pub fn measured(&mut self, results: &Results) {
         self.resolution = Resolution::of(results);
         for metric in metrics::ALL {
-            // JSON has no infinity.
+            // JSON cannot represent infinity.
             let reading = metric.reading(results);
             if let Some(reading) = reading.filter(|reading| reading.known().is_finite()) {
                 keep(reading, metric.name, &mut self.metrics, &mut self.at_least);
@@ -22,9 +22,9 @@ impl Run {
         }
     }
 
-    /// The thresholds that it missed, in a sentence; empty: none.
+    /// Describes the missed thresholds, or returns an empty string if there are none.
     pub fn misses(&self) -> String {
-        let said = |gate: &Gate| match gate.found {
+        let describe = |gate: &Gate| match gate.found {
             None => gate.to_string(),
             Some(found) => {
                 let found = self
@@ -33,10 +33,10 @@ impl Run {
                 format!("{} is {found}, expected {}", gate.metric, gate.expected)
             }
         };
-        self.missed().map(said).join("; ")
+        self.missed().map(describe).join("; ")
     }
 
-    /// A measure by its name, as far as it is known.
+    /// Returns the exact value or the lower bound of the named metric.
     pub fn reading(&self, metric: &str) -> Option<Reading> {
         let bound = self.at_least.get(metric).copied();
         Reading::of(self.metrics.get(metric).copied(), bound)
@@ -51,7 +51,7 @@ impl Resolution {
         }
     }
 
-    /// The least of a metric that can be seen.
+    /// Returns the smallest observable value of a metric.
     pub fn least(self, metric: &str) -> f64 {
         match metric.split('_').next() {
             Some("rto.first") => self.probes_ms,
@@ -60,7 +60,8 @@ impl Resolution {
         }
     }
 
-    /// Where the report of a run has other words than the metric's unit.
+    /// Formats the values that a run's report does not show in the plain unit: availability, and times below the
+    /// resolution.
     fn reported(self, reading: Reading, metric: &str) -> Option<String> {
         if metric.starts_with("availability.") {
             return reading.exact().map(percent);
@@ -69,13 +70,13 @@ impl Resolution {
         (reading.exact()? < least).then(|| format!("< {}", duration(least)))
     }
 
-    /// A figure as the report of its run has it, for a table.
+    /// Formats a value for a table, in the same way as a run's report.
     pub fn shown(self, reading: Reading, metric: &Metric) -> String {
         self.reported(reading, metric.name)
             .unwrap_or_else(|| metrics::reading(reading, metric.unit))
     }
 
-    /// The same for a sentence.
+    /// Like [`Self::shown`], for use in a sentence.
     pub fn said(self, reading: Reading, metric: &str) -> String {
         self.reported(reading, metric)
             .unwrap_or_else(|| metrics::said(reading, metric))
@@ -83,7 +84,7 @@ impl Resolution {
 }
 
 impl Tested {
-    /// The median of a measure, as far as it is known.
+    /// Returns the median of the named metric, or a lower bound on it.
     pub fn median(&self, metric: &str) -> Option<Reading> {
         let bound = self.at_least.get(metric).copied();
         Reading::of(self.medians.get(metric).copied(), bound)

@@ -1,4 +1,5 @@
-//! Why a test did not pass, in a sentence, and whose fault that is. Pages, JUnit and annotations all say it from here.
+//! The failures ("reds") of a suite run: why a test did not pass, and whether the store, the test or the machine is to
+//! blame. HTML reports, JUnit files and annotations all take their text from here.
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
 use crate::records::suite::{Blame, Ended, Run};
@@ -6,14 +7,15 @@ use itertools::Itertools;
 use std::cmp::Reverse;
 use std::fmt;
 
-/// Ends the reason of a run whose test has `finds`, and that found nothing.
+/// Suffix of the reason of a run whose test has `finds` but found no violation.
 pub const NOT_FOUND: &str = "had to find a violation and found none";
 
-/// Checks that a sick machine can fail with a sound store. The others judge answers, which nothing excuses.
-const OF_HEALTH: [&str; 3] = ["availability", "crashes", "log-patterns"];
+/// Checks that a correct store can fail on an unhealthy machine. All others check responses, which no machine problem
+/// excuses.
+const HEALTH_CHECKS: [&str; 3] = ["availability", "crashes", "log-patterns"];
 
-/// What the reason of a run that proved nothing, or could not be made, may contain. The first that is found decides.
-const SIGNS: [(&str, Blame); 14] = [
+/// Substrings that assign the blame for an inconclusive or broken run. The first one that occurs in its reason decides.
+const BLAME_PATTERNS: [(&str, Blame); 14] = [
     ("no space left", Blame::Machine),
     ("quota exceeded", Blame::Machine),
     ("too many open files", Blame::Machine),
@@ -37,41 +39,43 @@ pub struct Red<'a> {
     pub outcome: Outcome,
     pub blame: Blame,
     pub reason: String,
-    /// None: a regression, which is no matter of one run.
+    /// The failing run, or `None` for a regression, which spans several runs.
     pub run: Option<&'a Run>,
     pub violation: Option<&'a Violation>,
 }
 
 impl Run {
-    /// Whose fault it is, as recorded or as far as the record tells. None: it passed.
+    /// Returns the recorded blame, or infers it from the record. Returns `None` if the run passed.
     pub fn blamed(&self) -> Option<Blame> {
         self.blame.or_else(|| self.blame_or(Blame::Machine))
     }
 
-    /// `unmade`: whose it is if the run could not be made and its reason says no more.
-    pub fn blame_or(&self, unmade: Blame) -> Option<Blame> {
+    /// Infers the blame. `fallback` applies if the run could not be executed and its reason does not indicate a cause.
+    pub fn blame_or(&self, fallback: Blame) -> Option<Blame> {
         let reason = self.reason.to_lowercase();
-        let sign = SIGNS.iter().find(|(sign, _)| reason.contains(sign));
-        let sign = sign.map(|(_, blame)| *blame);
-        let wrong_answer = self
+        let pattern = BLAME_PATTERNS
+            .iter()
+            .find(|(pattern, _)| reason.contains(pattern));
+        let pattern = pattern.map(|(_, blame)| *blame);
+        let wrong_response = self
             .checks
             .iter()
-            .any(|check| !OF_HEALTH.contains(&check.as_str()));
+            .any(|check| !HEALTH_CHECKS.contains(&check.as_str()));
         Some(match self.ended {
             _ if outcome_of(self) == Outcome::Valid => return None,
             Ended::Invalid if reason.ends_with(NOT_FOUND) => Blame::Test,
-            Ended::Invalid if wrong_answer => Blame::Store,
+            Ended::Invalid if wrong_response => Blame::Store,
             _ if !self.trouble.is_empty() => Blame::Machine,
             Ended::Invalid => Blame::Store,
-            Ended::Broken => sign.unwrap_or(unmade),
-            Ended::Unknown if sign.is_some() => return sign,
+            Ended::Broken => pattern.unwrap_or(fallback),
+            Ended::Unknown if pattern.is_some() => return pattern,
             _ if self.missed().any(|gate| gate.found.is_some()) => Blame::Store,
-            // It asks for what it does not measure, or did too little to prove anything.
+            // The test has a threshold on a metric that it does not measure, or did too little to be conclusive.
             Ended::Valid | Ended::Unknown => Blame::Test,
         })
     }
 
-    /// Why it did not pass, the worst first.
+    /// Returns the reasons why the run did not pass, most severe first.
     pub fn complaint(&self) -> String {
         let misses = self.misses();
         let parts = match self.ended {
@@ -84,9 +88,9 @@ impl Run {
 }
 
 impl Summary {
-    /// The worst first.
+    /// Returns the failures, most severe first.
     pub fn reds(&self) -> Vec<Red<'_>> {
-        let of_runs = self.made().filter_map(|run| {
+        let failed_runs = self.made().filter_map(|run| {
             let mut violations = self
                 .violations
                 .iter()
@@ -108,8 +112,8 @@ impl Summary {
             run: None,
             violation: None,
         });
-        let mut reds: Vec<Red> = of_runs.chain(regressed).collect();
-        // A proved violation is not to be hidden behind a run that could not be made, nor a small one behind a large one.
+        let mut reds: Vec<Red> = failed_runs.chain(regressed).collect();
+        // Violations come before broken runs, and shrunk violations before the others.
         reds.sort_by_key(|red| {
             Reverse((red.violation.map(|one| one.smallest.is_some()), red.outcome))
         });
@@ -118,7 +122,7 @@ impl Summary {
 }
 
 impl Red<'_> {
-    /// What else is known, a sentence each.
+    /// Returns sentences about the reproduction rate and the result of shrinking.
     pub fn details(&self) -> Vec<String> {
         let again = self.violation.and_then(Violation::reproduction);
         let smallest = self
@@ -128,23 +132,24 @@ impl Red<'_> {
             let more = if smallest.finished {
                 ""
             } else {
-                "; there was no time to try all"
+                "; shrinking ran out of time"
             };
-            match smallest.from == smallest.to {
-                true => format!("nothing smaller was seen to fail{more}"),
-                false => format!(
+            if smallest.from == smallest.to {
+                format!("no smaller test failed{more}")
+            } else {
+                format!(
                     "shrunk from ({}) to ({}), which failed in {} of {}{more}",
                     smallest.from,
                     smallest.to,
                     smallest.failed,
                     crate::amounts::several(smallest.runs as usize, "run")
-                ),
+                )
             }
         });
         again.into_iter().chain(smallest).collect()
     }
 
-    /// The ways to see it again, the smallest first.
+    /// Returns the commands that reproduce the failure, smallest test first.
     pub fn commands(&self) -> Vec<(&'static str, String)> {
         let smallest = self
             .violation
@@ -159,19 +164,19 @@ impl Red<'_> {
             && smallest.is_none_or(|smallest| !smallest.finished);
         let shrink = repeat.filter(|_| can_shrink).and_then(|repeat| {
             let words = text::shell::split(repeat)?;
-            let folder = words.get(2)?.strip_suffix("/spec.yaml")?;
+            let dir = words.get(2)?.strip_suffix("/spec.yaml")?;
             let binary = words
                 .iter()
                 .map(String::as_str)
                 .skip_while(|word| *word != "--binary");
             Some(text::shell::command(
-                ["shakedown", "shrink", folder].into_iter().chain(binary),
+                ["shakedown", "shrink", dir].into_iter().chain(binary),
             ))
         });
         let commands = [
             ("smallest", smaller.map(|smallest| smallest.repeat.clone())),
             ("repeat with", repeat.cloned()),
-            ("make it smaller with", shrink),
+            ("shrink with", shrink),
         ];
         commands
             .into_iter()
@@ -179,7 +184,7 @@ impl Red<'_> {
             .collect()
     }
 
-    /// All of it as plain lines, for build servers.
+    /// Formats the failure as plain text for CI servers.
     pub fn lines(&self) -> String {
         let seed = self.run.map(|run| format!("seed {}", run.seed));
         let commands = self.commands().into_iter();
@@ -215,14 +220,14 @@ mod tests {
     use crate::records::suite::Gate;
 
     #[test]
-    fn each_red_is_the_fault_of_the_store_the_test_or_the_machine() {
+    fn each_failure_is_attributed_to_the_store_the_test_or_the_machine() {
         use {Blame::*, Ended::*};
         let full = "the disk is full";
         for (ended, reason, trouble, found, blame) in [
             (Valid, "6 checks passed", full, None, None),
             (Invalid, "ledger: 3 lost", full, None, Some(Store)),
             (Invalid, "crashes: n1 ended", full, None, Some(Machine)),
-            // As under the fault that fills a server's disk.
+            // This happens under the fault that fills a server's disk.
             (Invalid, "crashes: No space left", "", None, Some(Store)),
             (Invalid, NOT_FOUND, "", None, Some(Test)),
             (Unknown, "enough-operations: 3", "", None, Some(Test)),

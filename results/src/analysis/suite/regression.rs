@@ -1,13 +1,14 @@
-//! The threshold `no regression`: a measure held against its own earlier nights.
+//! The `no regression` threshold, which compares a metric with its own values in earlier suite runs.
 //!
-//! A night is one value, the median of the test's valid planned runs, on a logarithmic scale as in a comparison. Runs of one
-//! night share its machine, so they are no independent evidence, and one slow night proves nothing.
+//! Each suite run contributes one value: the median of the test's valid planned runs, on a logarithmic scale. The runs
+//! within a suite run share a machine, so they are not independent, and one slow suite run proves nothing.
 //!
-//! The latest few nights are a change if hardly any other choice of as many nights lies so far out: a permutation test, whose p
-//! is counted, not drawn, and holds for any distribution. While there are too few nights for so small a p, the latest must lie
-//! beyond all earlier ones and pass Student's t besides. The chance of a false alarm is divided among all thresholds of the suite.
+//! The latest few values are a change if almost no other subset of that size is as extreme. This is an exact
+//! permutation test, which holds for any distribution. While the history is too short for such a small p-value, the
+//! latest values must lie beyond all earlier ones and also pass Student's t-test. The false-alarm rate is divided among
+//! all thresholds of the suite.
 //!
-//! Nothing is stored: the nights are gone through from the first, so `history.jsonl` is all that this needs.
+//! No state is stored. The history is replayed from the start, so `history.jsonl` is the only input.
 
 use super::expect::no_regression_since;
 use super::summary::{Summary, Tested};
@@ -20,43 +21,46 @@ use crate::records::suite::{Because, Ended, Run};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// So many of the latest nights are tested, at this level; the longer look finds what is too small for the shorter. Together
-/// half of 1 in 1,000, since a false alarm ends with the first night as good as the median: after two on average, at the latest.
-const LOOKS: [(usize, f64); 2] = [(3, 0.000_4), (7, 0.000_1)];
-/// Earlier nights that they are held against.
-const BASE_LEAST: usize = 7;
-const BASE_MOST: usize = 100;
-/// Machines drift: a smaller change is none, however sure.
-const CHANGE_LEAST: f64 = 0.1;
-/// The regression that a threshold should find within three nights.
-const WANTED: f64 = 0.2;
-/// Stands for 0, which has no logarithm.
-const NOTHING: f64 = 1e-3;
+/// Pairs of the number of latest suite runs to test and the significance level. The longer window detects smaller
+/// changes.
+///
+/// The levels add up to half of 1 in 1,000, because a false alarm lasts at most two suite runs on average: it ends with
+/// the first one that is as good as the median.
+const WINDOWS: [(usize, f64); 2] = [(3, 0.000_4), (7, 0.000_1)];
+/// Minimum number of earlier suite runs in the baseline.
+const MIN_BASELINE: usize = 7;
+const MAX_BASELINE: usize = 100;
+/// Minimum relative change. Machines drift, so smaller changes are ignored even if they are significant.
+const MIN_CHANGE: f64 = 0.1;
+/// The relative regression that a threshold should detect within three suite runs.
+const TARGET_CHANGE: f64 = 0.2;
+/// Substitute for 0, which has no logarithm.
+const EPSILON: f64 = 1e-3;
 
-/// How a threshold `no regression` stands after a night.
+/// The state of a `no regression` threshold after a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Watch {
     pub test: String,
     pub metric: String,
-    /// The first night of a regression that lasts.
+    /// The suite run in which an ongoing regression started.
     pub since: Option<String>,
-    /// The median of the nights that it is held against, and their number.
+    /// The median of the baseline. `nights` is the number of suite runs in it.
     pub usual: Option<f64>,
     pub nights: usize,
-    /// About the least regression that is found within three nights in nine of ten cases: 0.2 is 20 %.
+    /// Approximately the smallest regression that three suite runs detect with 90 % probability. 0.2 means 20 %.
     pub finds: Option<f64>,
     pub sentence: String,
 }
 
-/// One measure, night after night. Values are logarithms, and more is worse.
+/// The values of one metric over suite runs. They are logarithms, with the sign chosen so that higher is worse.
 #[derive(Clone, Debug)]
 struct Series {
-    /// Its part of the suite's false alarms.
+    /// This threshold's share of the suite's false-alarm rate.
     share: f64,
-    /// The nights of the usual level.
+    /// The values that form the baseline.
     usual: Vec<f64>,
-    /// Those of a regression that lasts.
+    /// The values of an ongoing regression.
     worse: Vec<f64>,
 }
 
@@ -71,14 +75,15 @@ impl Series {
 
     fn push(&mut self, value: f64) {
         if !self.worse.is_empty() {
-            if value - middle(&self.usual) >= CHANGE_LEAST.ln_1p() / 2.0 {
+            if value - median_or_zero(&self.usual) >= MIN_CHANGE.ln_1p() / 2.0 {
                 return self.worse.push(value);
             }
-            // It is mended. Among the usual nights these would hide the next regression.
+            // The regression is fixed. Discard its values, which would mask the next regression if they joined the
+            // baseline.
             self.worse.clear();
         }
         self.usual.push(value);
-        for (nights, level) in LOOKS {
+        for (nights, level) in WINDOWS {
             let (base, latest) = self.usual.split_at(self.usual.len().saturating_sub(nights));
             let (at, level) = (base.len(), level * self.share);
             if is_change(base, latest, 1.0, level) {
@@ -86,24 +91,24 @@ impl Series {
                 return;
             }
             if is_change(base, latest, -1.0, level) {
-                // What was won is not to be lost unnoticed.
+                // An improvement becomes the new baseline, so that losing it again is detected.
                 self.usual.drain(..at);
                 return;
             }
         }
-        if self.usual.len() > BASE_MOST {
+        if self.usual.len() > MAX_BASELINE {
             self.usual.remove(0);
         }
     }
 
-    /// The latest nights, and those before them, if they stand out but are too few to be judged.
+    /// Returns the latest values and their baseline if they are outliers but still too few for a verdict.
     fn suspect(&self) -> Option<(&[f64], &[f64])> {
-        (1..LOOKS[0].0).rev().find_map(|nights| {
+        (1..WINDOWS[0].0).rev().find_map(|nights| {
             let (base, latest) = self.usual.split_at(self.usual.len().checked_sub(nights)?);
             let worst = base
                 .iter()
                 .copied()
-                .fold(middle(base) + CHANGE_LEAST.ln_1p(), f64::max);
+                .fold(median_or_zero(base) + MIN_CHANGE.ln_1p(), f64::max);
             latest
                 .iter()
                 .all(|value| *value > worst)
@@ -111,40 +116,42 @@ impl Series {
         })
     }
 
-    /// See [`Watch::finds`]; as a logarithm, and for nights that scatter normally.
+    /// Returns [`Watch::finds`] as a logarithm, assuming normally distributed values.
     fn finds(&self) -> Option<f64> {
-        let (nights, level) = LOOKS[0];
+        let (nights, level) = WINDOWS[0];
         let base = self.usual.len();
-        let scatter = variance(&self.usual)
-            .filter(|_| base >= BASE_LEAST + nights)?
+        let std_dev = variance(&self.usual)
+            .filter(|_| base >= MIN_BASELINE + nights)?
             .sqrt();
-        // The best of three nights must lie beyond the worst of the earlier ones.
-        let mut least = 4.5 * scatter;
-        if chance(0, base, nights) > level * self.share {
+        // The best of three suite runs must be worse than the worst of the baseline.
+        let mut least = 4.5 * std_dev;
+        if rank_p_value(0, base, nights) > level * self.share {
             let t = student::quantile(1.0 - level * self.share, (base + nights - 2) as f64);
-            least = least.max(t * error(scatter, base, nights) + 1.5 * scatter);
+            least = least.max(t * error(std_dev, base, nights) + 1.5 * std_dev);
         }
-        Some(least.max(CHANGE_LEAST.ln_1p() + scatter))
+        Some(least.max(MIN_CHANGE.ln_1p() + std_dev))
     }
 }
 
-fn middle(values: &[f64]) -> f64 {
+fn median_or_zero(values: &[f64]) -> f64 {
     median(values).unwrap_or_default()
 }
 
-/// That, of nights in any order, at most `beyond` earlier ones reach the nearest of the latest.
-fn chance(beyond: usize, base: usize, latest: usize) -> f64 {
+/// Returns the probability that, in a random order, at most `beyond` baseline values are as extreme as the least
+/// extreme of the latest values.
+fn rank_p_value(beyond: usize, base: usize, latest: usize) -> f64 {
     (1..=latest)
         .map(|n| (beyond + n) as f64 / (base + n) as f64)
         .product()
 }
 
-/// The standard error of the difference of two means, as a comparison has it.
-fn error(scatter: f64, base: usize, latest: usize) -> f64 {
-    scatter * (1.0 / base as f64 + 1.0 / latest as f64).sqrt() + FLOOR
+/// Returns the standard error of the difference of two means, with the same floor as in comparisons.
+fn error(std_dev: f64, base: usize, latest: usize) -> f64 {
+    std_dev * (1.0 / base as f64 + 1.0 / latest as f64).sqrt() + FLOOR
 }
 
-/// `sign`: 1 to the worse, -1 to the better.
+/// Returns whether the latest values differ from the baseline. `sign` is 1 to test for a regression and -1 for an
+/// improvement.
 fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
     let (m, n) = (base.len(), latest.len());
     let nearest = latest
@@ -161,13 +168,13 @@ fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
         let t = sign * (mean(latest)? - mean(base)?) / error((squares / freedom).sqrt(), m, n);
         Some(student::below(-t, freedom))
     };
-    m >= BASE_LEAST
-        && (chance(beyond, m, n) <= level
+    m >= MIN_BASELINE
+        && (rank_p_value(beyond, m, n) <= level
             || (beyond == 0 && by_student().is_some_and(|p| p <= level)))
-        && sign * (middle(latest) - middle(base)) >= CHANGE_LEAST.ln_1p()
+        && sign * (median_or_zero(latest) - median_or_zero(base)) >= MIN_CHANGE.ln_1p()
 }
 
-/// All thresholds `no regression` of a night's tests.
+/// Evaluates all `no regression` thresholds of a suite run.
 pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<Watch> {
     let wanted = summary.tests.iter().flat_map(|test| {
         test.expect.iter().filter_map(move |(metric, expected)| {
@@ -184,7 +191,7 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<Watch> {
             .iter()
             .filter(|run| run.test == test.name && run.night >= *since);
         let nights = nights(runs, metric);
-        judge(
+        evaluate(
             test,
             metric,
             &nights,
@@ -195,7 +202,8 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<Watch> {
     watched.collect()
 }
 
-/// The value of each night that had the load of the latest. A recovery that was cut off counts with its bound.
+/// Returns the value of each suite run that used the same load as the latest. A censored value counts as its lower
+/// bound.
 fn nights<'a>(
     runs: impl DoubleEndedIterator<Item = &'a Run>,
     metric: &Metric,
@@ -206,7 +214,7 @@ fn nights<'a>(
     for run in runs.rev() {
         let is_same = **load.get_or_insert(&run.load) == run.load;
         changed |= !is_same && !run.load.is_empty();
-        // Runs that don't tell their load are taken to have had that of the first that does.
+        // Runs without a recorded load are assumed to have used the earliest recorded one.
         let is_comparable = is_same || !changed;
         let counts =
             run.because == Because::Planned && run.ended == Ended::Valid && run.trouble.is_empty();
@@ -216,7 +224,7 @@ fn nights<'a>(
     }
     nights
         .into_iter()
-        .map(|(night, values)| (night, middle(&values)))
+        .map(|(night, values)| (night, median_or_zero(&values)))
         .collect()
 }
 
@@ -227,23 +235,23 @@ fn sign(metric: &Metric) -> f64 {
     }
 }
 
-fn judge(
+fn evaluate(
     test: &Tested,
     metric: &Metric,
     nights: &[(&str, f64)],
-    tonight: &str,
+    current: &str,
     mut series: Series,
 ) -> Watch {
-    // Just below what can be seen.
-    let least = (0.999 * test.resolution.least(metric.name)).max(NOTHING);
+    // Clamp values to just below the resolution.
+    let least = (0.999 * test.resolution.least(metric.name)).max(EPSILON);
     for (_, value) in nights {
         series.push(sign(metric) * value.max(least).ln());
     }
-    let level = |values: &[f64]| match (sign(metric) * middle(values)).exp() {
+    let level = |values: &[f64]| match (sign(metric) * median_or_zero(values)).exp() {
         value if value <= least * 1.000_1 => 0.0,
         value => (value * 1e6).round() / 1e6,
     };
-    let said = |values: &[f64]| {
+    let format_level = |values: &[f64]| {
         test.resolution
             .said(Reading::Exactly(level(values)), metric.name)
     };
@@ -253,35 +261,35 @@ fn judge(
     let finds = series
         .finds()
         .map(|least| (sign(metric) * least).exp_m1().abs());
-    let (usual, count) = (said(&series.usual), series.usual.len());
+    let (usual, count) = (format_level(&series.usual), series.usual.len());
     let sentence = match (&since, finds) {
         (Some(since), _) => format!(
             "regressed from {usual} ({}) to {} ({}, since {since})",
-            several(count, "night"),
-            said(&series.worse),
-            several(series.worse.len(), "night")
+            several(count, "suite run"),
+            format_level(&series.worse),
+            several(series.worse.len(), "suite run")
         ),
-        _ if nights.last().is_none_or(|(night, _)| *night != tonight) => {
-            "not judged: no valid run that counts measured it in this night".to_owned()
+        _ if nights.last().is_none_or(|(night, _)| *night != current) => {
+            "not evaluated: no valid planned run measured it in this suite run".to_owned()
         }
         (None, None) => format!(
-            "not judged yet: {count} of {} nights",
-            BASE_LEAST + LOOKS[0].0
+            "not evaluated yet: {count} of {} suite runs",
+            MIN_BASELINE + WINDOWS[0].0
         ),
         _ if let Some((latest, base)) = series.suspect() => format!(
-            "worse than in any earlier night, {} against {}, but only for {} so far",
-            said(latest),
-            said(base),
-            several(latest.len(), "night")
+            "worse than in any earlier suite run, {} against {}, but only for {} so far",
+            format_level(latest),
+            format_level(base),
+            several(latest.len(), "suite run")
         ),
         (None, Some(_)) if series.finds() > Some(3f64.ln()) => format!(
-            "too noisy to show even a factor of 3: {usual} over {count} nights; it needs more repeats"
+            "too noisy to detect even a factor of 3: {usual} over {count} suite runs; increase `repeats`"
         ),
         (None, Some(finds)) => format!(
-            "no regression shown: {usual} over {count} nights; three nights show one of about {:.0} %{}",
+            "no regression shown: {usual} over {count} suite runs; three suite runs would detect one of about {:.0} %{}",
             finds * 100.0,
-            if finds > WANTED {
-                ", with more repeats a smaller one"
+            if finds > TARGET_CHANGE {
+                ", or a smaller one with more repeats"
             } else {
                 ""
             }

@@ -1,4 +1,4 @@
-//! What a night came to: the verdict, the violations with how often they come again, the thresholds missed.
+//! The summary of a suite run: its verdict, its violations with their reproduction rates, and the missed thresholds.
 
 use super::readings::keep;
 use super::regression::{self, Watch};
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// `results.json` of a night.
+/// The contents of the `results.json` of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Summary {
@@ -26,47 +26,47 @@ pub struct Summary {
     pub version: String,
     pub program: Option<Program>,
     pub outcome: Outcome,
-    /// The outcome in a sentence.
+    /// The outcome in one sentence.
     pub sentence: String,
-    /// All that was to run has run, or the budget of time is used up.
+    /// Whether all planned runs were executed or the time budget was used up.
     pub finished: bool,
-    /// The command that goes on with a night that did not finish.
+    /// The command that resumes an unfinished suite run.
     pub resume: String,
     pub tests: Vec<Tested>,
     pub violations: Vec<Violation>,
-    /// Runs that were planned and not made.
+    /// Planned runs that were not executed.
     pub missing: Vec<Missing>,
-    /// What else is to be said, one sentence each.
+    /// Additional remarks, one sentence each.
     pub remarks: Vec<String>,
-    /// Where measures changed their level over the nights; they don't count for the outcome.
+    /// Change points of metrics over the suite's history. They do not affect the outcome.
     pub shifts: Vec<Shift>,
-    /// In the order in which they were made.
+    /// All runs, in execution order.
     pub runs: Vec<Run>,
-    /// How each threshold `no regression` stands.
+    /// The state of each `no regression` threshold.
     pub watched: Vec<Watch>,
-    /// Folders of its runs that are no longer there, as of when it was read.
+    /// The run directories that no longer existed when this summary was read.
     #[serde(skip)]
     pub removed: BTreeSet<String>,
 }
 
-/// The later is the worse.
+/// The outcome of a suite run. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     /// Every run was valid and met its thresholds.
     Valid,
-    /// A run proved nothing, or was planned and not made.
+    /// A run was inconclusive, or a planned run was not executed.
     #[default]
     Unknown,
     /// A threshold was missed.
     Missed,
-    /// A violation was proved.
+    /// A violation was found.
     Invalid,
-    /// A run could not be made.
+    /// A run could not be executed.
     Broken,
 }
 
-/// A test of the night. Reruns are left out of its figures: they are of seeds that fail.
+/// The results of one test in a suite run. Reruns are excluded, because they are biased toward failing seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tested {
@@ -76,19 +76,19 @@ pub struct Tested {
     pub invalid: u32,
     pub unknown: u32,
     pub broken: u32,
-    /// Thresholds as written.
+    /// The thresholds as written, by metric.
     pub expect: BTreeMap<String, String>,
-    /// Runs that missed each threshold.
+    /// Number of runs that missed each threshold.
     pub missed: BTreeMap<String, u32>,
-    /// Over the runs that have the measure.
+    /// The median of each metric over the runs that measured it.
     pub medians: BTreeMap<String, f64>,
-    /// Medians that fall on a run of which only a bound is known: they are at least that.
+    /// Lower bounds of the medians that fall on a censored value.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub at_least: BTreeMap<String, f64>,
     pub resolution: Resolution,
 }
 
-/// A seed that failed.
+/// A seed that produced a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Violation {
@@ -98,10 +98,10 @@ pub struct Violation {
     pub reason: String,
     pub run: String,
     pub repeat: String,
-    /// Of the reruns.
+    /// How many of the reruns failed.
     pub failed_again: u32,
     pub reruns: u32,
-    /// None: it was not shrunk.
+    /// The result of shrinking, if the run was shrunk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub smallest: Option<Smallest>,
 }
@@ -114,8 +114,8 @@ pub struct Missing {
 }
 
 impl Summary {
-    /// Of a plan and the runs that were made. `cut`: it ended before it was through.
-    pub fn of(plan: &Plan, runs: Vec<Run>, cut: bool, remarks: Vec<String>) -> Self {
+    /// Summarizes the runs of a plan. `interrupted` is set if the suite run stopped before it was complete.
+    pub fn of(plan: &Plan, runs: Vec<Run>, interrupted: bool, remarks: Vec<String>) -> Self {
         let runs = counted(runs);
         let missing = missing(plan, &runs);
         let mut summary = Self {
@@ -126,7 +126,7 @@ impl Summary {
             version: plan.version.clone(),
             program: plan.program.clone(),
             resume: plan.resume.clone(),
-            finished: !cut && missing.is_empty(),
+            finished: !interrupted && missing.is_empty(),
             tests: plan.tests.iter().map(|test| tested(test, &runs)).collect(),
             violations: violations(&runs),
             missing,
@@ -135,22 +135,22 @@ impl Summary {
             ..Self::default()
         };
         summary.outcome = summary.worst();
-        summary.sentence = summary.in_words();
+        summary.sentence = summary.describe();
         summary
     }
 
-    /// Judges the thresholds `no regression`. `history`: the runs of all nights, this one included.
+    /// Evaluates the `no regression` thresholds. `history` holds the runs of all suite runs, including this one.
     pub fn hold_against(&mut self, history: &[Run]) {
         self.watched = regression::watch(self, history);
         self.outcome = self.worst();
-        self.sentence = self.in_words();
+        self.sentence = self.describe();
     }
 
     pub fn regressed(&self) -> impl Iterator<Item = &Watch> {
         self.watched.iter().filter(|watch| watch.since.is_some())
     }
 
-    /// How much was done, in the words that are used wherever a night is shown.
+    /// Describes the numbers of tests, runs and reruns. All reports of a suite run use this text.
     pub fn size(&self) -> String {
         let made = self.made().count();
         let size = format!(
@@ -167,34 +167,34 @@ impl Summary {
     fn worst(&self) -> Outcome {
         let regressed = self.regressed().map(|_| Outcome::Missed);
         let missing = self.missing.iter().map(|_| Outcome::Unknown);
-        // A violation that only a rerun proved is one all the same.
+        // A violation counts even if only a rerun found it.
         let proved = self.violations.iter().map(|_| Outcome::Invalid);
         let all = self.made().map(outcome_of).chain(regressed).chain(missing);
-        // Nothing was shown where nothing ran.
+        // Without any run, the outcome is unknown.
         all.chain(proved).max().unwrap_or_default()
     }
 
-    /// How many runs ended so, reruns left out.
+    /// Returns the number of runs with this outcome, excluding reruns.
     pub fn count(&self, ended: Ended) -> usize {
         self.made().filter(|run| run.ended == ended).count()
     }
 
-    /// Runs that are no reruns.
+    /// Returns all runs except reruns.
     pub fn made(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| run.because != Because::Rerun)
     }
 
-    /// Runs that missed a threshold.
+    /// Returns the runs that missed a threshold.
     pub fn missed(&self) -> impl Iterator<Item = &Run> {
         self.made().filter(|run| run.missed().next().is_some())
     }
 
-    /// The outcome as a sentence that stands alone.
+    /// Returns the outcome as a complete sentence.
     pub fn said(&self) -> String {
         capital(&self.sentence) + "."
     }
 
-    fn in_words(&self) -> String {
+    fn describe(&self) -> String {
         let mut parts = Vec::new();
         let mut part = |n: usize, one: &str, many: &str| match n {
             0 => {}
@@ -208,8 +208,8 @@ impl Summary {
         );
         part(
             self.count(Ended::Broken),
-            "run could not be made",
-            "runs could not be made",
+            "run could not be executed",
+            "runs could not be executed",
         );
         part(
             self.missed().count(),
@@ -218,22 +218,22 @@ impl Summary {
         );
         part(
             self.regressed().count(),
-            "measure regressed",
-            "measures regressed",
+            "metric regressed",
+            "metrics regressed",
         );
         part(
             self.count(Ended::Unknown),
-            "run proved nothing",
-            "runs proved nothing",
+            "run was inconclusive",
+            "runs were inconclusive",
         );
         part(
             self.missing.len(),
-            "planned run was not made",
-            "planned runs were not made",
+            "planned run was not executed",
+            "planned runs were not executed",
         );
         let all = self.made().count();
         match (parts.is_empty(), all) {
-            (true, 0) => "no run was made".to_owned(),
+            (true, 0) => "no run was executed".to_owned(),
             (true, 1) => "the only run is valid and met its thresholds".to_owned(),
             (true, _) => format!("all {all} runs are valid and met their thresholds"),
             (false, 1) => format!("of 1 run: {}", parts.join(", ")),
@@ -242,7 +242,7 @@ impl Summary {
     }
 }
 
-/// Without those that could not be made and were made later, when the night went on.
+/// Removes the broken runs that were retried when the suite run was resumed.
 fn counted(runs: Vec<Run>) -> Vec<Run> {
     let key = |run: &Run| (run.test.clone(), run.seed, run.because);
     let superseded = |at: usize, run: &Run| {
@@ -254,7 +254,7 @@ fn counted(runs: Vec<Run>) -> Vec<Run> {
     counted.map(|(_, run)| run.clone()).collect()
 }
 
-/// What a single run means for the night.
+/// Returns the outcome that a single run contributes to its suite run.
 pub fn outcome_of(run: &Run) -> Outcome {
     let verdict = match run.ended {
         Ended::Valid => Outcome::Valid,
@@ -269,7 +269,7 @@ pub fn outcome_of(run: &Run) -> Outcome {
 }
 
 fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
-    // A budget says how long, not what.
+    // With a time budget, there is no fixed set of runs that could be missing.
     if plan.budget_s.is_some() {
         return Vec::new();
     }
@@ -297,8 +297,8 @@ fn tested(test: &Test, runs: &[Run]) -> Tested {
         ..Tested::default()
     };
     let mut readings: BTreeMap<&str, Vec<Reading>> = BTreeMap::new();
-    let of_test = |run: &&Run| run.test == test.name && run.because != Because::Rerun;
-    for run in runs.iter().filter(of_test) {
+    let is_counted = |run: &&Run| run.test == test.name && run.because != Because::Rerun;
+    for run in runs.iter().filter(is_counted) {
         tested.runs += 1;
         if run.ended != Ended::Broken {
             tested.resolution = run.resolution;
@@ -333,7 +333,7 @@ fn violations(runs: &[Run]) -> Vec<Violation> {
             .find(|violation| violation.test == run.test && violation.seed == run.seed);
         let invalid = run.ended == Ended::Invalid;
         match known {
-            // What could not be made says nothing of the rate.
+            // A rerun that could not be executed says nothing about the failure rate.
             Some(violation) if run.because == Because::Rerun && run.ended != Ended::Broken => {
                 violation.reruns += 1;
                 violation.failed_again += u32::from(invalid);
@@ -355,7 +355,7 @@ fn violations(runs: &[Run]) -> Vec<Violation> {
 }
 
 impl Violation {
-    /// How often it comes again, in words. None: it was not run again.
+    /// Describes how often the violation reproduced, or returns `None` if it was not rerun.
     pub fn reproduction(&self) -> Option<String> {
         if self.reruns == 0 {
             return None;
@@ -388,7 +388,7 @@ impl Night {
         write_document(&self.results(), summary)
     }
 
-    /// What it came to, or has come to so far, and which of its runs are gone.
+    /// Returns the final or current summary, with the removed runs marked.
     pub fn summary(&self) -> Result<Summary> {
         let mut summary = match self.read_results()? {
             Some(summary) => summary,
@@ -406,12 +406,13 @@ impl Night {
             .collect();
     }
 
-    /// `None`: there are none yet.
+    /// Reads `results.json`, or returns `None` if it does not exist yet.
     pub fn read_results(&self) -> Result<Option<Summary>> {
         let path = self.results();
-        match path.exists() {
-            true => read_document(&path).map(Some),
-            false => Ok(None),
+        if path.exists() {
+            read_document(&path).map(Some)
+        } else {
+            Ok(None)
         }
     }
 }

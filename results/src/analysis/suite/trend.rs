@@ -1,8 +1,8 @@
-//! The measures of a suite over its nights, and where their level changed.
+//! Trends of a suite's metrics over its suite runs, and their change points.
 //!
-//! One value a night: the median of the test's planned runs. Seeds that failed before and reruns are left out: they
-//! were chosen for what they do. Change points are those of [`change_points`], held to a level that takes account
-//! of how many series are searched.
+//! Each suite run contributes one value: the median of the test's planned runs. Corpus seeds and reruns are excluded,
+//! because they were selected for failing. The significance level of [`change_points`] is corrected for the number of
+//! series.
 
 use super::summary::{Summary, Tested};
 use crate::analysis::metrics::{Better, Metric};
@@ -14,47 +14,47 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Besides those with thresholds.
-const ALWAYS: [&str; 5] = [
+/// Metrics that always get a trend, in addition to those with thresholds.
+const DEFAULT_METRICS: [&str; 5] = [
     "throughput.ok",
     "latency.p99",
     "outage.longest",
     "rto.first_success_p50",
     "rto.steady_p50",
 ];
-/// Of all series of a suite together.
+/// Significance level for all series of a suite together.
 const ALPHA: f64 = 0.05;
-/// The least p that the search can find.
-const LEAST_P: f64 = 0.001;
-/// A smaller change of level is nothing to tell of, as in a comparison.
-const LEAST_CHANGE: f64 = 0.02;
-const NIGHTS_MOST: usize = 200;
+/// The smallest p-value that the permutation test can produce.
+const MIN_P: f64 = 0.001;
+/// Minimum relative change to report, as in comparisons.
+const MIN_CHANGE: f64 = 0.02;
+const MAX_SUITE_RUNS: usize = 200;
 
-/// A measure of a test over the nights, the oldest first.
+/// One metric of one test over the suite runs, oldest first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trend {
     pub test: String,
     pub metric: &'static Metric,
-    /// Night and value, as far as that is known.
+    /// The name and the value of each suite run.
     pub points: Vec<(String, Reading)>,
     pub changes: Vec<ChangePoint>,
     pub resolution: Resolution,
 }
 
-/// A change of level, told of.
+/// A change point of a trend, as it is reported.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Shift {
     pub test: String,
     pub metric: String,
-    /// The first night of the new level.
+    /// The first suite run at the new level.
     pub night: String,
-    /// Nights since, that one included.
+    /// Number of suite runs at the new level, including the first.
     pub nights: usize,
-    /// Medians of the nights to both sides, in the unit of the metric.
+    /// The median before the change, in the unit of the metric. `after` is the median after it.
     pub before: f64,
     pub after: f64,
-    /// They are at least that: too many recoveries were cut off.
+    /// Whether `before` is only a lower bound, because too many recoveries were censored.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub before_at_least: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -69,21 +69,21 @@ impl Trend {
         self.points.iter().map(|(_, reading)| *reading).collect()
     }
 
-    /// The first night of each stretch between changes, the one after its last, and its median.
+    /// Returns the start index, exclusive end index and median of each segment between change points.
     pub fn stretches(&self) -> Vec<(usize, usize, Reading)> {
         levels(&self.readings(), &self.changes)
     }
 }
 
-/// The trends of the tests of a night, of those measures that it has.
+/// Returns the trends of the tests of a suite run, for the metrics that have at least two values.
 pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
     let mut trends: Vec<Trend> = summary
         .tests
         .iter()
-        .flat_map(|test| of_test(test, history))
+        .flat_map(|test| test_trends(test, history))
         .filter(|trend| trend.points.len() > 1)
         .collect();
-    let alpha = (ALPHA / trends.len().max(1) as f64).max(LEAST_P);
+    let alpha = (ALPHA / trends.len().max(1) as f64).max(MIN_P);
     for trend in &mut trends {
         let values = censored::ranked(&trend.readings());
         trend.changes = change_points(&values, alpha, 1);
@@ -91,24 +91,26 @@ pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
         let mut pairs = levels.windows(2);
         trend.changes.retain(|_| match pairs.next() {
             Some([Reading::Exactly(before), Reading::Exactly(after)]) => {
-                (after - before).abs() >= LEAST_CHANGE * before.abs()
+                (after - before).abs() >= MIN_CHANGE * before.abs()
             }
-            // By how much they differ is not known, only that they do.
+            // With a censored median, the size of the change is unknown, so keep it.
             _ => true,
         });
     }
     trends
 }
 
-fn of_test(test: &Tested, history: &[Run]) -> Vec<Trend> {
+fn test_trends(test: &Tested, history: &[Run]) -> Vec<Trend> {
     let planned = history
         .iter()
         .filter(|run| run.test == test.name && run.because == Because::Planned);
     let nights = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
-    let skipped = nights.len().saturating_sub(NIGHTS_MOST);
+    let skipped = nights.len().saturating_sub(MAX_SUITE_RUNS);
     crate::analysis::metrics::ALL
         .iter()
-        .filter(|metric| test.expect.contains_key(metric.name) || ALWAYS.contains(&metric.name))
+        .filter(|metric| {
+            test.expect.contains_key(metric.name) || DEFAULT_METRICS.contains(&metric.name)
+        })
         .map(|metric| {
             let nights = nights.iter().skip(skipped).filter_map(|(night, runs)| {
                 let readings = runs.iter().filter_map(|run| run.reading(metric.name));
@@ -126,7 +128,7 @@ fn of_test(test: &Tested, history: &[Run]) -> Vec<Trend> {
         .collect()
 }
 
-/// The newest change of each series, what became worse first.
+/// Returns the latest change point of each trend, with regressions first.
 pub fn shifts(trends: &[Trend]) -> Vec<Shift> {
     let mut shifts: Vec<Shift> = trends
         .iter()
@@ -160,20 +162,20 @@ pub fn shifts(trends: &[Trend]) -> Vec<Shift> {
 
 impl std::fmt::Display for Shift {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let said = |value, at_least| {
+        let format_level = |value, at_least| {
             self.resolution
                 .said(Reading::new(value, at_least), &self.metric)
         };
         write!(
             f,
-            "{} of {} became {}: from {} to {}, since night {} ({})",
+            "{} of {} became {}: from {} to {}, since suite run {} ({})",
             self.metric,
             self.test,
             if self.worse { "worse" } else { "better" },
-            said(self.before, self.before_at_least),
-            said(self.after, self.after_at_least),
+            format_level(self.before, self.before_at_least),
+            format_level(self.after, self.after_at_least),
             self.night,
-            crate::amounts::several(self.nights, "night")
+            crate::amounts::several(self.nights, "suite run")
         )
     }
 }
@@ -184,7 +186,7 @@ mod tests {
     use super::*;
     use crate::records::suite::Ended;
 
-    /// Nights of a test whose throughput falls after the first 15.
+    /// Returns the history of a test whose throughput drops after the first 15 suite runs.
     fn history(nights: u32) -> Vec<Run> {
         (0..nights)
             .flat_map(|night| {
@@ -216,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fall_is_found_at_its_night_and_said_to_be_worse() {
+    fn a_drop_is_located_and_reported_as_worse() {
         let trends = found(30);
         let shifts = shifts(&trends);
         assert_eq!(shifts.len(), 1, "{shifts:?}");
@@ -224,15 +226,15 @@ mod tests {
             (shifts[0].night.as_str(), shifts[0].nights),
             ("20260015", 15)
         );
-        let said = shifts[0].to_string();
+        let text = shifts[0].to_string();
         assert!(
-            said.starts_with("throughput.ok of a became worse: from 50"),
-            "{said}"
+            text.starts_with("throughput.ok of a became worse: from 50"),
+            "{text}"
         );
     }
 
     #[test]
-    fn nights_whose_recoveries_were_cut_off_are_the_worse_ones() {
+    fn suite_runs_with_censored_recoveries_count_as_worse() {
         let name = "rto.steady_p50";
         let history: Vec<Run> = (0..30u32)
             .map(|night| {
@@ -241,10 +243,11 @@ mod tests {
                     night: format!("2026{night:04}"),
                     ..run(1, "a", night.into(), Ended::Valid)
                 };
-                // Cut off early, a slow recovery has a short bound.
-                match night < 15 {
-                    true => run.metrics.insert(name.into(), ms),
-                    false => run.at_least.insert(name.into(), ms / 2.0),
+                // A slow recovery that is censored early has a small lower bound.
+                if night < 15 {
+                    run.metrics.insert(name.into(), ms)
+                } else {
+                    run.at_least.insert(name.into(), ms / 2.0)
                 };
                 run
             })
@@ -253,15 +256,15 @@ mod tests {
         let shifts = shifts(&trends(&summary, &history));
         let shift = shifts.iter().find(|shift| shift.metric == name).unwrap();
         assert!(shift.worse && shift.night == "20260015", "{shift:?}");
-        let said = shift.to_string();
+        let text = shift.to_string();
         assert!(
-            said.contains("became worse: from 90") && said.contains("to at least 45"),
-            "{said}"
+            text.contains("became worse: from 90") && text.contains("to at least 45"),
+            "{text}"
         );
     }
 
     #[test]
-    fn seeds_chosen_for_what_they_do_are_left_out() {
+    fn corpus_seeds_are_excluded() {
         let trends = found(3);
         let throughput = trends.iter().find(|t| t.metric.name == "throughput.ok");
         let points = &throughput.unwrap().points;
@@ -270,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn one_night_is_no_trend() {
+    fn a_trend_needs_two_suite_runs() {
         assert!(found(1).is_empty());
     }
 }

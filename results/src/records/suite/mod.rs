@@ -1,4 +1,4 @@
-//! The [lines](record) that are written as a suite goes on, and their [place on disk](store).
+//! The [records](record) that a suite writes, and their [layout on disk](store).
 
 pub mod record;
 pub mod store;
@@ -6,5 +6,5 @@ pub mod store;
 pub use record::{Because, Blame, Ended, Failing, Gate, Plan, Resolution, Run, Smallest, Test};
 pub use store::{Night, SuiteFolder};
 
-#[deprecated(note = "it is called SuiteFolder")]
+#[deprecated(note = "renamed to SuiteFolder")]
 pub type Place = SuiteFolder;

@@ -1,56 +1,56 @@
-//! What a suite records: what it was to run, before anything runs; then one line for each run.
+//! The records of a suite: a plan that is written first, and then one line for each run.
 //!
-//! One execution of a suite is called a night, whenever it happens. `suite.json` is its plan, `suite.jsonl` grows by
-//! a line as each run ends. The same lines of all nights are in `history.jsonl`, and the seeds that failed in
-//! `corpus.jsonl`, both beside the nights.
+//! One execution of a suite is a *suite run*, which field and type names call a "night". `suite.json` holds its plan,
+//! and `suite.jsonl` gets a line as each run finishes. The parent directory has `history.jsonl`, with the same lines
+//! for all suite runs, and `corpus.jsonl`, with the failing seeds.
 
 use crate::records::recorded::Program;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What a night was to run.
+/// The plan of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Plan {
-    /// Of the suite.
+    /// Name of the suite.
     pub name: String,
-    /// Name of the night's folder.
+    /// Name of the suite run's directory.
     pub night: String,
-    /// What the seeds of tests without seeds of their own come from.
+    /// Base seed for the tests without explicit seeds.
     pub seed: u64,
-    /// UTC, RFC 3339.
+    /// Start time in UTC, in RFC 3339 format.
     pub started: String,
-    /// Of shakedown.
+    /// Version of shakedown.
     pub version: String,
-    /// What the servers run, in all tests.
+    /// The server program of all tests.
     pub program: Option<Program>,
-    /// Where it ran: name and value.
+    /// Facts about the machine, as names and values.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machine: Vec<(String, String)>,
-    /// The command that goes on with this night.
+    /// The command that resumes this suite run.
     pub resume: String,
-    /// With a budget of time, what is run is chosen as it goes on.
+    /// The time budget. If it is set, runs are chosen dynamically instead of from the planned seeds.
     pub budget_s: Option<u64>,
-    /// A seed with a violation runs so often again.
+    /// How often a seed that found a violation is rerun.
     pub reruns: u32,
     pub tests: Vec<Test>,
 }
 
-/// One test of the suite, with what it came to after defaults.
+/// One test of the suite, with defaults applied.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Test {
     pub name: String,
     /// Thresholds by metric, as written.
     pub expect: BTreeMap<String, String>,
-    /// Each is one run; with a budget, the first of many.
+    /// The seed of each planned run. With a time budget, more seeds may follow.
     pub seeds: Vec<u64>,
-    /// Seeds that failed before and run first.
+    /// Previously failing seeds, which run first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub corpus: Vec<u64>,
-    /// How long a run is expected to take.
+    /// Expected duration of a run.
     pub takes_s: f64,
-    /// The whole test spec.
+    /// The complete test spec.
     pub spec: serde_json::Value,
 }
 
@@ -59,43 +59,44 @@ pub struct Test {
 #[serde(default)]
 pub struct Run {
     pub night: String,
-    /// Counts from 1 in its night.
+    /// Position within the suite run, starting at 1.
     pub number: u32,
     pub test: String,
     pub seed: u64,
     pub because: Because,
     pub ended: Ended,
-    /// One sentence.
+    /// The reason for the outcome, in one sentence.
     pub reason: String,
-    /// The checks that proved a violation.
+    /// The checks that found a violation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<String>,
     pub gates: Vec<Gate>,
-    /// Every measure that the run has, by its name, in the unit of the metric.
+    /// The exact metrics of the run, by name, each in its own unit.
     pub metrics: BTreeMap<String, f64>,
-    /// Those of which only a bound is known, since recoveries were cut off: they are at least that.
+    /// Lower bounds of the censored metrics.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub at_least: BTreeMap<String, f64>,
-    /// The run's folder, relative to the night's; empty if there is none to judge.
+    /// The run directory, relative to that of the suite run. It is empty if the run produced nothing to check.
     pub run: String,
-    /// The command that runs this again.
+    /// The command that repeats this run.
     pub repeat: String,
-    /// UTC, RFC 3339.
+    /// Start time in UTC, in RFC 3339 format.
     pub started: String,
     pub took_s: f64,
-    /// Whose fault it is that the run did not pass.
+    /// The likely cause, if the run did not pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blame: Option<Blame>,
-    /// What was wrong with the machine meanwhile.
+    /// Problems with the machine during the run.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub trouble: String,
     pub resolution: Resolution,
-    /// A hash of the test's load and faults: measures of runs in which it differs are not comparable. Empty: not known.
+    /// A hash of the test's load and faults, or empty if unknown. Metrics of runs with different hashes are not
+    /// comparable.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub load: String,
 }
 
-/// Where to look first.
+/// The likely cause of a failure, and thus where to look first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Blame {
@@ -104,7 +105,7 @@ pub enum Blame {
     Machine,
 }
 
-/// The shortest times that a run could see. 0: not known.
+/// The shortest times that a run could observe. 0 means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resolution {
@@ -112,32 +113,32 @@ pub struct Resolution {
     pub status_ms: f64,
 }
 
-/// What shrinking made of a run: `shrink/smallest.json` in its folder.
+/// The result of shrinking a run, stored as `shrink/smallest.json` in its directory.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Smallest {
-    /// The size of the run, and of the smallest that failed too, in words.
+    /// Description of the size of the original run. `to` describes the smallest failing one.
     pub from: String,
     pub to: String,
-    /// How often that one failed, of how many runs.
+    /// How many of the `runs` of the smallest spec failed.
     pub failed: u32,
     pub runs: u32,
-    /// Nothing smaller is left to try.
+    /// Whether the search is complete, so that nothing smaller is left to try.
     pub finished: bool,
-    /// The command that runs it.
+    /// The command that runs the smallest spec.
     pub repeat: String,
 }
 
-/// Why a run was made.
+/// The reason why a run was executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Because {
-    /// The suite names it, or its budget had room for it.
+    /// The run was planned, or the time budget had room for it.
     #[default]
     Planned,
-    /// Its seed failed in an earlier night.
+    /// The seed failed in an earlier suite run.
     Corpus,
-    /// A run of the same test and seed had proved a violation: how often does it?
+    /// The same test and seed found a violation, and this run measures how often it reproduces.
     Rerun,
 }
 
@@ -148,36 +149,36 @@ pub enum Ended {
     Invalid,
     #[default]
     Unknown,
-    /// The run could not be made.
+    /// The run could not be executed.
     Broken,
 }
 
-/// How a run stood to one threshold.
+/// The result of evaluating one threshold for one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Gate {
     pub metric: String,
     pub expected: String,
-    /// In the unit of the metric; none: not measured.
+    /// The measured value in the unit of the metric, or `None` if it was not measured.
     pub found: Option<f64>,
-    /// It was at least that: recoveries were cut off.
+    /// Whether `found` is only a lower bound, because recoveries were censored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_least: bool,
     pub passed: bool,
 }
 
-/// A seed that failed: a line of `corpus.jsonl`. The newest line of a test and seed counts.
+/// A failing seed, stored as a line of `corpus.jsonl`. The newest line for a test and seed takes precedence.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Failing {
     pub test: String,
     pub seed: u64,
-    /// The night in which it failed.
+    /// The suite run in which the seed failed.
     pub night: String,
     pub checks: Vec<String>,
     pub reason: String,
-    /// The run's folder, relative to that night's.
+    /// The run directory, relative to that of the suite run.
     pub run: String,
-    /// The whole test spec as it failed.
+    /// The complete spec of the failing test.
     pub spec: serde_json::Value,
 }
 
@@ -188,7 +189,7 @@ impl Run {
 }
 
 impl Failing {
-    /// A run that proved a violation. Its spec comes from the plan.
+    /// Creates the entry for a run that found a violation, taking its spec from the plan.
     pub fn of(run: &Run, plan: &Plan) -> Self {
         let test = plan.tests.iter().find(|test| test.name == run.test);
         let mut spec = test.map_or(serde_json::Value::Null, |test| test.spec.clone());

@@ -1,5 +1,5 @@
-//! Where suites are kept: `<runs>/suites/<suite>/<utc-time>/` for each night, with the runs below it as
-//! `<test>/<utc-time>-<seed>/`. Beside the nights lie `history.jsonl` and `corpus.jsonl`.
+//! The layout of suites on disk. Each suite run ("night") has the directory `<runs>/suites/<suite>/<utc-time>/`, with
+//! its runs in `<test>/<utc-time>-<seed>/`. `history.jsonl` and `corpus.jsonl` are in `<runs>/suites/<suite>/`.
 
 use super::record::{Because, Ended, Failing, Plan, Run};
 use crate::records::campaign::{Campaign, Header};
@@ -11,25 +11,25 @@ use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Name of the folder of all suites in the run store.
+/// Name of the directory that holds all suites in the run store.
 pub const SUITES: &str = "suites";
 pub const RESULTS: &str = "results.json";
 pub const HISTORY: &str = "history.jsonl";
-/// The page over all nights.
+/// Name of the index page of all suite runs.
 pub const INDEX: &str = "index.html";
 pub const CORPUS: &str = "corpus.jsonl";
 
-/// All nights of one suite. While this lives, no other program works on them.
+/// The directory of a suite, with all its suite runs. It is locked against other processes while this value exists.
 pub struct SuiteFolder {
     path: PathBuf,
     _hold: Hold,
 }
 
-/// The folder of one night.
+/// The directory of one suite run.
 pub type Night = Campaign<Plan>;
 
 impl SuiteFolder {
-    /// Opens the suite's folder, making it if it is the first time. `None`: another program works in it.
+    /// Opens the suite's directory, creating it if necessary. Returns `None` if another process has locked it.
     pub fn open(runs: &Path, suite: &str) -> Result<Option<Self>> {
         let path = Self::path_of(runs, suite);
         fs::create_dir_all(&path).map_err(io_error("create", &path))?;
@@ -45,12 +45,12 @@ impl SuiteFolder {
         &self.path
     }
 
-    /// A new night; `time` names it.
+    /// Creates the directory of a new suite run, named after `time`.
     pub fn begin(&self, time: &str) -> Result<Night> {
         Ok(Night::at(&create_new(&self.path, time)?))
     }
 
-    /// The newest night, if it did not finish.
+    /// Returns the newest suite run if it did not finish.
     pub fn unfinished(&self) -> Result<Option<(Night, Plan)>> {
         let mut nights = nights(&self.path)?;
         let Some(path) = nights.pop() else {
@@ -64,14 +64,14 @@ impl SuiteFolder {
         Ok(Some((night, plan)))
     }
 
-    /// The runs of all nights. A night that was killed between its own line and that of the history is made up
-    /// for here.
+    /// Returns the runs of all suite runs. If a crash came between writing a line to `suite.jsonl` and to the history,
+    /// the missing line is appended here.
     pub fn history(&self) -> Result<History> {
         let path = self.path.join(HISTORY);
         let mut runs: Vec<Run> = read_lines(&path)?.items;
         let lines = Lines::open(path)?;
         let mut nights = nights(&self.path)?;
-        // Only the newest can have been cut short since the last time.
+        // Only the newest suite run can have crashed since the last repair.
         if let Some(newest) = nights.pop() {
             for run in Night::at(&newest).lines()? {
                 let known = |other: &Run| (&other.night, other.number) == (&run.night, run.number);
@@ -84,8 +84,8 @@ impl SuiteFolder {
         Ok(History { runs, lines })
     }
 
-    /// The seeds that failed, the one that failed last first. What the newest night did not come to write is made
-    /// up for here.
+    /// Returns the failing seeds, most recent first. Entries that the newest suite run did not get to write are
+    /// appended here.
     pub fn corpus(&self, history: &History) -> Result<Corpus> {
         let path = self.path.join(CORPUS);
         let mut all: Vec<Failing> = read_lines(&path)?.items;
@@ -113,20 +113,20 @@ impl SuiteFolder {
     }
 }
 
-/// What a suite's folder tells without working in it: the seeds that failed, and the runs of all nights.
-pub fn peek(place: &Path) -> Result<(Vec<Failing>, Vec<Run>)> {
-    let failing = read_lines(&place.join(CORPUS))?.items;
-    let runs = read_lines(&place.join(HISTORY))?.items;
+/// Reads the failing seeds and the history of a suite without locking or modifying its directory.
+pub fn peek(suite_dir: &Path) -> Result<(Vec<Failing>, Vec<Run>)> {
+    let failing = read_lines(&suite_dir.join(CORPUS))?.items;
+    let runs = read_lines(&suite_dir.join(HISTORY))?.items;
     Ok((newest_first(failing), runs))
 }
 
-/// The newest line of each seed of each test.
+/// Returns the newest line for each test and seed, newest first.
 fn newest_first(lines: Vec<Failing>) -> Vec<Failing> {
     let seed = |line: &Failing| (line.test.clone(), line.seed);
     lines.into_iter().rev().unique_by(seed).collect()
 }
 
-/// The runs of all nights of a suite.
+/// The runs of all suite runs of one suite.
 pub struct History {
     pub runs: Vec<Run>,
     lines: Lines<Run>,
@@ -140,7 +140,7 @@ impl History {
     }
 }
 
-/// The seeds that failed.
+/// The seeds that have failed.
 pub struct Corpus {
     pub failing: Vec<Failing>,
     lines: Lines<Failing>,
@@ -162,12 +162,12 @@ impl Header for Plan {
 }
 
 impl Night {
-    #[deprecated(note = "it is called settle")]
+    #[deprecated(note = "renamed to settle")]
     pub fn write_plan(&self, plan: &Plan) -> Result<()> {
         self.settle(plan)
     }
 
-    #[deprecated(note = "it is called header")]
+    #[deprecated(note = "renamed to header")]
     pub fn read_plan(&self) -> Result<Plan> {
         self.header()
     }
@@ -177,12 +177,12 @@ impl Night {
         Lines::open(self.path().join(RUNS))
     }
 
-    #[deprecated(note = "it is called lines")]
+    #[deprecated(note = "renamed to lines")]
     pub fn read_runs(&self) -> Result<Vec<Run>> {
         self.lines()
     }
 
-    /// Its folder's name.
+    /// Returns the name of the suite run's directory.
     pub fn name(&self) -> String {
         let name = self.path().file_name().unwrap_or_default();
         name.to_string_lossy().into_owned()
@@ -192,7 +192,7 @@ impl Night {
         self.path().join(RESULTS)
     }
 
-    /// Whether all that was to run has run, as its results say.
+    /// Returns whether the stored results mark the suite run as finished.
     fn is_finished(&self) -> Result<bool> {
         #[derive(Deserialize)]
         struct Results {
@@ -204,14 +204,14 @@ impl Night {
     }
 }
 
-/// Folders that hold the plan of a night, the oldest first.
-pub fn nights(place: &Path) -> Result<Vec<PathBuf>> {
+/// Returns the directories of a suite's suite runs, oldest first.
+pub fn nights(suite_dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    if !place.exists() {
+    if !suite_dir.exists() {
         return Ok(found);
     }
-    for entry in fs::read_dir(place).map_err(io_error("read", place))? {
-        let entry = entry.map_err(io_error("read", place))?;
+    for entry in fs::read_dir(suite_dir).map_err(io_error("read", suite_dir))? {
+        let entry = entry.map_err(io_error("read", suite_dir))?;
         let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
         if is_folder && Night::is_one(&entry.path()) {
             found.push(entry.path());
@@ -233,48 +233,48 @@ mod tests {
         }
     }
 
-    fn place(root: &Path) -> SuiteFolder {
+    fn suite_dir(root: &Path) -> SuiteFolder {
         SuiteFolder::open(root, "nightly")
             .unwrap()
-            .expect("nobody else")
+            .expect("the suite is not locked")
     }
 
     #[test]
-    fn a_suite_is_worked_on_by_one_program_at_a_time() {
+    fn a_suite_is_locked_by_one_process_at_a_time() {
         let root = tempfile::tempdir().unwrap();
-        let first = place(root.path());
+        let first = suite_dir(root.path());
         assert!(SuiteFolder::open(root.path(), "nightly").unwrap().is_none());
         drop(first);
         assert!(SuiteFolder::open(root.path(), "nightly").unwrap().is_some());
     }
 
     #[test]
-    fn a_line_that_the_history_lacks_is_made_up_for() {
+    fn a_line_missing_from_the_history_is_restored() {
         let root = tempfile::tempdir().unwrap();
-        let place = place(root.path());
-        let night = place.begin("n").unwrap();
+        let suite_dir = suite_dir(root.path());
+        let night = suite_dir.begin("n").unwrap();
         night.settle(&Plan::default()).unwrap();
-        place.history().unwrap().append(&run(1)).unwrap();
+        suite_dir.history().unwrap().append(&run(1)).unwrap();
         night.append(&run(1)).unwrap();
         night.append(&run(2)).unwrap();
-        assert_eq!(place.history().unwrap().runs, [run(1), run(2)]);
-        // And only once.
-        assert_eq!(place.history().unwrap().runs.len(), 2);
+        assert_eq!(suite_dir.history().unwrap().runs, [run(1), run(2)]);
+        // The line is appended only once.
+        assert_eq!(suite_dir.history().unwrap().runs.len(), 2);
     }
 
     #[test]
-    fn two_nights_in_one_second_have_a_folder_each() {
+    fn two_suite_runs_in_one_second_get_separate_directories() {
         let root = tempfile::tempdir().unwrap();
-        let place = place(root.path());
-        let names = [place.begin("t"), place.begin("t")].map(|night| night.unwrap().name());
+        let suite_dir = suite_dir(root.path());
+        let names = [suite_dir.begin("t"), suite_dir.begin("t")].map(|night| night.unwrap().name());
         assert_eq!(names, ["t", "t.2"]);
     }
 
     #[test]
     fn the_seed_that_failed_last_comes_first() {
         let root = tempfile::tempdir().unwrap();
-        let place = place(root.path());
-        let corpus = place.corpus(&place.history().unwrap()).unwrap();
+        let suite_dir = suite_dir(root.path());
+        let corpus = suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
         for seed in [1, 2, 1] {
             let failing = Failing {
                 seed,
@@ -282,16 +282,19 @@ mod tests {
             };
             corpus.append(&failing).unwrap();
         }
-        let failing = place.corpus(&place.history().unwrap()).unwrap().failing;
+        let failing = suite_dir
+            .corpus(&suite_dir.history().unwrap())
+            .unwrap()
+            .failing;
         let seeds: Vec<u64> = failing.iter().map(|failing| failing.seed).collect();
         assert_eq!(seeds, [1, 2]);
     }
 
     #[test]
-    fn a_violation_that_the_corpus_lacks_is_made_up_for() {
+    fn a_violation_missing_from_the_corpus_is_restored() {
         let root = tempfile::tempdir().unwrap();
-        let place = place(root.path());
-        let night = place.begin("n").unwrap();
+        let suite_dir = suite_dir(root.path());
+        let night = suite_dir.begin("n").unwrap();
         night.settle(&Plan::default()).unwrap();
         let invalid = Run {
             ended: Ended::Invalid,
@@ -300,9 +303,9 @@ mod tests {
         };
         night.append(&invalid).unwrap();
         for _ in 0..2 {
-            let corpus = place.corpus(&place.history().unwrap()).unwrap();
+            let corpus = suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
             assert_eq!(corpus.failing.len(), 1);
         }
-        assert_eq!(peek(place.path()).unwrap().0[0].seed, 5);
+        assert_eq!(peek(suite_dir.path()).unwrap().0[0].seed, 5);
     }
 }

@@ -1,8 +1,8 @@
-//! All that is said of a comparison. What changed comes first.
+//! Builds the report of a comparison, with the changes first.
 
 use super::headline;
 use crate::amounts::{or_else, ranged};
-use crate::analysis::metrics::{Unit, reading, value};
+use crate::analysis::metrics::{Unit, probe_latency_note, reading, value};
 use crate::analysis::statistics::Interval;
 use crate::analysis::statistics::family::Design;
 use crate::compare::environments::Environments;
@@ -13,8 +13,8 @@ use crate::report::document::{
 use crate::report::plots::{changes, overlay};
 use itertools::Itertools;
 
-const HOW_TO_READ: &str = "The figures of each side are typical of its runs. The true difference lies in the range in \
-    brackets with 99 % confidence.";
+const HOW_TO_READ: &str = "Each side shows a typical value of its runs. The range in parentheses is the 99 % confidence \
+    interval of the difference.";
 
 pub fn document(comparison: &Comparison) -> Document {
     let groups = comparison
@@ -32,7 +32,7 @@ pub fn document(comparison: &Comparison) -> Document {
         .more_all(headline::settings(comparison))
         .more(method(comparison));
     let sections = groups.chain([conditions]);
-    // Comparisons of earlier versions have only the counts.
+    // Comparisons by older versions have no sentence, only the counts.
     let sentence = or_else(&comparison.sentence, &comparison.sentence());
     let facts = Facts::default()
         .with("base", code(&comparison.base))
@@ -50,7 +50,7 @@ pub fn document(comparison: &Comparison) -> Document {
 
 fn section(comparison: &Comparison, group: &Group) -> Section {
     let mut rows: Vec<&Row> = group.rows.iter().collect();
-    // Stable: within a verdict the order is that of the catalogue.
+    // The sort is stable, so rows with the same verdict stay in the order of `metrics::ALL`.
     rows.sort_by_key(|row| row.verdict);
     let side = |row: &Row, summary: &Option<Summary>| {
         summary
@@ -70,7 +70,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         .text("verdict", |row| verdict(row, group))
         .faint(|row| row.verdict == Verdict::NotComparable)
         .wide(true)
-        .text("what it is", |row| row.metric().map(|metric| metric.help));
+        .text("description", |row| row.metric().map(|metric| metric.help));
     let every = Rows::of(&group.rows)
         .text("metric", name)
         .text("base", |row| values(row, &row.base))
@@ -82,22 +82,25 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
             Block::List(runs.paths.iter().map(code).collect()),
         ]
     });
-    let title = or_else(&group.name, "Measures");
+    let title = or_else(&group.name, "Metrics");
     let picture = changes(group)
         .into_iter()
         .map(|picture| Block::Picture(picture, false));
-    let details = Vec::from_iter([table.into()].into_iter().chain(picture));
-    let is_judged = group.not_comparable.is_none();
+    let note = probe_latency_note(group.rows.iter().map(|row| row.metric.as_str()));
+    let details = std::iter::once(Block::from(table)).chain(note.map(Block::from));
+    let details = Vec::from_iter(details.chain(picture));
+    let is_comparable = group.not_comparable.is_none();
     Section::new("", title)
-        .say_all(is_judged.then(|| headline::table(comparison, group)))
-        .more_all(is_judged.then(|| explained(HOW_TO_READ)))
+        .say_all(is_comparable.then(|| headline::table(comparison, group)))
+        .more_all(is_comparable.then(|| explained(HOW_TO_READ)))
         .say(Block::List(texts(about(group))))
-        .say_all(match is_judged {
-            true => vec![Block::folded(
-                format!("All {} measures: {}", group.rows.len(), group.tally()),
+        .say_all(if is_comparable {
+            vec![Block::folded(
+                format!("All {} metrics: {}", group.rows.len(), group.tally()),
                 details,
-            )],
-            false => details,
+            )]
+        } else {
+            details
         })
         .pictures(group.overlays.iter().map(overlay), false)
         .more(Block::folded(
@@ -106,15 +109,17 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         ))
 }
 
-/// With a sign, so that it does not rest on colour alone. What holds of all rows is said once, above them.
+/// Formats a verdict with a symbol, so that it does not depend on color. A reason that applies to all rows is omitted
+/// here.
 fn verdict(row: &Row, group: &Group) -> Text {
     match row.verdict {
         Verdict::Regressed => bad("▼ regressed"),
         Verdict::Improved => good("▲ improved"),
         Verdict::WithinNoise if row.change.is_some_and(Change::excludes_zero) => {
-            match row.change.is_some_and(Change::matters) {
-                true => "not certain: among so many measures this may be chance".into(),
-                false => "too small to matter".into(),
+            if row.change.is_some_and(Change::matters) {
+                "not significant after correcting for the number of metrics".into()
+            } else {
+                "too small to matter".into()
             }
         }
         verdict if row.reason.is_empty() || group.not_comparable.is_some() => {
@@ -124,7 +129,7 @@ fn verdict(row: &Row, group: &Group) -> Text {
     }
 }
 
-/// What is known of a group besides its rows.
+/// Returns the lines that describe a group as a whole.
 fn about(group: &Group) -> Vec<String> {
     let mut lines = Vec::new();
     lines.push(format!(
@@ -133,14 +138,14 @@ fn about(group: &Group) -> Vec<String> {
         group.new.paths.len(),
         match group.design {
             Design::Free => "",
-            Design::Paired => ", in pairs of one seed, which fixes requests and faults",
+            Design::Paired => ", paired by seed, which fixes requests and faults",
         },
         verdicts(group)
     ));
-    // Two systems have other programs, and each has a version that the other lacks.
-    let of_systems = group.subject.iter().any(|one| one.name == "system");
+    // Different systems always have different programs, and each reports only its own version.
+    let systems_differ = group.subject.iter().any(|one| one.name == "system");
     for difference in &group.subject {
-        if of_systems
+        if systems_differ
             && (difference.name == "program" || difference.name.starts_with("version of "))
         {
             let own = [&difference.base, &difference.new]
@@ -177,11 +182,11 @@ fn verdicts(group: &Group) -> String {
         (group.new.unknown, "new unknown"),
     ];
     let seen = counts.iter().filter(|(count, _)| *count > 0);
-    let said = seen.map(|(n, what)| format!("{n} of {what}")).join(", ");
-    or_else(said, "all passed the correctness checks")
+    let listed = seen.map(|(n, what)| format!("{n} of {what}")).join(", ");
+    or_else(listed, "all passed the correctness checks")
 }
 
-/// The change with its interval, or a dash.
+/// Formats the change with its interval, or a dash if it is unknown.
 fn change(row: &Row) -> String {
     let ends = |interval: Option<Interval>| interval.map(|one| (one.low, one.high));
     match row.change {
@@ -215,13 +220,13 @@ fn signed(amount: f64, unit: Unit) -> String {
 }
 
 fn method(comparison: &Comparison) -> Block {
-    let said = format!(
-        "A side is called better only if the difference is at least 2 % and too large for chance. To find out, the runs are \
-         reassigned to the two sides in many ways: two equal sides would show such a difference, in any measure at all, in at \
-         most {:.0} of 100 comparisons. The table of all measures has medians. There the range of a change is that of this measure alone, with \
-         95 % confidence; so one in twenty of them misses zero by chance. Within noise means not shown to differ, which is less \
-         than shown to be equal. ≥ marks a recovery that had not ended when the next fault came.",
+    let text = format!(
+        "A side counts as better only if the difference is at least 2 % and statistically significant in a permutation test: \
+        two equal sides would show such a difference, in any metric, in at most {:.0} of 100 comparisons. The table of all \
+        metrics shows medians. Its ranges are uncorrected 95 % confidence intervals, so one in twenty excludes zero by \
+        chance. Within noise means that no difference was shown, not that the sides are equal. ≥ marks a lower bound, for a \
+        recovery that had not ended when the next fault started.",
         comparison.alpha * 100.0
     );
-    Block::folded("How this is judged", vec![explained(said)])
+    Block::folded("Method", vec![explained(text)])
 }

@@ -1,4 +1,5 @@
-//! The top of a comparison, for a reader who knows nothing of this tool: five measures in words, and the conditions.
+//! The top of a comparison report, for readers who do not know this tool: five metrics in plain words, and the test
+//! conditions.
 
 use crate::analysis::metrics::{reading, value};
 use crate::compare::headline::{self, Headline, better};
@@ -17,7 +18,7 @@ pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
     };
     Rows::of(headline::of(group))
         .stacked()
-        .text("measure", |(headline, _)| headline.title)
+        .text("metric", |(headline, _)| headline.title)
         .text("result", |(headline, row)| {
             result(comparison, headline, row, &names)
         })
@@ -56,7 +57,7 @@ fn result(comparison: &Comparison, headline: &Headline, row: &Row, names: &[Stri
 }
 
 pub(super) fn conditions(comparison: &Comparison) -> Facts {
-    let said = |parts: &[(&str, &str, &str)]| {
+    let describe = |parts: &[(&str, &str, &str)]| {
         let known = parts.iter().filter_map(|(before, name, after)| {
             Some(format!(
                 "{before}{}{after}",
@@ -68,28 +69,28 @@ pub(super) fn conditions(comparison: &Comparison) -> Facts {
     Facts::default()
         .with_any(
             "cluster",
-            said(&[
+            describe(&[
                 ("", "nodes", " nodes"),
                 ("environment ", "host: environment", ""),
             ]),
         )
         .with_any(
             "machine",
-            said(&[("", "host: cores", " cores"), ("", "host: processor", "")]),
+            describe(&[("", "host: cores", " cores"), ("", "host: processor", "")]),
         )
         .with_any(
             "load",
-            said(&[
-                ("", "rate", " requests a second"),
+            describe(&[
+                ("", "rate", " requests per second"),
                 ("", "clients", " clients"),
-                ("", "time", " a run"),
+                ("", "time", " per run"),
                 ("workloads ", "workloads", ""),
             ]),
         )
-        .with_any("faults", said(&[("", "faults", "")]))
+        .with_any("faults", describe(&[("", "faults", "")]))
         .with_any(
             "recovery",
-            said(&[(
+            describe(&[(
                 "from the fault to the first successful request, measured in steps of ",
                 "probe_every",
                 "",
@@ -97,13 +98,13 @@ pub(super) fn conditions(comparison: &Comparison) -> Facts {
         )
 }
 
-/// All settings of both sides, where they are known.
+/// Returns all settings of both sides, if they are known.
 pub(super) fn settings(comparison: &Comparison) -> Option<Block> {
     let mut known = Vec::from_iter(comparison.conditions.clone());
     known.retain(|(name, _)| name.starts_with("settings of "));
     (!known.is_empty()).then(|| {
         Block::folded(
-            "What the servers ran with",
+            "Server settings",
             vec![Facts::default().with_all(&known).into()],
         )
     })

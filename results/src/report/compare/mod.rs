@@ -1,4 +1,4 @@
-//! How a comparison is said.
+//! Reports of comparisons.
 
 mod document;
 mod headline;
@@ -6,14 +6,14 @@ mod headline;
 use crate::compare::Comparison;
 pub use document::document;
 
-/// A comparison as a page.
+/// Renders a comparison as an HTML page.
 pub mod page {
     pub fn render(comparison: &super::Comparison) -> String {
         super::document(comparison).html()
     }
 }
 
-/// A comparison on the terminal, and as Markdown.
+/// Renders a comparison for a terminal or as Markdown.
 pub mod text {
     pub fn table(comparison: &super::Comparison) -> String {
         super::document(comparison).terminal(false)

@@ -7,7 +7,7 @@ use crate::compare::*;
 use crate::{Recorded, measure};
 use std::collections::BTreeMap;
 
-/// A run whose write path is so much slower, on a machine with some noise.
+/// Simulates a run on a noisy machine, with a write path that is slower by this factor.
 fn run(random: &mut Random, slower: f64) -> Entry {
     let mut results = measure(&Recorded::default());
     results.run.name = "test".into();
@@ -60,11 +60,11 @@ fn side(random: &mut Random, runs: usize, slower: f64) -> Side {
 fn verdict_of(comparison: &Comparison, metric: &str) -> Verdict {
     let rows = &comparison.groups[0].rows;
     let row = rows.iter().find(|row| row.metric == metric);
-    row.expect("the measure is compared").verdict
+    row.expect("the metric is compared").verdict
 }
 
 #[test]
-fn two_sets_of_one_build_are_within_noise_in_every_measure_in_19_of_20_tries() {
+fn two_sets_of_one_build_are_within_noise_in_every_metric_in_19_of_20_tries() {
     let mut random = Random::new(21);
     let quiet = (0..100).filter(|_| {
         let comparison = compare(
@@ -76,7 +76,7 @@ fn two_sets_of_one_build_are_within_noise_in_every_measure_in_19_of_20_tries() {
         tally.within_noise == comparison.groups[0].rows.len()
     });
     let quiet = quiet.count();
-    // At a true rate of 95 %, fewer than 90 come up once in 100 seeds.
+    // At a true rate of 95 %, about one seed in 100 gives fewer than 90.
     assert!(quiet >= 90, "{quiet} of 100");
 }
 
@@ -109,10 +109,27 @@ fn runs_of_the_same_seeds_are_compared_in_pairs() {
     let (base, mut new) = (seeded(7), seeded(7));
     new.runs.reverse();
     assert_eq!(design(compare(&base, &new, false)), Design::Paired);
-    // Five pairs can't tell, five and five runs can.
+    // Five pairs cannot reach significance, but five unpaired runs per side can.
     assert_eq!(design(compare(&seeded(5), &seeded(5), false)), Design::Free);
     new.runs[0].results.seed = 100;
     assert_eq!(design(compare(&base, &new, false)), Design::Free);
+}
+
+#[test]
+fn probe_latency_is_explained_in_every_format() {
+    let mut random = Random::new(34);
+    // With one run per side the table is shown directly, and with five it is folded.
+    for runs in [1, 5] {
+        let base = side(&mut random, runs, 1.0);
+        let comparison = compare(&base, &side(&mut random, runs, 1.0), false);
+        for output in [
+            text::table(&comparison),
+            text::markdown(&comparison),
+            page::render(&comparison),
+        ] {
+            assert!(output.contains("is measured by probes"), "{output}");
+        }
+    }
 }
 
 #[test]
@@ -141,7 +158,7 @@ fn single_runs_are_too_few_and_the_reason_says_how_many_are_enough() {
     let group = &comparison.groups[0];
     assert_eq!(
         group.not_comparable.as_deref(),
-        Some("too few repeats: 1 and 1; 4 and 4 can tell")
+        Some("too few repeats: 1 and 1; at least 4 per side are needed")
     );
     let tally = comparison.tally();
     assert_eq!(tally.not_comparable, group.rows.len());
@@ -167,17 +184,17 @@ fn another_host_is_never_comparable_another_load_only_if_intended() {
     assert_eq!(refused.as_deref(), Some("different host: cores 2 and 64"));
 }
 
-/// The same runs, as they might have gone by ssh on hosts of their own.
-fn elsewhere(runs: &Side, new_boot: &str) -> Side {
+/// Returns the same runs as if they had run on separate hosts over ssh.
+fn over_ssh(runs: &Side, new_boot: &str) -> Side {
     let mut new = runs.clone();
     for run in &mut new.runs {
-        let mut told = |name: &str, value: &str| {
+        let mut record = |name: &str, value: &str| {
             run.circumstances
                 .insert(format!("host: {name}"), value.into());
         };
-        told("environment", "ssh");
-        told("n1", "a: 2 cores");
-        told("boots", new_boot);
+        record("environment", "ssh");
+        record("n1", "a: 2 cores");
+        record("boots", new_boot);
         let writes = run.results.latency.probes.get_mut("write").unwrap();
         writes.p50_ms *= 3.0;
     }
@@ -199,9 +216,9 @@ fn on_netns(runs: usize) -> Side {
 }
 
 #[test]
-fn where_only_the_environment_differs_the_rows_are_what_it_costs() {
+fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     let base = on_netns(6);
-    let comparison = compare(&base, &elsewhere(&base, "boot-1"), false);
+    let comparison = compare(&base, &over_ssh(&base, "boot-1"), false);
     let group = &comparison.groups[0];
     assert_eq!(group.not_comparable, None);
     assert_eq!(
@@ -210,10 +227,13 @@ fn where_only_the_environment_differs_the_rows_are_what_it_costs() {
     );
     assert_eq!(verdict_of(&comparison, "latency.p50"), Verdict::WithinNoise);
     let [environment] = &group.subject[..] else {
-        panic!("of one machine nothing else is told: {:?}", group.subject);
+        panic!(
+            "on one machine, only the environment differs: {:?}",
+            group.subject
+        );
     };
-    let told = (&*environment.name, &*environment.base, &*environment.new);
-    assert_eq!(told, ("environment", "netns", "ssh"));
+    let record = (&*environment.name, &*environment.base, &*environment.new);
+    assert_eq!(record, ("environment", "netns", "ssh"));
     let text = text::table(&comparison);
     assert!(
         text.contains("compared: environment netns and ssh"),
@@ -221,7 +241,7 @@ fn where_only_the_environment_differs_the_rows_are_what_it_costs() {
     );
     assert!(text.contains("ran on one machine"), "{text}");
 
-    let other = compare(&base, &elsewhere(&base, "boot-1 boot-2"), false);
+    let other = compare(&base, &over_ssh(&base, "boot-1 boot-2"), false);
     let names = other.groups[0].subject.iter().map(|found| &*found.name);
     assert_eq!(Vec::from_iter(names), ["environment", "n1"]);
     assert_eq!(other.groups[0].subject[1].base, "the controller's machine");
@@ -229,9 +249,9 @@ fn where_only_the_environment_differs_the_rows_are_what_it_costs() {
 }
 
 #[test]
-fn of_one_run_in_each_environment_the_differences_are_shown_and_not_judged() {
+fn one_run_per_environment_shows_differences_without_a_verdict() {
     let base = on_netns(1);
-    let comparison = compare(&base, &elsewhere(&base, "boot-1"), false);
+    let comparison = compare(&base, &over_ssh(&base, "boot-1"), false);
     let mut rows = comparison.groups[0].rows.iter();
     let row = rows.find(|row| row.metric == "latency.write_p50").unwrap();
     assert_eq!(row.verdict, Verdict::NotJudged);
@@ -241,17 +261,17 @@ fn of_one_run_in_each_environment_the_differences_are_shown_and_not_judged() {
     assert!((value - 2.0).abs() < 1e-9, "{value}");
     let text = text::table(&comparison);
     assert!(
-        text.contains("not judged: too few repeats: 1 and 1"),
+        text.contains("inconclusive: too few repeats: 1 and 1"),
         "{text}"
     );
     assert!(!text.contains("not comparable"), "{text}");
-    assert!(page::render(&comparison).contains("not judged"));
+    assert!(page::render(&comparison).contains("inconclusive"));
 }
 
 #[test]
 fn another_environment_with_another_store_or_other_seeds_is_refused() {
     let base = on_netns(6);
-    let mut new = elsewhere(&base, "boot-1");
+    let mut new = over_ssh(&base, "boot-1");
     for run in &mut new.runs {
         run.subject.insert("program".into(), "another".into());
         run.results.seed += 100;
@@ -273,7 +293,7 @@ fn another_environment_with_another_store_or_other_seeds_is_refused() {
 }
 
 #[test]
-fn cells_are_compared_with_their_like() {
+fn cells_are_matched_by_their_settings() {
     let mut random = Random::new(26);
     let mut sweep = |settings: &[&str]| {
         let mut all = side(&mut random, 4 * settings.len(), 1.0);
@@ -296,7 +316,7 @@ fn cells_are_compared_with_their_like() {
 }
 
 #[test]
-fn a_measure_that_one_side_lacks_is_named_so() {
+fn a_metric_that_one_side_lacks_is_not_comparable() {
     let mut random = Random::new(27);
     let base = side(&mut random, 5, 1.0);
     let mut new = side(&mut random, 5, 1.0);
@@ -307,11 +327,11 @@ fn a_measure_that_one_side_lacks_is_named_so() {
     let mut rows = comparison.groups[0].rows.iter();
     let row = rows.find(|row| row.metric == "rpo.lost").unwrap();
     assert_eq!(row.verdict, Verdict::NotComparable);
-    assert_eq!(row.reason, "the new runs do not have it");
+    assert_eq!(row.reason, "not measured in the new runs");
 }
 
 #[test]
-fn all_forms_say_the_same_and_escape_what_they_show() {
+fn all_formats_agree_and_escape_their_content() {
     let mut random = Random::new(28);
     let mut base = side(&mut random, 5, 1.0);
     base.label = "<b>|x".into();
@@ -326,18 +346,18 @@ fn all_forms_say_the_same_and_escape_what_they_show() {
     assert!(page.contains("regressed") && page.contains("&lt;b&gt;|x"));
     assert!(!page.contains("<b>|x") && !page.contains("http://") && !page.contains("https://"));
     let json = serde_json::to_string(&comparison).unwrap();
-    // Digits of floating point may end otherwise when they are read again; verdicts may not.
+    // The last digits of a float may change in a JSON round trip, but verdicts must not.
     let read: Comparison = serde_json::from_str(&json).unwrap();
     assert_eq!(read.sentence(), comparison.sentence());
 }
 
 #[test]
-fn recoveries_that_were_cut_off_make_the_new_side_worse_and_not_better() {
+fn censored_recoveries_make_the_new_side_worse_not_better() {
     let mut random = Random::new(30);
     let base = side(&mut random, 6, 1.0);
     let mut new = side(&mut random, 6, 1.0);
     for run in &mut new.runs {
-        // Only the fastest recovery ended; the others were cut off after 2 s.
+        // Only the fastest recovery completed. The others were censored after 2 s.
         let readings = [
             Reading::Exactly(90.0),
             Reading::AtLeast(2_000.0),
@@ -352,18 +372,18 @@ fn recoveries_that_were_cut_off_make_the_new_side_worse_and_not_better() {
     );
     let mut rows = comparison.groups[0].rows.iter();
     let row = rows.find(|row| row.metric == "rto.steady_p95").unwrap();
-    assert_eq!(row.change, None, "by how much is not known");
+    assert_eq!(row.change, None, "the size of the change is unknown");
     let worse = row.new.as_ref().unwrap();
     assert!(worse.at_least && worse.median == 2_000.0 && worse.bounds.len() == 6);
     assert!(text::table(&comparison).contains("≥ 2.00 s"));
     assert!(page::render(&comparison).contains("≥ 2.00 s"));
-    // The other way round, the base is the worse one.
+    // With the sides swapped, the result is an improvement.
     let back = compare(&new, &base, false);
     assert_eq!(verdict_of(&back, "rto.steady_p95"), Verdict::Improved);
 }
 
-/// Eight pairs, judged as those made in turns are.
-fn in_turns(random: &mut Random, recovery: f64) -> Comparison {
+/// Compares eight pairs in the same way as an interleaved comparison.
+fn interleaved(random: &mut Random, recovery: f64) -> Comparison {
     let [base, new] = [("one", 1.0), ("other", recovery)].map(|(system, times)| {
         let mut side = side(random, 8, 1.0);
         for (seed, run) in side.runs.iter_mut().enumerate() {
@@ -378,8 +398,8 @@ fn in_turns(random: &mut Random, recovery: f64) -> Comparison {
 }
 
 #[test]
-fn the_top_says_who_recovers_sooner_with_an_interval_and_without_jargon() {
-    let comparison = in_turns(&mut Random::new(32), 0.1);
+fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
+    let comparison = interleaved(&mut Random::new(32), 0.1);
     assert!(
         comparison
             .sentence
@@ -406,16 +426,16 @@ fn the_top_says_who_recovers_sooner_with_an_interval_and_without_jargon() {
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_equal_sides_in_turns_seldom_differ_and_no_interval_without_zero_is_called_noise() {
+fn slow_equal_interleaved_sides_rarely_differ_and_no_interval_excluding_zero_is_called_noise() {
     let mut random = Random::new(33);
     let (mut alarms, mut doubts) = (0, 0);
     for _ in 0..100 {
-        let comparison = in_turns(&mut random, 1.0);
+        let comparison = interleaved(&mut random, 1.0);
         alarms += u32::from(!comparison.sentence.starts_with("No difference"));
-        let said = text::table(&comparison);
+        let table_text = text::table(&comparison);
         let rows = comparison.groups[0].rows.iter();
         for row in rows.filter(|row| row.change.is_some_and(Change::excludes_zero)) {
-            let line = said
+            let line = table_text
                 .lines()
                 .find(|line| line.split_whitespace().next() == Some(&row.metric))
                 .unwrap();

@@ -1,14 +1,14 @@
-//! Documents as Markdown, for a merge request, a wiki or the summary of a build.
+//! Renders documents as Markdown, for a merge request, a wiki or a CI job summary.
 
+use super::spans::{Look, Span, Text, strong};
 use super::table::titles;
-use super::words::{Look, Piece, Text, strong};
 use super::{Block, Card, Document, Facts, Folded, Table};
 use std::fmt::Write;
 use text::shown::{capital, markdown as escaped, markdown_code, xml};
 
-/// Of a longer list or table so much is shown: a build's summary takes 1 MiB for all steps together.
-const MOST: usize = 50;
-const VERBATIM_MOST: usize = 4_000;
+/// Maximum number of items of a list or table to show. A CI job summary is limited to 1 MiB for all steps together.
+const MAX_ITEMS: usize = 50;
+const MAX_VERBATIM_CHARS: usize = 4_000;
 
 impl Document {
     pub fn markdown(&self) -> String {
@@ -24,11 +24,11 @@ impl Document {
         let facts = self.all_facts();
         text += &pairs(&facts);
         for (what, command) in &self.commands {
-            text += &run(what, command);
+            text += &render_command(what, command);
         }
         for section in &self.sections {
             let blocks = section.blocks.iter().map(|(_, block)| block);
-            let body = all(blocks);
+            let body = render_blocks(blocks);
             if !body.trim().is_empty() {
                 text += &format!("\n### {}\n{body}", escaped(&section.title));
             }
@@ -40,19 +40,19 @@ impl Document {
     }
 }
 
-/// Of many cards and folded details, the first.
-fn all<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
+/// Renders blocks, limiting the number of cards and folded details.
+fn render_blocks<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
     let mut text = String::new();
     let (mut many, mut left) = (0, 0);
     for block in blocks {
         if matches!(block, Block::Card(_) | Block::Folded(_)) {
             many += 1;
-            if many > MOST {
+            if many > MAX_ITEMS {
                 left += 1;
                 continue;
             }
         }
-        text += &written(block);
+        text += &render_block(block);
     }
     if left > 0 {
         // Only an empty line ends the HTML block of folded details.
@@ -61,12 +61,12 @@ fn all<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
     text + &more(left)
 }
 
-fn written(block: &Block) -> String {
+fn render_block(block: &Block) -> String {
     match block {
         Block::Says(text) | Block::Explains(text) => paragraph(text),
         Block::Heading(title) => format!("\n#### {}\n", escaped(title)),
         Block::Facts(facts) => pairs(facts),
-        Block::Command(what, command) => run(what, command),
+        Block::Command(what, command) => render_command(what, command),
         Block::List(items) => list(items.iter().map(line)),
         Block::Table(table) => table.markdown(),
         Block::Terms(terms) => list(
@@ -79,18 +79,18 @@ fn written(block: &Block) -> String {
         Block::Folded(Folded {
             summary, blocks, ..
         }) => {
-            let body = all(blocks.iter());
+            let body = render_blocks(blocks.iter());
             format!(
                 "\n<details><summary>{}</summary>\n{body}\n</details>\n",
                 html(summary)
             )
         }
-        Block::Card(card) => judged(card),
+        Block::Card(card) => render_card(card),
         Block::Picture(..) => String::new(),
     }
 }
 
-fn judged(card: &Card) -> String {
+fn render_card(card: &Card) -> String {
     let (tone, verdict) = &card.verdict;
     let mut text = format!(
         "\n{} {}, {verdict}: {}\n",
@@ -101,7 +101,7 @@ fn judged(card: &Card) -> String {
     if let Some(meaning) = card.meaning {
         text += &format!("{}\n", escaped(meaning));
     }
-    text + &all(card.blocks.iter())
+    text + &render_blocks(card.blocks.iter())
 }
 
 fn pairs(pairs: &Facts) -> String {
@@ -114,14 +114,15 @@ fn pairs(pairs: &Facts) -> String {
 }
 
 fn list(items: impl ExactSizeIterator<Item = String>) -> String {
-    let left = items.len().saturating_sub(MOST);
+    let left = items.len().saturating_sub(MAX_ITEMS);
     let shown: String = items
-        .take(MOST)
+        .take(MAX_ITEMS)
         .map(|item| format!("- {}\n", block_start(&item)))
         .collect();
-    match shown.is_empty() {
-        true => shown,
-        false => format!("\n{shown}{}", more(left)),
+    if shown.is_empty() {
+        shown
+    } else {
+        format!("\n{shown}{}", more(left))
     }
 }
 
@@ -132,7 +133,7 @@ fn more(left: usize) -> String {
     }
 }
 
-fn run(what: &str, command: &str) -> String {
+fn render_command(what: &str, command: &str) -> String {
     format!(
         "\n{}:\n\n```sh\n{}\n```\n",
         capital(what),
@@ -140,9 +141,12 @@ fn run(what: &str, command: &str) -> String {
     )
 }
 
-/// No line of it can end the block that it stands in.
+/// Renders a code block, escaped so that no line can close it.
 fn verbatim(text: &str) -> String {
-    let cut = text.char_indices().nth(VERBATIM_MOST).map(|(at, _)| at);
+    let cut = text
+        .char_indices()
+        .nth(MAX_VERBATIM_CHARS)
+        .map(|(at, _)| at);
     let lines = text[..cut.unwrap_or(text.len())].lines();
     let shown: String = lines
         .map(|line| format!("{}\n", markdown_code(line)))
@@ -163,14 +167,14 @@ impl Table {
             text += if column.number { "--:|" } else { "---|" };
         }
         text.push('\n');
-        for row in self.rows.iter().take(MOST) {
+        for row in self.rows.iter().take(MAX_ITEMS) {
             text.push('|');
             for cell in &row.cells {
                 let _ = write!(text, " {} |", inline(cell, true));
             }
             text.push('\n');
         }
-        match self.rows.len().saturating_sub(MOST) {
+        match self.rows.len().saturating_sub(MAX_ITEMS) {
             0 => text,
             left => format!("{text}\nand {left} more\n"),
         }
@@ -201,22 +205,22 @@ fn block_start(line: &str) -> String {
     }
 }
 
-fn is_bold(piece: &Piece) -> bool {
-    matches!(piece.look, Look::Strong | Look::Bad | Look::Badge(_))
+fn is_bold(span: &Span) -> bool {
+    matches!(span.look, Look::Strong | Look::Bad | Look::Badge(_))
 }
 
 /// Renders text for the inside of an HTML block, where Markdown is not interpreted.
 fn html(text: &Text) -> String {
-    let pieces = text.0.iter().map(|piece| {
-        let plain = xml(&piece.text);
-        match piece.look {
+    let spans = text.0.iter().map(|span| {
+        let plain = xml(&span.text);
+        match span.look {
             Look::Code => format!("<code>{plain}</code>"),
             Look::Below => format!(", {plain}"),
-            _ if is_bold(piece) => format!("<strong>{plain}</strong>"),
+            _ if is_bold(span) => format!("<strong>{plain}</strong>"),
             _ => plain,
         }
     });
-    pieces.collect()
+    spans.collect()
 }
 
 fn line(text: &Text) -> String {
@@ -225,43 +229,44 @@ fn line(text: &Text) -> String {
 
 fn inline(text: &Text, is_in_table: bool) -> String {
     let mut line = String::new();
-    let mut pieces = text
+    let mut spans = text
         .0
         .iter()
-        .filter(|piece| !piece.text.is_empty())
+        .filter(|span| !span.text.is_empty())
         .peekable();
-    while let Some(piece) = pieces.next() {
-        let plain = escaped(&piece.text);
-        let said = match piece.look {
+    while let Some(span) = spans.next() {
+        let plain = escaped(&span.text);
+        let styled = match span.look {
             // Two code spans that touch would be read as one.
             Look::Code if line.ends_with('`') => format!("<code>{plain}</code>"),
-            // A bar would end the cell, in code too.
+            // A pipe would end the table cell, even inside a code span.
             Look::Code if is_in_table => {
-                format!("`{}`", markdown_code(&piece.text).replace('|', "\\|"))
+                format!("`{}`", markdown_code(&span.text).replace('|', "\\|"))
             }
-            Look::Code => format!("`{}`", markdown_code(&piece.text)),
+            Look::Code => format!("`{}`", markdown_code(&span.text)),
             Look::Below if !line.is_empty() => format!(", {plain}"),
-            _ if is_bold(piece) => bold(&line, &plain, pieces.peek().copied()),
+            _ if is_bold(span) => bold(&line, &plain, spans.peek().copied()),
             _ => plain,
         };
-        // Places within a document are not found by their names everywhere.
-        match piece.link.as_deref().filter(|link| !link.starts_with('#')) {
+        // Omit links to anchors, because not every Markdown renderer resolves them.
+        match span.link.as_deref().filter(|link| !link.starts_with('#')) {
             Some(file) => {
                 // `![` would start an image.
                 if line.ends_with('!') {
                     line.insert(line.len() - 1, '\\');
                 }
-                line += &format!("[{said}]({file})");
+                line += &format!("[{styled}]({file})");
             }
-            None => line += &said,
+            None => line += &styled,
         }
     }
     line
 }
 
-/// CommonMark (section 6.2) takes `**` for emphasis only if it touches the text and is not squeezed between punctuation and a
-/// word. So spaces move outside, and text that touches its neighbours gets an HTML tag.
-fn bold(before: &str, text: &str, next: Option<&Piece>) -> String {
+/// Renders bold text. CommonMark (section 6.2) treats `**` as emphasis only if it is adjacent to the text and not
+/// between punctuation and a word. Spaces are therefore moved outside, and text that is adjacent to its neighbors gets
+/// an HTML tag.
+fn bold(before: &str, text: &str, next: Option<&Span>) -> String {
     let inner = text.trim();
     if inner.is_empty() {
         return text.to_owned();

@@ -1,44 +1,44 @@
-//! What is said of results, before it has a form. Each kind of result has one function that makes its [`Document`], and
-//! every document can be written in three ways: for a terminal, as Markdown, and as a page that works offline.
+//! A format-independent model of a report. Each kind of result has one function that builds its [`Document`], and every
+//! document can be rendered for a terminal, as Markdown, or as a self-contained HTML page.
 //!
-//! A terminal has room for the answer: pictures, explanations and what was given by [`Section::more`] are
-//! left to the other two.
+//! The terminal shows only the essentials. Plots, explanations and blocks added with [`Section::more`] are omitted
+//! there.
 
 mod markdown;
 mod page;
+mod spans;
 mod table;
 mod terminal;
-mod words;
 
 pub(crate) use page::{badge, figure, page};
+pub use spans::{Look, Text, Tone, bad, badged, below, cited, code, good, link, report_of, strong};
 pub use table::{Rows, Table};
-pub use words::{Look, Text, Tone, bad, badged, below, cited, code, good, link, report_of, strong};
 
 use crate::report::plots::Picture;
 use maud::Markup;
 use std::borrow::Borrow;
 
-/// Names, each with what there is of it.
+/// A list of names with their values.
 #[derive(Clone, Debug, Default)]
 pub struct Facts(Vec<(String, Text)>);
 
 #[derive(Clone, Debug, Default)]
 pub struct Document {
-    /// Names it in a list of windows.
+    /// Title of the browser window.
     pub title: String,
     pub verdict: Option<(Tone, String)>,
     pub heading: Text,
-    /// The answer, a sentence or two each; the first matters most.
+    /// The conclusions, a sentence or two each, most important first.
     pub said: Vec<Text>,
     pub facts: Facts,
-    /// The few figures that people ask for.
+    /// The key metrics.
     pub figures: Vec<Figure>,
-    /// What to do next: `repeat with`, and the command.
+    /// Suggested commands, each with a label such as `repeat with`.
     pub commands: Vec<(&'static str, String)>,
     pub sections: Vec<Section>,
-    /// Where it comes from and what lies beside it.
+    /// The version that produced the report, and the related files.
     pub footer: Text,
-    /// Runs at the end of the page. Everything is there without it.
+    /// A script that runs at the end of the page. The page must be complete without it.
     pub script: Option<&'static str>,
 }
 
@@ -46,17 +46,17 @@ pub struct Document {
 pub struct Figure {
     pub name: &'static str,
     pub value: Text,
-    /// The whole of it, the value too: where nothing is written large, this says all.
+    /// The full description, including the value. It is all that the terminal and Markdown formats show.
     pub said: String,
     pub bad: bool,
 }
 
 #[derive(Clone, Debug)]
 pub struct Section {
-    /// Links lead to it.
+    /// Anchor for links to this section.
     id: &'static str,
     title: String,
-    /// Each with whether a terminal has room for it.
+    /// The blocks, each with a flag for whether the terminal shows it.
     blocks: Vec<(bool, Block)>,
     /// Summaries that only a terminal shows, after the blocks.
     terminal_summary: Vec<Block>,
@@ -65,26 +65,26 @@ pub struct Section {
 #[derive(Clone, Debug)]
 pub enum Block {
     Says(Text),
-    /// How the next thing is to be read.
+    /// An explanation of how to read the following block.
     Explains(Text),
     Heading(String),
     Facts(Facts),
     Command(&'static str, String),
     List(Vec<Text>),
     Table(Table),
-    /// Words and what they mean.
+    /// Terms and their definitions.
     Terms(Vec<(&'static str, Text)>),
-    /// A text as it is, such as a file.
+    /// Preformatted text, such as the contents of a file.
     Verbatim(String),
-    /// With `true` it is on the scale of the run, which the cursor of the page crosses.
+    /// A plot. The flag is set if it uses the run's time axis, so that the page's shared cursor applies to it.
     Picture(Picture, bool),
-    /// Something of which only a page can show all; the lines say what it is about.
+    /// Markup for the HTML page, and lines of text that replace it in the other formats.
     Drawn(Markup, Vec<String>),
     Folded(Folded),
     Card(Card),
 }
 
-/// Shown when it is asked for.
+/// Details that are collapsed until the reader expands them.
 #[derive(Clone, Debug, Default)]
 pub struct Folded {
     pub id: Option<String>,
@@ -92,23 +92,23 @@ pub struct Folded {
     pub blocks: Vec<Block>,
 }
 
-/// Something that was judged. In a terminal, what is good goes without saying.
+/// An item with a verdict, such as a check. The terminal omits cards whose verdict is good.
 #[derive(Clone, Debug)]
 pub struct Card {
     pub verdict: (Tone, String),
     pub name: String,
-    /// What the name claims.
+    /// A sentence that explains the name.
     pub meaning: Option<&'static str>,
     pub said: Text,
     pub blocks: Vec<Block>,
 }
 
-/// Who wrote it, and the files that lie beside it.
+/// Returns a footer with the version of shakedown and the related files.
 pub fn footer(version: &str, files: &[&str]) -> Text {
     let beside = if files.is_empty() {
         "."
     } else {
-        ". Beside this:"
+        ". Related files:"
     };
     let written = Text::from(format!("shakedown {version}{beside}"));
     files
@@ -117,7 +117,7 @@ pub fn footer(version: &str, files: &[&str]) -> Text {
 }
 
 impl Document {
-    /// The figures among them, in words.
+    /// Returns the facts followed by the descriptions of the key metrics.
     fn all_facts(&self) -> Facts {
         let facts = self.facts.clone();
         let figures = self.figures.iter();
@@ -131,7 +131,7 @@ impl Facts {
         self
     }
 
-    /// Only if there is such a thing.
+    /// Adds a fact if it is `Some`.
     pub fn with_any(self, name: &str, fact: Option<impl ToString>) -> Self {
         match fact {
             Some(fact) => self.with(name, fact.to_string()),
@@ -164,7 +164,7 @@ impl Section {
         self.blocks(blocks.into_iter().map(|block| (true, block.into())))
     }
 
-    /// What a terminal has no room for.
+    /// Adds a block that the terminal omits.
     pub fn more(self, block: impl Into<Block>) -> Self {
         self.more_all([block])
     }
@@ -173,7 +173,7 @@ impl Section {
         self.blocks(blocks.into_iter().map(|block| (false, block.into())))
     }
 
-    /// Adds a summary that a terminal shows in place of blocks that it has no room for.
+    /// Adds a summary that only the terminal shows, in place of the blocks that it omits.
     pub(crate) fn in_terminal(mut self, blocks: impl IntoIterator<Item = Block>) -> Self {
         self.terminal_summary.extend(blocks);
         self
@@ -183,7 +183,7 @@ impl Section {
         self.more(explained(text))
     }
 
-    /// `shared`: they are on the scale of the run.
+    /// Adds plots. `shared` is set if they use the run's time axis.
     pub fn pictures<P: Borrow<Picture>>(
         self,
         pictures: impl IntoIterator<Item = P>,
@@ -193,16 +193,16 @@ impl Section {
         self.more_all(pictures.map(|picture| Block::Picture(picture.borrow().clone(), shared)))
     }
 
-    /// Each with whether a terminal has room for it. Lists of nothing say nothing.
+    /// Adds blocks, each with a flag for whether the terminal shows it. Empty lists and tables are skipped.
     pub fn blocks(mut self, blocks: impl IntoIterator<Item = (bool, Block)>) -> Self {
-        let says = |block: &Block| match block {
+        let has_content = |block: &Block| match block {
             Block::List(items) => !items.is_empty(),
             Block::Facts(facts) => !facts.0.is_empty(),
             Block::Table(table) => !table.rows.is_empty(),
             _ => true,
         };
         self.blocks
-            .extend(blocks.into_iter().filter(|(_, block)| says(block)));
+            .extend(blocks.into_iter().filter(|(_, block)| has_content(block)));
         self
     }
 
@@ -211,7 +211,7 @@ impl Section {
     }
 }
 
-/// How the next thing is to be read, or what it is called.
+/// Returns a block that explains or labels the following block.
 pub fn explained(text: impl Into<Text>) -> Block {
     Block::Explains(text.into())
 }

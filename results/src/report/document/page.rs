@@ -1,8 +1,8 @@
-//! Documents as pages: one file each that works offline, in light and dark, on paper and on a phone. What was recorded is
-//! text in them, never markup.
+//! Renders documents as self-contained HTML pages that work offline, in light and dark mode, in print and on phones.
+//! Recorded text is always escaped.
 
+use super::spans::{Look, Span, Text, Tone};
 use super::table::{Column, Row};
-use super::words::{Look, Piece, Text, Tone};
 use super::{Block, Card, Document, Facts, Figure, Folded, Section, Table};
 use crate::report::plots::Picture;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -12,12 +12,12 @@ use maud::{Markup, PreEscaped, Render, html};
 use sha2::{Digest, Sha256};
 use text::shown::capital;
 
-/// Of a longer table, this much is seen at once; the rest scrolls.
-const ROWS_MAX: usize = 30;
-/// A table with no more columns than this is as wide as it has to be.
-const NARROW: usize = 5;
-/// A longer cell may take several lines.
-const LONG: usize = 60;
+/// Maximum number of rows of a table that are visible without scrolling.
+const MAX_VISIBLE_ROWS: usize = 30;
+/// A table with at most this many columns is only as wide as its content.
+const MAX_NARROW_COLUMNS: usize = 5;
+/// A cell with more characters than this may wrap.
+const MAX_UNWRAPPED_CHARS: usize = 60;
 
 impl Document {
     pub fn html(&self) -> String {
@@ -25,11 +25,11 @@ impl Document {
             Some((_, verdict)) => format!("{}: {}", verdict.to_uppercase(), self.title),
             None => self.title.clone(),
         };
-        let places = self.shown().filter(|section| !section.id.is_empty());
+        let anchors = self.shown().filter(|section| !section.id.is_empty());
         let content = html! {
             header {
                 (self.head())
-                nav { @for place in places { a href={ "#" (place.id) } { (place.title) } } }
+                nav { @for anchor in anchors { a href={ "#" (anchor.id) } { (anchor.title) } } }
             }
             main { (self.body()) }
             footer { p { (self.footer) } }
@@ -37,7 +37,7 @@ impl Document {
         page(&title, content, self.script)
     }
 
-    /// The answer and the figures.
+    /// Renders the verdict, the conclusions and the key metrics.
     pub(crate) fn head(&self) -> Markup {
         html! {
             div.verdict {
@@ -116,8 +116,12 @@ impl Render for Card {
 
 impl Render for Table {
     fn render(&self) -> Markup {
-        let narrow = self.columns.len() <= NARROW;
-        let long = |at: usize| self.rows.iter().any(|row| row.cells[at].length() > LONG);
+        let narrow = self.columns.len() <= MAX_NARROW_COLUMNS;
+        let long = |at: usize| {
+            self.rows
+                .iter()
+                .any(|row| row.cells[at].length() > MAX_UNWRAPPED_CHARS)
+        };
         let long: Vec<bool> = (0..self.columns.len()).map(long).collect();
         let class = |column: &Column, long: bool| match (column.number, long) {
             (true, _) => Some("n"),
@@ -131,7 +135,7 @@ impl Render for Table {
             }
         };
         html! {
-            div.scroll.tall[self.rows.len() > ROWS_MAX] { table.stacked[self.stacked].fit[narrow && !long.contains(&true)] {
+            div.scroll.tall[self.rows.len() > MAX_VISIBLE_ROWS] { table.stacked[self.stacked].fit[narrow && !long.contains(&true)] {
                 thead {
                     (self.groups())
                     tr { @for column in &self.columns {
@@ -147,7 +151,7 @@ impl Render for Table {
 }
 
 impl Table {
-    /// A line above the titles, for those columns that have something in common.
+    /// Renders the header row that labels groups of columns.
     fn groups(&self) -> Markup {
         let groups = self.columns.chunk_by(|a, b| a.group == b.group);
         html! {
@@ -160,16 +164,16 @@ impl Table {
 
 impl Render for Text {
     fn render(&self) -> Markup {
-        html! { @for piece in &self.0 {
-            @match &piece.link {
-                Some(target) => a href=(target) { (piece) },
-                None => (piece),
+        html! { @for span in &self.0 {
+            @match &span.link {
+                Some(target) => a href=(target) { (span) },
+                None => (span),
             }
         } }
     }
 }
 
-impl Render for Piece {
+impl Render for Span {
     fn render(&self) -> Markup {
         let hint = self.hint.as_ref();
         html! { @match self.look {
@@ -224,13 +228,12 @@ fn framed(picture: &Picture, shared: bool) -> Markup {
     }
 }
 
-/// A page that needs nothing besides itself. It runs the one script of our own that it is given at most: its policy names
-/// the script by its hash.
+/// Renders a self-contained page. Its content security policy allows only `script`, which it identifies by its hash.
 pub(crate) fn page(title: &str, content: Markup, script: Option<&str>) -> String {
     frame::document(title, content, script.map(|script| (script, hash(script))))
 }
 
-/// The name of a script in a content security policy.
+/// Returns the hash by which a content security policy identifies a script.
 fn hash(script: &str) -> String {
     let digest = Sha256::digest(script.as_bytes());
     format!("sha256-{}", BASE64_STANDARD.encode(digest))

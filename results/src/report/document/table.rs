@@ -1,4 +1,4 @@
-//! Tables, column by column: what it is called, what stands in it, and whether it is a number.
+//! Tables, which are built column by column from a title and a function that produces each cell.
 
 use super::Text;
 
@@ -12,22 +12,22 @@ pub struct Table {
 #[derive(Clone, Debug)]
 pub(super) struct Column {
     pub title: String,
-    /// What several columns side by side have in common.
+    /// A label that adjacent columns share.
     pub group: &'static str,
     pub meaning: &'static str,
     pub number: bool,
-    /// Too much for a terminal.
+    /// Whether the terminal omits this column.
     pub wide: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Row {
     pub cells: Vec<Text>,
-    /// Of less interest than the others.
+    /// Whether the row is dimmed because it is less important.
     pub faint: bool,
 }
 
-/// A table that is being made, with the things that its rows are of.
+/// A table builder, which holds one item for each row.
 pub struct Rows<T> {
     of: Vec<T>,
     group: &'static str,
@@ -36,8 +36,8 @@ pub struct Rows<T> {
 }
 
 impl<T> Rows<T> {
-    pub fn of(things: impl IntoIterator<Item = T>) -> Self {
-        let of: Vec<T> = things.into_iter().collect();
+    pub fn of(items: impl IntoIterator<Item = T>) -> Self {
+        let of: Vec<T> = items.into_iter().collect();
         Self {
             group: "",
             wide: false,
@@ -71,13 +71,13 @@ impl<T> Rows<T> {
             number,
             wide: self.wide,
         });
-        for (row, thing) in self.table.rows.iter_mut().zip(&self.of) {
-            row.cells.push(cell(thing).into());
+        for (row, item) in self.table.rows.iter_mut().zip(&self.of) {
+            row.cells.push(cell(item).into());
         }
         self
     }
 
-    /// What the last column tells.
+    /// Sets the tooltip of the last column.
     pub fn meaning(mut self, meaning: &'static str) -> Self {
         if let Some(column) = self.table.columns.last_mut() {
             column.meaning = meaning;
@@ -85,27 +85,27 @@ impl<T> Rows<T> {
         self
     }
 
-    /// What the columns from here on have in common; empty: nothing.
+    /// Sets the group label of the following columns. An empty label ends the group.
     pub fn group(mut self, group: &'static str) -> Self {
         self.group = group;
         self
     }
 
-    /// Whether the columns from here on are too much for a terminal.
+    /// Sets whether the terminal omits the following columns.
     pub fn wide(mut self, wide: bool) -> Self {
         self.wide = wide;
         self
     }
 
-    /// On a phone each row becomes a paragraph, so that nothing of it has to be scrolled to.
+    /// Shows each row as a paragraph on narrow screens, to avoid horizontal scrolling.
     pub fn stacked(mut self) -> Self {
         self.table.stacked = true;
         self
     }
 
     pub fn faint(mut self, is_faint: impl Fn(&T) -> bool) -> Self {
-        for (row, thing) in self.table.rows.iter_mut().zip(&self.of) {
-            row.faint = is_faint(thing);
+        for (row, item) in self.table.rows.iter_mut().zip(&self.of) {
+            row.faint = is_faint(item);
         }
         self
     }
@@ -117,7 +117,8 @@ impl<T> From<Rows<T>> for Table {
     }
 }
 
-/// Titles of columns where nothing stands above them: the first of a group says what they have in common.
+/// Returns the column titles for formats with a single header row. The first title of a group is prefixed with its
+/// label.
 pub(super) fn titles<'a>(columns: impl Iterator<Item = &'a Column>) -> Vec<String> {
     let mut before = "";
     let title = |column: &'a Column| match std::mem::replace(&mut before, column.group) {

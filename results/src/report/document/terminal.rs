@@ -1,8 +1,8 @@
-//! Documents for a terminal: plain text that also reads well in a log. Colour is for the verdict alone, and only if the
-//! caller says that there is a terminal to show it.
+//! Renders documents as plain text for a terminal or a log. Only the verdict is colored, and only if the caller
+//! requests it.
 
+use super::spans::{Look, Text, Tone};
 use super::table::titles;
-use super::words::{Look, Text, Tone};
 use super::{Block, Card, Document, Facts, Section, Table};
 use itertools::Itertools;
 use tabled::builder::Builder;
@@ -14,7 +14,7 @@ impl Document {
     pub fn terminal(&self, colour: bool) -> String {
         let mut text = String::new();
         if let Some((tone, verdict)) = &self.verdict {
-            text += &format!("{}: ", painted(*tone, &verdict.to_uppercase(), colour));
+            text += &format!("{}: ", colored(*tone, &verdict.to_uppercase(), colour));
         }
         for said in &self.said {
             text += &format!("{}\n", plain(said));
@@ -24,13 +24,13 @@ impl Document {
             text += &format!("\n{}", pairs(&facts));
         }
         for section in &self.sections {
-            text += &of(section);
+            text += &render_section(section);
         }
         if !self.commands.is_empty() {
             text.push('\n');
         }
         for (what, command) in &self.commands {
-            text += &run(what, command);
+            text += &render_command(what, command);
         }
         text
     }
@@ -53,7 +53,7 @@ impl Table {
     }
 }
 
-fn painted(tone: Tone, word: &str, colour: bool) -> String {
+fn colored(tone: Tone, word: &str, colour: bool) -> String {
     let code = match (colour, tone) {
         (false, _) => return word.to_owned(),
         (true, Tone::Good) => 32,
@@ -63,28 +63,29 @@ fn painted(tone: Tone, word: &str, colour: bool) -> String {
     format!("\x1b[1;{code}m{word}\x1b[0m")
 }
 
-/// With its title; nothing where there is nothing for a terminal in it.
-fn of(section: &Section) -> String {
-    let blocks = section.blocks.iter().filter(|(has_room, _)| *has_room);
+/// Renders a section with its title, or nothing if it has no content for the terminal.
+fn render_section(section: &Section) -> String {
+    let blocks = section.blocks.iter().filter(|(is_shown, _)| *is_shown);
     let mut body = String::new();
     for block in blocks
         .map(|(_, block)| block)
         .chain(&section.terminal_summary)
     {
-        body += &written(block);
+        body += &render_block(block);
     }
-    match body.trim().is_empty() {
-        true => String::new(),
-        false => format!("\n{}\n{body}", word(&section.title)),
+    if body.trim().is_empty() {
+        String::new()
+    } else {
+        format!("\n{}\n{body}", word(&section.title))
     }
 }
 
-fn written(block: &Block) -> String {
+fn render_block(block: &Block) -> String {
     match block {
         Block::Says(text) => format!("  {}\n", plain(text)),
         Block::Heading(title) => format!("\n  {}\n", word(title)),
         Block::Facts(facts) => pairs(facts),
-        Block::Command(what, command) => format!("  {}", run(what, command)),
+        Block::Command(what, command) => format!("  {}", render_command(what, command)),
         Block::List(items) => items
             .iter()
             .map(|item| format!("  {}\n", plain(item)))
@@ -94,33 +95,33 @@ fn written(block: &Block) -> String {
             .iter()
             .map(|line| format!("  {}\n", word(line)))
             .collect(),
-        Block::Card(card) => judged(card),
+        Block::Card(card) => render_card(card),
         Block::Explains(_) | Block::Terms(_) | Block::Verbatim(_) | Block::Picture(..) => {
             String::new()
         }
         Block::Folded(folded) => {
-            let body: String = folded.blocks.iter().map(written).collect();
+            let body: String = folded.blocks.iter().map(render_block).collect();
             format!("\n  {}\n{body}", plain(&folded.summary))
         }
     }
 }
 
-/// `repeat: shakedown test --seed 7`.
-fn run(what: &str, command: &str) -> String {
+/// Renders a command, such as `repeat: shakedown test --seed 7`.
+fn render_command(what: &str, command: &str) -> String {
     format!("{}: {}\n", what.trim_end_matches(" with"), word(command))
 }
 
-fn judged(card: &Card) -> String {
+fn render_card(card: &Card) -> String {
     let (tone, verdict) = &card.verdict;
     if *tone == Tone::Good {
         return String::new();
     }
     let mut text = format!("  {}: {verdict}: {}\n", word(&card.name), plain(&card.said));
-    let told = card
+    let details = card
         .blocks
         .iter()
         .filter(|block| matches!(block, Block::Says(_) | Block::Command(..)));
-    text.extend(told.map(|block| format!("  {}", written(block))));
+    text.extend(details.map(|block| format!("  {}", render_block(block))));
     text
 }
 
@@ -132,27 +133,27 @@ fn pairs(pairs: &Facts) -> String {
     aligned(rows, [])
 }
 
-/// In columns, those of `numbers` to the right; without blanks at the ends of lines.
+/// Aligns a table, with the columns in `numbers` right-aligned and without trailing spaces.
 fn aligned(rows: Builder, numbers: impl IntoIterator<Item = usize>) -> String {
     let mut table = rows.build();
     table.with(Style::empty()).with(Padding::new(0, 2, 0, 0));
     table.modify(Columns::first(), Padding::new(2, 2, 0, 0));
-    for place in numbers {
-        table.modify(Columns::one(place), Alignment::right());
+    for index in numbers {
+        table.modify(Columns::one(index), Alignment::right());
     }
     let trimmed = |line: &str| format!("{}\n", line.trim_end());
     table.to_string().lines().map(trimmed).collect()
 }
 
-/// In a line. Of a link to a file, the file says more than its text.
+/// Renders text on one line. A link to a file is shown as its path, which is more useful than its label.
 pub(super) fn plain(text: &Text) -> String {
     let mut line = String::new();
-    for piece in &text.0 {
-        let file = piece.link.as_deref().filter(|link| !link.starts_with('#'));
-        if piece.look == Look::Below && !line.is_empty() {
+    for span in &text.0 {
+        let file = span.link.as_deref().filter(|link| !link.starts_with('#'));
+        if span.look == Look::Below && !line.is_empty() {
             line += ", ";
         }
-        line += &word(file.unwrap_or(&piece.text));
+        line += &word(file.unwrap_or(&span.text));
     }
     line
 }

@@ -1,6 +1,6 @@
 use super::*;
 
-/// What servers answer may hold anything.
+/// Server responses can contain arbitrary text.
 const NASTY: &str = "<b>|x\n::error::\x1b[31m";
 
 fn document() -> Document {
@@ -27,7 +27,7 @@ fn document() -> Document {
 }
 
 #[test]
-fn what_was_recorded_stays_text_in_every_form() {
+fn recorded_text_is_escaped_in_every_format() {
     let [terminal, markdown, page] = [
         document().terminal(false),
         document().markdown(),
@@ -49,7 +49,7 @@ fn what_was_recorded_stays_text_in_every_form() {
 }
 
 #[test]
-fn a_terminal_has_the_answer_and_the_others_have_all() {
+fn the_terminal_omits_details_that_other_formats_include() {
     let terminal = document().terminal(false);
     assert!(terminal.contains("waited p50  max\n"), "{terminal}");
     assert!(!terminal.contains("How to read it") && !terminal.contains("Nothing"));
@@ -63,7 +63,7 @@ fn a_terminal_has_the_answer_and_the_others_have_all() {
 }
 
 #[test]
-fn links_lead_below_the_folder_of_the_document_only() {
+fn links_stay_below_the_directory_of_the_document() {
     assert!(document().html().contains("href=\"a/report.html\""));
     for form in [
         document().terminal(false),
@@ -111,15 +111,15 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
     ];
     let looks: [fn(&'static str) -> Text; 4] =
         [Text::from, strong, code, |text| link(text, "a.html")];
-    let pieces = Vec::from_iter(words.iter().flat_map(|word| looks.map(|look| look(word))));
-    for (first, second) in itertools::iproduct!(&pieces, &pieces) {
+    let spans = Vec::from_iter(words.iter().flat_map(|word| looks.map(|look| look(word))));
+    for (first, second) in itertools::iproduct!(&spans, &spans) {
         let text = first.clone() + second.clone();
         let visible = |only_bold: bool| {
-            let pieces = text
+            let spans = text
                 .0
                 .iter()
-                .filter(|piece| !only_bold || piece.look == Look::Strong);
-            String::from_iter(pieces.map(|piece| piece.text.replace(' ', "")))
+                .filter(|span| !only_bold || span.look == Look::Strong);
+            String::from_iter(spans.map(|span| span.text.replace(' ', "")))
         };
         let section = Section::new("a", "")
             .say(Block::List(vec![text.clone()]))
@@ -131,7 +131,7 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
         };
         let (markdown, meant) = (document.markdown(), (visible(false), visible(true)));
         let (all, bold) = parsed(&markdown);
-        // A column of blanks may be left out.
+        // A blank column may be omitted.
         if !meant.0.is_empty() {
             assert_eq!(
                 (all, bold),

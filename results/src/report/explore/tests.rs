@@ -1,7 +1,7 @@
 use super::*;
 use crate::analysis::explore::tests::{finding, header, round, sites};
 use crate::records::explore::{Attempt, Entry, Exploration, Outcome};
-use crate::report::junit::tests::assert_strict_servers_take;
+use crate::report::junit::tests::assert_matches_schema;
 
 const RENAME: &str = "before rename a.tmp -> a";
 
@@ -134,7 +134,7 @@ fn file_names_stay_text() {
 fn junit_has_a_case_for_each_finding_or_else_for_each_phase() {
     let cases = |summary: &Summary, parts: &[&str]| {
         let xml = junit(summary, directory());
-        assert_strict_servers_take(&xml);
+        assert_matches_schema(&xml);
         assert_has(&xml, parts);
     };
     cases(

@@ -1,5 +1,5 @@
-//! Which probes were served, over time: one row for the service and one for each node, each split into
-//! kept connections above and new ones below. Served is a thin line, not served a full bar.
+//! Plots which probes were served over time, with one row for the service and one for each node. Each row shows
+//! kept-open connections above new ones. Served probes are a thin line, and unserved probes a full bar.
 
 use super::timeline::Timeline;
 use crate::records::recorded::Recorded;
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 const LANE: i32 = 11;
 const ROW: i32 = 2 * LANE + 6;
 
-/// How a bin of probes went.
+/// The outcome of the probes in one bin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bin {
     NoProbes,
@@ -50,7 +50,7 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
                     probe.connection == connection && node.is_none_or(|node| probe.node == node)
                 });
                 let bins = Vec::from_iter(counts.into_iter().map(bin));
-                for (x, bin) in time.stretches(&bins) {
+                for (x, bin) in time.merge_bins(&bins) {
                     let (y, color) = match bin {
                         Bin::NoProbes => continue,
                         Bin::Served => ((middle - 1, middle + 1), Color::Green),

@@ -1,4 +1,4 @@
-//! The length of every server's chain of checkpoint files over time: one row for each node, all to one height.
+//! Plots the length of each server's checkpoint chain over time, with one row per node on a common scale.
 
 use super::timeline::Timeline;
 use crate::analysis::measure::Results;
@@ -6,10 +6,10 @@ use crate::records::recorded::Recorded;
 use crate::report::draw::{Color, Font, Picture, Side};
 
 const ROW: i32 = 40;
-/// Of a row, what the longest chain fills.
+/// Height of the longest chain within a row.
 const FULL: u64 = 32;
 
-/// Nothing when no server told of a chain.
+/// Returns `None` if no server reported a chain.
 pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> Option<Picture> {
     let longest = results.checkpoints.all.chain_longest;
     if longest == 0 {
@@ -29,7 +29,7 @@ pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> O
             let small = Font::SMALL.size(10.0);
             canvas.label(longest.to_string(), full, small, Side::Right);
             canvas.line((left - 82, floor), (right, floor), Color::Grid);
-            for (x, files) in time.stretches(&bins(recorded, time, node)) {
+            for (x, files) in time.merge_bins(&bins(recorded, time, node)) {
                 if let Some(files) = files.filter(|files| *files > 0) {
                     let above = floor - (files * FULL / longest).max(1) as i32;
                     canvas.bar(x, (above, floor), Color::Blue, 0.35);
@@ -40,7 +40,7 @@ pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> O
     }))
 }
 
-/// The longest chain of each bin; nothing where the server did not answer.
+/// Returns the longest chain in each bin, or `None` where the server did not respond.
 fn bins(recorded: &Recorded, time: &Timeline, node: &str) -> Vec<Option<u64>> {
     let mut bins = vec![None; time.bins()];
     for sample in recorded.status_of(node) {

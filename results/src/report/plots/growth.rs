@@ -1,4 +1,4 @@
-//! How a cost grows with a size: both on logarithmic scales, each family as a curve, beside the line of n log n.
+//! Plots cost against input size on log-log axes, with an n log n reference line for each curve.
 
 use crate::amounts::{count, duration};
 use crate::report::draw::{Axis, Color, Frame, Line, Picture};
@@ -12,15 +12,15 @@ const COLORS: [Color; 6] = [
     Color::Sky,
 ];
 
-/// Sizes, and seconds that each took.
+/// A named series of input sizes and durations in seconds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Curve {
     pub name: String,
-    /// Ascending by size; sizes of at least 2.
+    /// The points in ascending order of size. Sizes must be at least 2.
     pub points: Vec<(u64, f64)>,
 }
 
-/// The curves, each with n log n through its first point as a thin line. `None` if there is no point.
+/// Plots the curves, each with a dashed n log n line through its first point. Returns `None` if there are no points.
 pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
     let points = || curves.iter().flat_map(|curve| &curve.points);
     points().next()?;
@@ -31,7 +31,7 @@ pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
         points().map(|(_, seconds)| *seconds),
         (frame.bottom, frame.top),
     );
-    let place = |size: u64, seconds: f64| (x.at(size as f64), y.at(seconds));
+    let point_at = |size: u64, seconds: f64| (x.at(size as f64), y.at(seconds));
     Some(Picture::draw(name, title, frame, |canvas| {
         let named = curves.iter().map(|curve| curve.name.as_str());
         let key: Vec<(&str, Color)> = named.zip(COLORS.into_iter().cycle()).collect();
@@ -46,12 +46,12 @@ pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
             let ideal = curve
                 .points
                 .iter()
-                .map(|(size, _)| place(*size, each * n_log_n(*size)));
+                .map(|(size, _)| point_at(*size, each * n_log_n(*size)));
             canvas.path(ideal, color, Line::Dashed(1));
             let measured = curve
                 .points
                 .iter()
-                .map(|(size, seconds)| place(*size, *seconds));
+                .map(|(size, seconds)| point_at(*size, *seconds));
             canvas.path(measured.clone(), color, Line::Solid(2));
             for at in measured {
                 canvas.dot(at, 3, color, 1.0);
@@ -60,7 +60,7 @@ pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
     }))
 }
 
-/// What is proportional to n log n.
+/// Returns n log2 n.
 pub fn n_log_n(size: u64) -> f64 {
     size as f64 * (size as f64).log2()
 }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn curves_stand_beside_n_log_n_and_without_points_there_is_no_picture() {
+    fn curves_have_an_n_log_n_reference_and_need_at_least_one_point() {
         let curve = |points: &[(u64, f64)]| Curve {
             name: "cas-register".into(),
             points: points.to_vec(),

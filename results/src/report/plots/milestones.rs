@@ -1,5 +1,5 @@
-//! The recovery from one fault as a timeline: what clients got done above, the moments of the recovery below,
-//! each as far right as it came late, then what the nodes that were hit say of their way back.
+//! Plots the recovery from one fault as a timeline: client throughput at the top, then the milestones of the recovery,
+//! then the recovery phases that the targets reported.
 
 use super::rate;
 use super::recovery::{frame, since_fault, times};
@@ -11,15 +11,15 @@ use crate::records::recorded::Recorded;
 use crate::report::draw::{Axis, Canvas, Color, Font, Line, Picture, Point, Side};
 
 const ROW: i32 = 22;
-/// Clients' operations, and a gap below them.
+/// Height of the throughput chart. `GAP` is the space below it.
 const LOAD: i32 = 64;
 const GAP: i32 = 10;
-/// How many bins they have after t0.
+/// Number of throughput bins after t0.
 const BINS: f64 = 120.0;
-/// Longer reasons end in an ellipsis.
+/// Longer reasons are truncated with an ellipsis.
 const REASON_CHARS_MAX: usize = 104;
 
-/// One picture for each fault that took effect.
+/// Returns a plot for each fault that took effect.
 pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Picture)> {
     let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     results
@@ -28,12 +28,12 @@ pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Picture)
         .filter_map(|fault| {
             let t0 = fault.effective_ms?;
             let rto = fault.rto.as_ref()?;
-            Some((fault.id, one(&done, fault, t0, rto)))
+            Some((fault.id, plot_fault(&done, fault, t0, rto)))
         })
         .collect()
 }
 
-fn one(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
+fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
     let marks = Vec::from_iter(rto.timeline.iter().filter(|one| is_shown(one.moment, rto)));
     let spans = spans(rto, fault.heal_ms.map(|heal| (heal - t0).max(0.0)));
     let ends = marks.iter().filter_map(|mark| mark.at_ms);
@@ -77,8 +77,8 @@ fn row_name(canvas: &mut Canvas, name: &str, y: i32) {
     canvas.label(name, (canvas.frame.left - 12, y), Font::NAME, Side::Right);
 }
 
-/// A fault that left the leader and the majority alone has no election to wait for, and one that nobody noticed no first
-/// success.
+/// Returns whether a milestone applies. Only a fault that hit the leader or a majority needs an election, and only one
+/// that caused an outage has a first success.
 fn is_shown(moment: Moment, rto: &Rto) -> bool {
     match moment {
         Moment::Detected | Moment::Elected => rto.due,
@@ -90,12 +90,12 @@ fn is_shown(moment: Moment, rto: &Rto) -> bool {
 fn draw_mark(canvas: &mut Canvas, x: &Axis, fault: &FaultSummary, mark: &Milestone, y: i32) {
     let from = x.at(0.0);
     let Some(to) = mark.at_ms.map(|ms| x.at(ms)) else {
-        let why = shortened(mark.reason.as_deref().unwrap_or("not known"));
+        let why = shortened(mark.reason.as_deref().unwrap_or("unknown"));
         return canvas.label(why, (from + 8, y), Font::SMALL, Side::Left);
     };
     let text = match (mark.moment, fault.effective_ms) {
         (Moment::Effective, Some(at)) => format!("t0, {} into the run", duration(at)),
-        _ => mark.written(),
+        _ => mark.format_at(),
     };
     let color = match mark.moment {
         Moment::Effective => fault.color().into(),
@@ -120,13 +120,13 @@ fn shortened(reason: &str) -> String {
     }
 }
 
-/// What clients got done in bins around the fault, beside what they had before it.
+/// Draws the client throughput around the fault, with the baseline for comparison.
 fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, before: Option<Rate>) {
     let bin = (longest / BINS).max(20.0);
     let first = -(longest * 0.12 / bin).floor().min((t0 / bin).floor()) as i32;
     let count_in = |from: f64, to: f64| {
-        let place = |ms: f64| done.partition_point(|at| (*at as f64) < (t0 + ms) * 1e6);
-        place(to) - place(from)
+        let index_at = |ms: f64| done.partition_point(|at| (*at as f64) < (t0 + ms) * 1e6);
+        index_at(to) - index_at(from)
     };
     let rates: Vec<(f64, f64)> = (first..(longest / bin).ceil() as i32)
         .map(|n| {
@@ -134,15 +134,15 @@ fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, befo
             (from, count_in(from, from + bin) as f64 * 1e3 / bin)
         })
         .collect();
-    let usual = before.map(|rate| rate.ops_per_second);
-    let all = rates.iter().map(|(_, rate)| *rate).chain(usual);
+    let baseline_rate = before.map(|rate| rate.ops_per_second);
+    let all = rates.iter().map(|(_, rate)| *rate).chain(baseline_rate);
     let (left, right, top) = (canvas.frame.left, canvas.frame.right, canvas.frame.top);
     let floor = top + LOAD;
     let y = Axis::new((0.0, all.fold(1.0, f64::max)), (floor, top));
     let mut steps: Vec<Point> = Vec::new();
     for (from, rate) in rates {
         let (height, end) = (y.at(rate), x.at(from + bin));
-        // Neighbours of one height are one step.
+        // Merge adjacent bins of equal height into one step.
         match steps.last_mut() {
             Some(last) if last.1 == height => last.0 = end,
             _ => steps.extend([(x.at(from), height), (end, height)]),
@@ -150,16 +150,25 @@ fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, befo
     }
     canvas.under(&steps, floor, Color::Blue);
     canvas.path(steps, Color::Blue, Line::Solid(2));
-    row_name(canvas, "clients' operations", top + LOAD / 2);
-    if let Some(usual) = usual {
-        canvas.line((left, y.at(usual)), (right, y.at(usual)), Color::Muted);
-        let text = format!("before: {}", rate(usual));
-        canvas.label(text, (right + 8, y.at(usual)), Font::SMALL, Side::Left);
+    row_name(canvas, "client throughput", top + LOAD / 2);
+    if let Some(baseline_rate) = baseline_rate {
+        canvas.line(
+            (left, y.at(baseline_rate)),
+            (right, y.at(baseline_rate)),
+            Color::Muted,
+        );
+        let text = format!("before: {}", rate(baseline_rate));
+        canvas.label(
+            text,
+            (right + 8, y.at(baseline_rate)),
+            Font::SMALL,
+            Side::Left,
+        );
     }
     canvas.line((left, floor), (right, floor), Color::Grid);
 }
 
-/// A stretch of time below the moments.
+/// An interval that is drawn below the milestones.
 struct Span {
     name: String,
     from: f64,
@@ -167,7 +176,7 @@ struct Span {
     color: Color,
 }
 
-/// When the nodes that were hit served again, and what restarted servers say of their recovery.
+/// Returns the intervals until the targets served again, and the recovery phases that restarted servers reported.
 fn spans(rto: &Rto, heal: Option<f64>) -> Vec<Span> {
     let Some(heal) = heal else {
         return Vec::new();
@@ -182,8 +191,8 @@ fn spans(rto: &Rto, heal: Option<f64>) -> Vec<Span> {
         });
     };
     for (name, took) in [
-        ("hit nodes serve, new", rto.reconnect_new_ms),
-        ("hit nodes serve, kept", rto.reconnect_kept_ms),
+        ("targets serve, new", rto.reconnect_new_ms),
+        ("targets serve, kept", rto.reconnect_kept_ms),
     ] {
         if let Some(took) = took {
             push(name.into(), heal, took, Color::Sky);

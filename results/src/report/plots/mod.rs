@@ -1,5 +1,6 @@
-//! The pictures of runs, sweeps, comparisons and trends, made from binned data, never from single operations.
-//! [`timeline`] holds what those over the time of a run share; how anything is drawn is the matter of [`super::draw`].
+//! Plots of runs, sweeps, comparisons and trends. They are drawn from binned data, never from individual operations.
+//!
+//! [`timeline`] has the time axis that the plots of a run share, and [`super::draw`] has the drawing primitives.
 
 mod availability;
 mod chains;
@@ -27,18 +28,18 @@ pub use progression::{Dot, growing, progression, trend};
 pub use series::Series;
 use timeline::Timeline;
 
-/// The pictures of a run.
+/// The plots of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plots {
-    /// Over the time of the run, one above the other on the same scale.
+    /// The plots over the whole run, which are stacked on a common time axis.
     pub timeline: Vec<Picture>,
-    /// What these are drawn from.
+    /// The data of these plots.
     pub series: Series,
-    /// The recoveries of all faults; `None` when no fault took effect.
+    /// Overview of the recoveries from all faults, or `None` if no fault took effect.
     pub recoveries: Option<Picture>,
-    /// The chains of checkpoint files over time; `None` when no server told of one.
+    /// The checkpoint chains over time, or `None` if no server reported one.
     pub chains: Option<Picture>,
-    /// The timeline of each fault that took effect, by its number.
+    /// The recovery timeline of each effective fault, with the fault's number.
     pub recovery: Vec<(u32, Picture)>,
 }
 
@@ -51,8 +52,8 @@ impl Plots {
 }
 
 pub fn draw(recorded: &Recorded, results: &Results) -> Plots {
-    let time = Timeline::of(recorded);
-    let series = Series::of(recorded, &time);
+    let time = Timeline::new(recorded);
+    let series = Series::new(recorded, &time);
     Plots {
         timeline: vec![
             strips::draw(recorded, &time),

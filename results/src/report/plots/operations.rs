@@ -1,4 +1,4 @@
-//! What clients got done over the time of a run: how long their operations took, and how many ended in a second.
+//! Plots the latency and the throughput of client operations over the course of a run.
 
 use super::rate;
 use super::series::Series;
@@ -6,7 +6,7 @@ use super::timeline::Timeline;
 use crate::amounts::duration;
 use crate::report::draw::{Axis, Color, Line, Picture, Point};
 
-/// Of successful operations, on a logarithmic scale.
+/// Plots the latency of successful operations on a logarithmic scale.
 pub(super) fn latency(series: &Series, time: &Timeline) -> Picture {
     let title = "Latency of successful operations over time: median, p99 and maximum";
     let key = [
@@ -26,8 +26,8 @@ pub(super) fn latency(series: &Series, time: &Timeline) -> Picture {
         let y = canvas.frame.y(low, high).by(f64::log10);
         canvas.rows(&y, y.powers_of_ten(), duration);
         for ((ms, width), (_, color)) in curves.into_iter().zip(key.into_iter().rev()) {
-            // A bin without operations is a gap, not a line across it.
-            for known in places(series, time, &y, ms).split(Option::is_none) {
+            // A bin without operations leaves a gap in the line.
+            for known in coordinates(series, time, &y, ms).split(Option::is_none) {
                 canvas.path(known.iter().flatten().copied(), color, Line::Solid(width));
             }
         }
@@ -43,17 +43,17 @@ pub(super) fn throughput(series: &Series, time: &Timeline) -> Picture {
     ];
     time.picture("throughput", title, 156, &key, |canvas| {
         let curves = [&series.ok, &series.fail, &series.unknown];
-        let most = curves
+        let highest = curves
             .iter()
             .copied()
             .flatten()
             .copied()
             .fold(10.0, f64::max);
-        let y = canvas.frame.y(0.0, most * 1.05);
+        let y = canvas.frame.y(0.0, highest * 1.05);
         canvas.rows(&y, y.steps(5), rate);
         for (rates, (name, color)) in curves.into_iter().zip(key) {
             let rates: Vec<Option<f64>> = rates.iter().copied().map(Some).collect();
-            let line: Vec<Point> = places(series, time, &y, &rates)
+            let line: Vec<Point> = coordinates(series, time, &y, &rates)
                 .into_iter()
                 .flatten()
                 .collect();
@@ -65,8 +65,8 @@ pub(super) fn throughput(series: &Series, time: &Timeline) -> Picture {
     })
 }
 
-/// Of the value of each bin, in its middle.
-fn places(
+/// Returns the coordinates of each bin's value, at the center of the bin.
+fn coordinates(
     series: &Series,
     time: &Timeline,
     y: &Axis,

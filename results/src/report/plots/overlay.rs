@@ -1,12 +1,12 @@
-//! Recoveries of two sets of runs laid over each other at the moment of the fault, and changes beside each
-//! other with their intervals.
+//! Plots for comparisons: the recoveries of both sides aligned at the fault, and the change of each metric with its
+//! interval.
 
 use super::rate;
 use crate::analysis::compare::aligned::Overlay;
 use crate::analysis::compare::{Change, Group, Row, Verdict};
 use crate::report::draw::{Color, Font, Frame, Line, Picture, Point, Side};
 
-/// Successful operations a second around the faults of a kind.
+/// Plots the throughput around the faults of one kind.
 pub fn overlay(recovery: &Overlay) -> Picture {
     let sides = [(&recovery.base, Color::Blue), (&recovery.new, Color::Amber)];
     let high = sides
@@ -20,7 +20,7 @@ pub fn overlay(recovery: &Overlay) -> Picture {
     let x = frame.x(from, from + bins as f64 * bin);
     let y = frame.y(0.0, high);
     let title = format!(
-        "Successful operations a second around {}: median of {} faults (base) and {} (new), shaded the middle 80 %",
+        "Successful operations per second around {}: median of {} faults (base) and {} (new), middle 80 % shaded",
         recovery.kind, recovery.base.faults, recovery.new.faults
     );
     let name = format!("overlay-{}", recovery.kind);
@@ -33,11 +33,11 @@ pub fn overlay(recovery: &Overlay) -> Picture {
         canvas.rows(&y, y.steps(4), rate);
         canvas.column(x.at(0.0), Color::Ink);
         for (band, color) in sides {
-            let place = |(bin_at, rate): (usize, &Option<f64>)| {
+            let point_at = |(bin_at, rate): (usize, &Option<f64>)| {
                 Some((x.at(from + (bin_at as f64 + 0.5) * bin), y.at((*rate)?)))
             };
             let line = |of: &[Option<f64>]| -> Vec<Point> {
-                of.iter().enumerate().filter_map(place).collect()
+                of.iter().enumerate().filter_map(point_at).collect()
             };
             let around = line(&band.high)
                 .into_iter()
@@ -48,15 +48,16 @@ pub fn overlay(recovery: &Overlay) -> Picture {
     })
 }
 
-/// The relative change of each measure with its interval; none where no measure has one.
+/// Plots the relative change of each metric with its interval. Returns `None` if no metric has one.
 pub fn changes(group: &Group) -> Option<Picture> {
     const ROW: i32 = 22;
-    /// The ends of the axis: as a logarithm, half is as far as double. What is beyond has an arrow.
+    /// Limits of the axis. It is logarithmic, so halving and doubling are equally far from zero. Arrows mark values
+    /// beyond it.
     const ENDS: (f64, f64) = (-0.632, 1.718);
     let known: Vec<(&Row, f64, f64, f64)> = group
         .rows
         .iter()
-        // Where some are judged, those that can't be would only distract.
+        // If some metrics have a verdict, omit those that are not comparable.
         .filter(|row| group.not_comparable.is_some() || row.verdict != Verdict::NotComparable)
         .filter_map(|row| match row.change? {
             Change::Relative { value, interval } => {
@@ -76,7 +77,7 @@ pub fn changes(group: &Group) -> Option<Picture> {
         ..frame
     };
     let x = frame.x(ENDS.0, ENDS.1).by(f64::ln_1p);
-    let title = "Change of each measure from base to new, with its 95 % interval";
+    let title = "Change of each metric from base to new, with its 95 % interval";
     Some(Picture::draw("changes", title, frame, |canvas| {
         let marks = vec![-0.6, -0.4, -0.2, 0.0, 0.25, 0.5, 1.0];
         canvas.columns(&x, marks, |ratio| match ratio {

@@ -1,4 +1,4 @@
-//! One number run after run or night after night, with the levels between the moments at which it changed.
+//! Plots one metric over a sequence of runs or suite runs, with its median level between change points.
 
 use super::operations::{latency, throughput};
 use super::series::Series;
@@ -11,31 +11,31 @@ use crate::records::recorded::{Marks, Recorded};
 use crate::report::draw::{Color, Font, Frame, Picture, Side, width};
 use checker::history::faults::FaultRecord;
 
-/// One run or night.
+/// The value of one run or suite run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dot {
     pub reading: Reading,
-    /// Below the picture, where there is room.
+    /// Label on the x axis, which is shown if there is room.
     pub label: String,
-    /// Marked by colour and shape.
+    /// Whether to highlight the dot by color and shape.
     pub bad: bool,
 }
 
-/// At least one dot. They stand at equal distances, whatever time lies between them.
+/// Plots the dots at equal distances, regardless of the time between them. There must be at least one.
 pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Unit) -> Picture {
     let readings: Vec<Reading> = dots.iter().map(|dot| dot.reading).collect();
     let known = || readings.iter().map(|reading| reading.known());
-    let (least, most) = (
+    let (lowest, highest) = (
         known().fold(f64::INFINITY, f64::min),
         known().fold(0.0, f64::max),
     );
-    // Room around them: noise must not look like a cliff.
-    let room = match ((most - least) * 0.15).max(most * 0.05) {
+    // Pad the axis, so that noise does not look like a large change.
+    let room = match ((highest - lowest) * 0.15).max(highest * 0.05) {
         0.0 => 1.0,
         room => room,
     };
     let frame = Frame::new(28, 160, 28);
-    let y = frame.y((least - room).max(least.min(0.0)), most + room);
+    let y = frame.y((lowest - room).max(lowest.min(0.0)), highest + room);
     let x = Frame {
         left: frame.left + 10,
         right: frame.right - 10,
@@ -44,7 +44,7 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
     let x = x.x(0.0, dots.len().saturating_sub(1).max(1) as f64);
     Picture::draw("progression", title, frame, |canvas| {
         canvas.rows(&y, y.steps(4), |number| value(number, unit));
-        // The newest has a label, whatever else has.
+        // Count from the end, so that the newest dot always has a label.
         let labelled = (0..dots.len()).rev().step_by(dots.len().div_ceil(6));
         canvas.columns(&x, labelled.map(|at| at as f64).collect(), |at| {
             dots[at as usize].label.clone()
@@ -60,10 +60,11 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
             canvas.column(at, Color::Amber);
             let text = format!("since {}", dots[change.at].label);
             let wide = width(&text);
-            // Beside the line, on the side that has room; nothing where two are near.
-            let (from, beside, side) = match at > (frame.left + frame.right) / 2 {
-                true => (at - 4 - wide, at - 4, Side::Right),
-                false => (at + 4, at + 4, Side::Left),
+            // Put the label on the side of the line that has room, and omit it if it would overlap the previous one.
+            let (from, beside, side) = if at > (frame.left + frame.right) / 2 {
+                (at - 4 - wide, at - 4, Side::Right)
+            } else {
+                (at + 4, at + 4, Side::Left)
             };
             if from >= free {
                 free = from + wide;
@@ -71,18 +72,18 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
             }
         }
         for (at, dot) in dots.iter().enumerate() {
-            let place = (x.at(at as f64), y.at(dot.reading.known()));
+            let point = (x.at(at as f64), y.at(dot.reading.known()));
             let color = if dot.bad { Color::Red } else { Color::Blue };
             match dot.reading {
-                Reading::AtLeast(_) => canvas.at_least(place, color),
-                Reading::Exactly(_) if dot.bad => canvas.cross(place, 5, color),
-                Reading::Exactly(_) => canvas.dot(place, 3, color, 1.0),
+                Reading::AtLeast(_) => canvas.at_least(point, color),
+                Reading::Exactly(_) if dot.bad => canvas.cross(point, 5, color),
+                Reading::Exactly(_) => canvas.dot(point, 3, color, 1.0),
             }
         }
     })
 }
 
-/// A measure of a suite, night after night.
+/// Plots one metric of a test over the suite runs.
 pub fn trend(trend: &Trend) -> Picture {
     let Trend { metric, test, .. } = trend;
     let title = format!("{} of {test}: {}", metric.name, metric.help);
@@ -99,7 +100,7 @@ pub fn trend(trend: &Trend) -> Picture {
     )
 }
 
-/// The pictures of a run that goes on.
+/// Returns the throughput and latency plots of a run in progress.
 pub fn growing(series: &Series, faults: &[FaultRecord]) -> [Picture; 2] {
     let end = (series.to_s * 1e9) as u64;
     let recorded = Recorded {
@@ -113,6 +114,6 @@ pub fn growing(series: &Series, faults: &[FaultRecord]) -> [Picture; 2] {
         },
         ..Recorded::default()
     };
-    let time = Timeline::of(&recorded);
+    let time = Timeline::new(&recorded);
     [throughput(series, &time), latency(series, &time)]
 }

@@ -1,5 +1,5 @@
-//! How all faults were recovered from, each drawn from its t0: noticed, a new leader, the first success,
-//! steady again, and the nodes that were hit caught up. [`super::milestones`] draws one fault by itself.
+//! Plots an overview of all recoveries, each relative to the time at which its fault took effect (t0): detection,
+//! election, first success, steady state and catch-up. [`super::milestones`] plots a single fault in detail.
 
 use crate::amounts::duration;
 use crate::analysis::measure::{FaultSummary, Results, Rto};
@@ -7,10 +7,10 @@ use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side};
 
 const ROW: i32 = 32;
 
-/// The overview shows no more faults than a reader can take in.
+/// Maximum number of faults in the overview, to keep it readable.
 const ROWS_MAX: usize = 60;
 
-/// A frame with room for a name on the left and for a value on the right.
+/// Returns a frame with room for a name on the left and a value on the right.
 pub(super) fn frame(above: i32, values: i32, right: i32) -> Frame {
     let frame = Frame::new(above, values, 26);
     Frame {
@@ -20,12 +20,12 @@ pub(super) fn frame(above: i32, values: i32, right: i32) -> Frame {
     }
 }
 
-/// Milliseconds from a while before t0 to a little after the longest.
+/// Returns an axis in milliseconds, from `before` ahead of t0 to slightly past `longest`.
 pub(super) fn since_fault(frame: &Frame, before: f64, longest: f64) -> Axis {
     frame.x(-before, longest.max(50.0) * 1.02)
 }
 
-/// Times since t0 below.
+/// Draws the labels of the time axis.
 pub(super) fn times(canvas: &mut Canvas, x: &Axis) {
     let steps: Vec<f64> = x.steps(9).into_iter().filter(|ms| *ms >= 0.0).collect();
     let long = steps.get(1).is_some_and(|step| *step >= 100.0);
@@ -36,7 +36,7 @@ pub(super) fn times(canvas: &mut Canvas, x: &Axis) {
     });
 }
 
-/// The fault's times after its t0.
+/// The times of one fault, relative to its t0.
 struct Times<'a> {
     fault: &'a FaultSummary,
     rto: &'a Rto,
@@ -46,7 +46,7 @@ struct Times<'a> {
 }
 
 impl<'a> Times<'a> {
-    fn of(results: &Results, fault: &'a FaultSummary) -> Option<Self> {
+    fn new(results: &Results, fault: &'a FaultSummary) -> Option<Self> {
         let (rto, t0) = (fault.rto.as_ref()?, fault.effective_ms?);
         let after = |time: Option<f64>| time.map(|time| (time - t0).max(0.0));
         Some(Self {
@@ -60,7 +60,7 @@ impl<'a> Times<'a> {
         })
     }
 
-    /// The end of the rejoin.
+    /// Returns the time at which the targets had caught up.
     fn rejoined(&self) -> Option<f64> {
         Some(self.heal? + self.rto.rejoin_ms?)
     }
@@ -89,19 +89,19 @@ impl<'a> Times<'a> {
 }
 
 const PHASES: [(&str, Color); 5] = [
-    ("until noticed", Color::Amber),
+    ("until detected", Color::Amber),
     ("electing", Color::Pink),
     ("until served", Color::Red),
     ("until steady", Color::Blue),
     ("catching up", Color::Green),
 ];
 
-/// All faults, one row each; those for which no RTO is due are written paler.
+/// Plots one row per fault. Faults that do not count toward the RTO are dimmed.
 pub(super) fn overview(results: &Results) -> Option<Picture> {
     let mut all: Vec<Times<'_>> = results
         .faults
         .iter()
-        .filter_map(|fault| Times::of(results, fault))
+        .filter_map(|fault| Times::new(results, fault))
         .collect();
     if all.is_empty() {
         return None;
@@ -112,9 +112,10 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
         all.truncate(ROWS_MAX);
         all.sort_by_key(|times| times.fault.id);
     }
-    let title = match total > ROWS_MAX {
-        false => "Recovery from each fault, from the moment it took effect".to_owned(),
-        true => format!("Recovery from the {ROWS_MAX} slowest of {total} faults"),
+    let title = if total > ROWS_MAX {
+        format!("Recovery from the {ROWS_MAX} slowest of {total} faults")
+    } else {
+        "Recovery from each fault, from the moment it took effect".to_owned()
     };
     let frame = frame(30, all.len() as i32 * ROW, 96);
     let x = since_fault(
@@ -148,7 +149,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
                 Color::Muted
             };
             canvas.label(name, (10, middle), Font::NAME.color(ink), Side::Left);
-            // The fault itself: a pale bar behind everything.
+            // Draw the duration of the fault as a pale background bar.
             let until = times.healed.unwrap_or(times.rto.window_ms);
             let lasted = (x.at(0.0), x.at(until));
             canvas.bar(lasted, (y + 2, y + ROW - 2), fault.color().into(), 0.13);
@@ -169,7 +170,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
                 (None, rto) if !rto.censored.is_empty() => {
                     (format!("> {}", duration(rto.window_ms)), Color::Red)
                 }
-                _ => ("not known".to_owned(), Color::Muted),
+                _ => ("unknown".to_owned(), Color::Muted),
             };
             let font = Font::NAME.size(13.0).color(color);
             canvas.label(value, (values, middle), font, Side::Left);
@@ -177,7 +178,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
     }))
 }
 
-/// The bar of the service: noticed, new leader, first success, then thinner until it was steady.
+/// Draws the outage in segments until detection, election and first success, and then a thinner bar until steady state.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
     let open = times.rto.cut_off("first_success");
     let away = times.first_success.or(open.then_some(times.rto.window_ms));

@@ -1,5 +1,5 @@
-//! What the pictures over time are drawn from: the run in bins of equal length, counted once. The page carries
-//! the same numbers, so that its shared cursor can say what each picture shows at a moment.
+//! The data of the time plots: the run aggregated into bins of equal length. The HTML page embeds the same data, so
+//! that its shared cursor can show the values at any time.
 
 use super::strips;
 use super::timeline::Timeline;
@@ -9,32 +9,33 @@ use crate::records::recorded::Recorded;
 use checker::Phase;
 use serde::Serialize;
 
-/// One value for each bin, from `from_s` on; null where nothing was seen.
+/// Time series with one value per bin, starting at `from_s`. A bin without observations is null.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Series {
     /// Seconds since the start of the run.
     pub from_s: f64,
     pub to_s: f64,
     pub bin_s: f64,
-    /// Where the scale lies in the pictures: from, to, and the width of the whole picture.
+    /// Position of the time axis in the plots: its left edge, its right edge, and the width of the whole plot.
     pub scale: [i32; 3],
     /// Latency of successful operations in milliseconds.
     pub p50: Vec<Option<f64>>,
     pub p99: Vec<Option<f64>>,
     pub max: Vec<Option<f64>>,
-    /// Operations per second by how they ended.
+    /// Operations per second, by outcome.
     pub ok: Vec<f64>,
     pub fail: Vec<f64>,
     pub unknown: Vec<f64>,
     /// Percent of the probes that were served.
     pub served: Vec<Option<f64>>,
-    /// From, to, and what a reader calls it: leaders and faults. A fault's number comes first.
+    /// Start, end and label of each leader's term. `faults` has the same form, with the fault's number before the
+    /// label.
     pub leaders: Vec<(f64, f64, String)>,
     pub faults: Vec<(f64, f64, u32, String)>,
 }
 
 impl Series {
-    pub(super) fn of(recorded: &Recorded, time: &Timeline) -> Self {
+    pub(super) fn new(recorded: &Recorded, time: &Timeline) -> Self {
         let bins = time.bins();
         let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); bins];
         let mut ends = [(); 3].map(|()| vec![0u64; bins]);
@@ -85,13 +86,13 @@ impl Series {
                     (all > 0).then(|| (f64::from(served) / f64::from(all) * 1e3).floor() / 10.0)
                 })
                 .collect(),
-            leaders: strips::reigns(&recorded.samples)
+            leaders: strips::leaderships(&recorded.samples)
                 .into_iter()
-                .filter(|reign| reign.to > reign.from)
-                .filter_map(|reign| {
-                    let (node, term) = reign.leader?;
+                .filter(|leadership| leadership.to > leadership.from)
+                .filter_map(|leadership| {
+                    let (node, term) = leadership.leader?;
                     let name = format!("{node} in term {term}");
-                    Some((seconds(reign.from), seconds(reign.to), name))
+                    Some((seconds(leadership.from), seconds(leadership.to), name))
                 })
                 .collect(),
             faults: time
@@ -106,12 +107,13 @@ impl Series {
     }
 }
 
-/// To the millisecond.
+/// Converts to seconds, rounded to milliseconds.
 fn seconds(nanoseconds: u64) -> f64 {
     (nanoseconds as f64 / 1e6).round() / 1e3
 }
 
-/// Three digits that matter, at least a microsecond: the pictures show no more, and the page stays small.
+/// Rounds to three significant digits, with a minimum of one microsecond. The plots show no more, and it keeps the page
+/// small.
 fn short(ms: f64) -> f64 {
     let ms = ms.max(0.001);
     let unit = 10f64.powf(2.0 - ms.log10().floor());

@@ -1,4 +1,4 @@
-//! Which faults were in effect, and who led: one row for each kind of fault and one for the leader.
+//! Plots the active faults and the leader over time, with one row per kind of fault and one for the leader.
 
 use super::timeline::{Timeline, fitting};
 use crate::records::recorded::Recorded;
@@ -21,7 +21,7 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
                 let (from, to) = (time.x(band.from), time.x(band.to));
                 canvas.bar((from, to), (y + 3, y + ROW - 3), band.color, 0.3);
                 canvas.bar((from, from + 3), (y + 3, y + ROW - 3), band.color, 1.0);
-                // The number fits on the bar or stands right of it; the targets only where there is room.
+                // Put the number on the bar, or to its right if it does not fit. Add the targets only if there is room.
                 let number = band.id.to_string();
                 let texts = [format!("{number} {}", band.targets), number.clone()];
                 let (x, text) = match fitting(texts, to - from - 8) {
@@ -33,10 +33,10 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
             y += ROW;
         }
         row_name(canvas, "leader", y);
-        for reign in reigns(&recorded.samples) {
-            let (from, to) = (time.x(reign.from), time.x(reign.to));
+        for leadership in leaderships(&recorded.samples) {
+            let (from, to) = (time.x(leadership.from), time.x(leadership.to));
             let middle = y + ROW / 2;
-            match reign.leader {
+            match leadership.leader {
                 _ if to <= from => {}
                 None => canvas.bar((from, to), (middle - 1, middle + 1), Color::Red, 1.0),
                 Some((node, term)) => {
@@ -62,39 +62,40 @@ fn row_name(canvas: &mut Canvas, name: &str, y: i32) {
     canvas.label(name, at, Font::NAME, Side::Right);
 }
 
-/// A stretch of time with one leader, or with none.
-pub(super) struct Reign {
+/// An interval with a single leader, or with none.
+pub(super) struct Leadership {
     pub from: u64,
     pub to: u64,
-    /// Node and term.
+    /// The leader's node and term.
     pub leader: Option<(String, u64)>,
 }
 
-/// Who led, from the samples: a server that says it leads is believed until it is asked again; of
-/// several, the one of the highest term.
-pub(super) fn reigns(samples: &[Sample]) -> Vec<Reign> {
+/// Derives the leader over time from the samples. A server's claim to be the leader holds until its next sample. Among
+/// several claims, the highest term wins.
+pub(super) fn leaderships(samples: &[Sample]) -> Vec<Leadership> {
     let mut claims: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut reigns: Vec<Reign> = Vec::new();
+    let mut leaderships: Vec<Leadership> = Vec::new();
     for sample in samples {
-        match sample.up && sample.role == "leader" {
-            true => claims.insert(&sample.node, sample.term),
-            false => claims.remove(sample.node.as_str()),
+        if sample.up && sample.role == "leader" {
+            claims.insert(&sample.node, sample.term)
+        } else {
+            claims.remove(sample.node.as_str())
         };
         let highest = claims.iter().max_by_key(|(_, term)| **term);
         let leader = highest.map(|(node, term)| (node.to_string(), *term));
-        if let Some(last) = reigns.last_mut() {
+        if let Some(last) = leaderships.last_mut() {
             last.to = sample.time;
             if last.leader == leader {
                 continue;
             }
         }
-        reigns.push(Reign {
+        leaderships.push(Leadership {
             from: sample.time,
             to: sample.time,
             leader,
         });
     }
-    reigns
+    leaderships
 }
 
 #[cfg(test)]
@@ -110,8 +111,8 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_reigns_until_it_is_gone_or_one_of_a_higher_term_is_seen() {
-        let reigns = reigns(&[
+    fn a_leadership_lasts_until_the_leader_is_gone_or_a_higher_term_appears() {
+        let leaderships = leaderships(&[
             sample(10, "n1", "leader", 2),
             sample(11, "n2", "follower", 2),
             sample(20, "n1", "leader", 2),
@@ -120,17 +121,20 @@ mod tests {
             sample(31, "n2", "", 0),
             sample(40, "n1", "follower", 4),
         ]);
-        let told: Vec<String> = reigns
+        let lines: Vec<String> = leaderships
             .iter()
-            .map(|reign| match &reign.leader {
+            .map(|leadership| match &leadership.leader {
                 Some((node, term)) => {
-                    format!("{node} in {term} from {} to {}", reign.from, reign.to)
+                    format!(
+                        "{node} in {term} from {} to {}",
+                        leadership.from, leadership.to
+                    )
                 }
-                None => format!("none from {} to {}", reign.from, reign.to),
+                None => format!("none from {} to {}", leadership.from, leadership.to),
             })
             .collect();
         assert_eq!(
-            told,
+            lines,
             [
                 "n1 in 2 from 10 to 21",
                 "n2 in 3 from 21 to 31",

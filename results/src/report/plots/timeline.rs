@@ -1,15 +1,15 @@
-//! What the pictures over the time of a run share: their scale, its bins, and the faults as bands behind them.
+//! The parts that all time plots of a run share: the time axis, its bins, and the faults as background bands.
 
 use crate::analysis::measure::{lives, served};
 use crate::records::recorded::Recorded;
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side, width};
 use checker::history::observed::Probe;
 
-/// Times are in nanoseconds since the start.
+/// The time axis of a run, in nanoseconds since its start.
 pub(super) struct Timeline {
     pub from: u64,
     pub to: u64,
-    /// Those that took effect.
+    /// The faults that took effect.
     pub faults: Vec<Band>,
 }
 
@@ -23,7 +23,7 @@ pub(super) struct Band {
 }
 
 impl Timeline {
-    pub fn of(recorded: &Recorded) -> Self {
+    pub fn new(recorded: &Recorded) -> Self {
         let marks = &recorded.marks;
         let faults = lives(recorded).into_iter().filter_map(|life| {
             let from = life.effective?;
@@ -47,9 +47,9 @@ impl Timeline {
         }
     }
 
-    /// Of all pictures over time: their frame, but for its heights.
+    /// Returns the frame of a time plot. Only the heights differ between plots.
     pub fn frame(above: i32, values: i32) -> Frame {
-        // The cursor of the page ends as far above the bottom.
+        // `cursor.js` assumes the same bottom margin.
         Frame::new(above, values, 26)
     }
 
@@ -66,7 +66,7 @@ impl Timeline {
         self.axis().at(seconds)
     }
 
-    /// Length of a bin: about three pixels, at least 50 ms.
+    /// Returns the length of a bin: about three pixels, but at least 50 ms.
     pub fn bin(&self) -> u64 {
         ((self.to - self.from) / 300).max(50_000_000)
     }
@@ -75,14 +75,14 @@ impl Timeline {
         (self.to - self.from).div_ceil(self.bin()) as usize
     }
 
-    /// The bin of a time, if it is shown.
+    /// Returns the bin that contains a time, or `None` if it is outside the axis.
     pub fn bin_of(&self, time: u64) -> Option<usize> {
         (self.from..self.to)
             .contains(&time)
             .then(|| ((time - self.from) / self.bin()) as usize)
     }
 
-    /// Of each bin, how many of the wanted probes were served, and how many there were.
+    /// Returns, for each bin, how many of the selected probes were served and how many there were.
     pub fn served(&self, recorded: &Recorded, wanted: impl Fn(&Probe) -> bool) -> Vec<(u32, u32)> {
         let mut counts = vec![(0, 0); self.bins()];
         for probe in recorded.probes.iter().filter(|probe| wanted(probe)) {
@@ -94,8 +94,8 @@ impl Timeline {
         counts
     }
 
-    /// Neighbouring bins that are alike as one stretch of the picture.
-    pub fn stretches<T: Copy + PartialEq>(&self, bins: &[T]) -> Vec<((i32, i32), T)> {
+    /// Merges adjacent bins with equal values, and returns the x range and the value of each group.
+    pub fn merge_bins<T: Copy + PartialEq>(&self, bins: &[T]) -> Vec<((i32, i32), T)> {
         let x = |bin: usize| self.x(self.from + bin as u64 * self.bin());
         let mut from = 0;
         let alike = bins.chunk_by(|a, b| a == b).map(|alike| {
@@ -106,7 +106,7 @@ impl Timeline {
         alike.collect()
     }
 
-    /// A picture with its key, the faults behind it, and the times below.
+    /// Draws a time plot with its legend, the fault bands and the time axis.
     pub fn picture(
         &self,
         name: &str,
@@ -128,7 +128,8 @@ impl Timeline {
         canvas.columns(&axis, axis.steps(12), |seconds| format!("{seconds} s"));
     }
 
-    /// The faults as bands, each with its number and kind above it; only the number, or nothing, where the next one is near.
+    /// Draws the faults as bands, labeled with their number and kind. A label is shortened or omitted if the next band
+    /// is near.
     fn shade(&self, canvas: &mut Canvas) {
         let Frame { top, bottom, .. } = canvas.frame;
         let next = self.faults.iter().skip(1).map(|next| self.x(next.from));
@@ -145,7 +146,7 @@ impl Timeline {
     }
 }
 
-/// The first text that has room.
+/// Returns the first text that fits into `room`.
 pub(super) fn fitting(texts: [String; 2], room: i32) -> Option<String> {
     texts.into_iter().find(|text| width(text) <= room)
 }

@@ -61,7 +61,7 @@ pub(super) fn section(results: &Results) -> Option<Section> {
             link(loss.fault, format!("#fault-{}", loss.fault))
         })
         .number("backup", |loss| loss.backup)
-        .number("its age", |loss| duration(loss.backup_age_s * 1e3))
+        .number("backup age", |loss| duration(loss.backup_age_s * 1e3))
         .group("RPO")
         .number("writes", |loss| loss.lost_writes.map(count))
         .number("time", |loss| {
@@ -77,7 +77,7 @@ pub(super) fn section(results: &Results) -> Option<Section> {
         .number("catch-up", |loss| part(loss, 3));
     Some(section.say(rows).explain(
         "RPO counts the acknowledged appends that the restored backup lacks, and the time from the first of them to the loss. \
-         What was acknowledged after the backup began may be lost, so the other checks treat it as unanswered. RTO runs from \
+         Writes acknowledged after the backup began may be lost, so the other checks treat their outcome as unknown. RTO runs from \
          the loss to the first successful write: the fault's planned duration, the restore commands, the start until all servers \
          respond, and the rest, such as an election or a replay.",
     ))

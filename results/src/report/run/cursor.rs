@@ -1,17 +1,17 @@
-//! The shared cursor of the pictures over time: the script, and the line that it writes to.
+//! The cursor that the time plots share: its script, and the readout that the script updates.
 
 use crate::report::plots::Series;
 use maud::{Markup, html};
 
 pub(super) const SCRIPT: &str = include_str!("cursor.js");
 
-/// Hidden until the script runs. The numbers travel in an attribute, where nothing recorded can be taken for
-/// markup or for a script.
+/// Returns the readout, which is hidden until the script runs. The data is passed in an attribute, where recorded text
+/// cannot be interpreted as markup or script.
 pub(super) fn readout(series: &Series) -> Markup {
-    let data = serde_json::to_string(series).expect("numbers and texts have a form in JSON");
+    let data = serde_json::to_string(series).expect("numbers and strings serialize to JSON");
     html! {
         div #moment.readout hidden tabindex="0" role="slider" data-series=(data)
-            aria-label="Moment of the run; arrow keys move it, page keys go from fault to fault"
+            aria-label="Time within the run; arrow keys move the cursor, page keys jump between faults"
             aria-valuemin=(series.from_s) aria-valuemax=(series.to_s) aria-valuenow=(series.from_s) {}
     }
 }
@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_script_stays_inside_its_element_and_names_no_place_outside() {
+    fn the_script_stays_inside_its_element_and_loads_nothing_external() {
         for forbidden in ["</", "<!--", "://", "import", "fetch", "innerHTML", "eval"] {
             assert!(!SCRIPT.contains(forbidden), "{forbidden}");
         }

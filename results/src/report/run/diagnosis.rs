@@ -1,4 +1,4 @@
-//! The first node that was seen to be wrong, with its timeline, and the errors that clients saw.
+//! Report sections for the first node that was observed in a bad state, and for the errors that clients saw.
 
 use crate::amounts::{count, several};
 use crate::analysis::measure::Results;
@@ -7,7 +7,7 @@ use crate::report::document::{Block, Facts, Rows, Section, Text, bad, code, link
 use itertools::Itertools;
 use text::shown::short;
 
-/// A terminal shows this many log errors and client errors, and this much of each.
+/// Limits on the numbers of entries that the terminal shows, and on the length of each.
 const TERMINAL_LOG_ERRORS: usize = 4;
 const TERMINAL_FAULT_STEPS: usize = 12;
 const TERMINAL_CLIENT_ERRORS: usize = 12;
@@ -36,9 +36,9 @@ pub(super) fn suspect(results: &Results) -> Option<Section> {
     let faults = faults.reduce(|all, fault| all + ", " + fault);
     let facts = Facts::default()
         .with("node", strong(node) + format!(" {description}"))
-        .with("last right", last_good)
+        .with("last good", last_good)
         .with(
-            "first wrong",
+            "first bad",
             format!(
                 "at {}, seen by the check {check}",
                 seconds(suspect.first_bad_ms)
@@ -46,7 +46,7 @@ pub(super) fn suspect(results: &Results) -> Option<Section> {
         )
         .with("faults between", faults.unwrap_or("none".into()));
     let method = "Look for the cause between the node's last good and first bad state. Log lines are timed by when the log grew, \
-                  to about 0.1 s. Of a long log, the first occurrence of each error and the lines around the faults are shown.";
+                  to about 0.1 s. For a long log, only the first occurrence of each error and the lines around the faults are shown.";
     let whole = timeline(suspect.timeline.iter().collect(), usize::MAX);
     let section = Section::new("first-wrong-node", "First node seen to be wrong")
         .say(facts)

@@ -1,19 +1,21 @@
-//! What the names of checks and gates claim, in a sentence each: shown where the name stands.
+//! One-sentence descriptions of checks and gates, which reports show next to their names.
 
-/// Of a check under `checks` in `results.json`; none for a name that other tools brought.
+/// Returns the property that holds if a check is valid, or `None` for an unknown name, such as one from another tool.
 pub(super) fn check(name: &str) -> Option<&'static str> {
     Some(match name {
         "linearizable" => {
-            "All operations can be put into one order that agrees with every answer and in which each stands \
-             between its call and its return."
+            "There is a total order of all operations that is consistent with every response, and in which each operation takes \
+            effect between its invocation and its completion."
         }
         "ledger" => {
-            "Of the numbers 1, 2, 3, ... that each client appended to lists of its own, the final reads hold every \
-             one that was acknowledged, in order and once, and none that nobody wrote."
+            "Each client appended 1, 2, 3, ... to its own lists. The final reads contain every acknowledged number exactly once \
+            and in order, and no number that was never written."
         }
         "stats" => "Every kind of operation succeeded at least once.",
-        "availability" => "Outside the faults and what they excuse, somebody was served.",
-        "crashes" => "No server ended unless a fault ended it.",
+        "availability" => {
+            "The store served requests, except during faults and the recovery from them."
+        }
+        "crashes" => "No server exited unless a fault caused it to.",
         "log-patterns" => {
             "No server logs a panic, a failed assertion or a forbidden message, except to stop at an injected disk fault."
         }
@@ -29,45 +31,52 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "backups" => {
             "Every backup that reported success restores, holds every write acknowledged before it began, and is a consistent cut."
         }
-        "history" => "The history was written to its end.",
+        "history" => "The history is complete.",
         "bank" => "Every read of all accounts shows the same total.",
-        "session" => "Each client sees its own writes, and time never runs backwards for it.",
-        "sequential" => "There is one order of all operations that keeps every client's own.",
-        "causal" => "Whoever sees an effect sees its causes.",
+        "session" => "Each client sees its own writes, and its reads are monotonic.",
+        "sequential" => {
+            "There is a total order of all operations that preserves each client's order."
+        }
+        "causal" => "A client that observes an effect also observes its causes.",
         "causal-reverse" => "No write is seen without those that were acknowledged before it.",
         "bounded-staleness" => "Reads may be old, but no older than the bound.",
-        "counter-bounds" => "Each read lies between what was added and what may have been.",
+        "counter-bounds" => {
+            "Each read lies between the sums of the acknowledged and of the attempted additions."
+        }
         "g-counter" | "pn-counter" => "The final reads show every acknowledged add.",
         "long-fork" => "No two reads see the same two writes in opposite orders.",
-        "monotonic" => "A number that only grows is never seen to shrink.",
-        "set-full" => "Every element that was added is seen, and stays.",
-        "total-queue" => "What was put in comes out, once.",
+        "monotonic" => "No read of an increasing counter goes backwards.",
+        "set-full" => "Every element that was added becomes visible and stays visible.",
+        "total-queue" => "Every enqueued element is dequeued exactly once.",
         "transfers" => {
-            "In the end the accounts hold together what they held at first, and each what its transfers leave."
+            "The final total equals the initial total, and each balance matches the account's transfers."
         }
-        "kafka" => "No acknowledged record was lost, there twice, skipped or out of order.",
-        "unique-ids" => "No id was given twice.",
+        "kafka" => "No acknowledged record was lost, duplicated, skipped or reordered.",
+        "unique-ids" => "No ID was issued twice.",
         "watch" => {
-            "Every watcher got every event once and in order, or was told that it was compacted."
+            "Every watcher received every event once and in order, or was notified of a compaction."
         }
         _ => return None,
     })
 }
 
-/// Of a gate under `gates`: what would be wrong with a run that does not pass it.
+/// Returns the reason why a gate exists, or `None` for an unknown name.
 pub(super) fn gate(name: &str) -> Option<&'static str> {
     Some(match name {
-        "enough-operations" => "A run that hardly did anything shows nothing.",
-        "faults-injected" => "A run that was to be disturbed and was not shows only fair weather.",
-        "every-fault-effective" => "A fault without proof may have broken nothing.",
-        "every-fault-healed" => "What stays broken spoils everything that comes after it.",
-        "lag-installs-snapshot" => {
-            "A server that was held back is to need an image; otherwise the log had not been cut and that path was \
-             not taken."
+        "enough-operations" => "A run with too few successful operations is inconclusive.",
+        "faults-injected" => {
+            "If no requested fault takes effect, the run does not test fault tolerance."
         }
-        "checkers-ran" => "Silence is no verdict.",
-        "probes-recorded" => "Without probes nothing is known of outages.",
-        "recovery-observed" => "A recovery that nobody watched has no length.",
+        "every-fault-effective" => "A fault without proof may have had no effect.",
+        "every-fault-healed" => "A fault that is not healed distorts the rest of the run.",
+        "lag-installs-snapshot" => {
+            "A lagging server must need a snapshot. Otherwise the log was not compacted, and snapshot transfer was not tested."
+        }
+        "checkers-ran" => "A checker that did not run cannot find a violation.",
+        "probes-recorded" => "Outages cannot be measured without probes.",
+        "recovery-observed" => {
+            "A recovery cannot be timed unless probes were sent after the fault."
+        }
         _ => return None,
     })
 }

@@ -1,17 +1,17 @@
-//! A run. What matters comes first: the verdict, then how the cluster came back, then the evidence. A definition stands
-//! folded where its number is used.
+//! The report of a single run: first the verdict, then the recovery, then the evidence. Definitions are collapsed next
+//! to the numbers that they explain.
 
 mod backups;
 mod cursor;
 mod diagnosis;
-mod known;
 mod meanings;
 mod proofs;
 mod recovery;
 mod returns;
 mod state;
+mod times;
 
-use crate::amounts::{count, duration, optional, percent};
+use crate::amounts::{count, duration, optional, percent, several};
 use crate::analysis::measure::{Lane, Quantiles, Results};
 use crate::analysis::metrics::Metric;
 use crate::report::document::{
@@ -21,15 +21,15 @@ use crate::report::plots::Plots;
 use checker::Validity;
 pub use recovery::fault_by_fault;
 
-/// `report.html`. `spec` is the text of `spec.yaml`, shown as it is.
+/// Renders `report.html`. `spec` is the text of `spec.yaml`, which is included verbatim.
 pub fn render(results: &Results, plots: &Plots, spec: &str) -> String {
     document(results, plots, spec).html()
 }
 
-/// All that is said of a run. Without plots it has no pictures; a terminal needs none.
+/// Builds the report of a run. `plots` may be empty, as it is for the terminal.
 pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
     let run = &results.run;
-    let (bad, doubt) = (
+    let (bad, is_unknown) = (
         results.valid != Validity::Valid,
         results.valid == Validity::Unknown,
     );
@@ -39,11 +39,11 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
     let checks = || proofs::checks(results);
     let gates = || proofs::gates(results);
     let sections = [
-        // Who reads of a violation, or of doubt, wants to see why before anything else.
+        // If the run is not valid, the reason comes before everything else.
         diagnosis::suspect(results).filter(|_| !has_drawing),
         bad.then(checks),
         diagnosis::suspect(results).filter(|_| has_drawing),
-        doubt.then(gates),
+        is_unknown.then(gates),
         backups::section(results),
         Some(recovery::section(results, plots)),
         Some(state::section(results, plots)),
@@ -53,13 +53,13 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         diagnosis::client_errors(results),
         Some(latency(results)),
         Some(availability(results)),
-        (!doubt).then(gates),
+        (!is_unknown).then(gates),
         Some(not_exercised(results)),
         Some(circumstances(results, spec)),
     ];
     let faults = crate::amounts::listed(&results.nemesis).unwrap_or("no faults".into());
-    let said = std::iter::once(&results.reason).chain(&run.remarks);
-    let begun = match run.started.as_str() {
+    let conclusions = std::iter::once(&results.reason).chain(&run.remarks);
+    let start_note = match run.started.as_str() {
         "" => String::new(),
         started => format!(", run started {started}"),
     };
@@ -67,7 +67,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         title: format!("{} {} seed {}", results.system, run.name, results.seed),
         verdict: Some((results.valid.into(), results.valid.to_string())),
         heading: format!("{} under {faults}", results.system).into(),
-        said: texts(said),
+        said: texts(conclusions),
         facts: facts(results),
         figures: figures(results),
         commands: match run.repeat.as_str() {
@@ -76,7 +76,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         },
         sections: sections.into_iter().flatten().collect(),
         footer: footer(
-            &format!("{}{begun}", run.version),
+            &format!("{}{start_note}", run.version),
             &[
                 "results.json",
                 "history.jsonl",
@@ -93,17 +93,17 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
 
 fn facts(results: &Results) -> Facts {
     let (run, ops) = (&results.run, &results.ops);
-    // Of the load alone: the final reads come after it.
+    // The rate covers only the load phase, not the final reads.
     let rate = Metric::by_name("throughput.ok").and_then(|metric| metric.of(results));
     let rate = rate.map_or(String::new(), |ok| {
         format!(", {}", crate::amounts::rate(ok))
     });
     let effective = results.faults.iter().filter(|fault| fault.effective);
     let whole = format!(
-        "{} on {} ({} nodes), workload {}, seed {}",
+        "{} on {} ({}), workload {}, seed {}",
         results.system,
         run.environment,
-        run.nodes.len(),
+        several(run.nodes.len(), "node"),
         results.workload,
         results.seed
     );
@@ -115,7 +115,7 @@ fn facts(results: &Results) -> Facts {
         results.load_seconds()
     );
     let faults = format!(
-        "{} of {} took effect, {} took the leader or the majority away",
+        "{} of {} took effect, {} hit the leader or a majority",
         effective.count(),
         results.faults.len(),
         results.rto.due
@@ -126,7 +126,7 @@ fn facts(results: &Results) -> Facts {
         .with("faults", faults)
 }
 
-/// The four that people ask for.
+/// Returns the four key metrics: RTO, RPO, availability and latency.
 fn figures(results: &Results) -> Vec<Figure> {
     let (rto, rpo) = (&results.rto, &results.rpo);
     let first = &rto.all.first_success;
@@ -136,23 +136,25 @@ fn figures(results: &Results) -> Vec<Figure> {
     vec![
         Figure {
             name: "RTO",
-            value: match results.run.unprobed {
-                true => not_measured(),
-                false => results.restored_as(first.p50()),
+            value: if results.run.unprobed {
+                not_measured()
+            } else {
+                results.format_probed_reading(first.p50())
             }
             .into(),
             said: match rto.due {
                 _ if results.run.unprobed => "not measured: no probes".to_owned(),
-                0 => "no fault took the leader or the majority away".to_owned(),
+                0 => "no fault hit the leader or a majority".to_owned(),
                 due => format!(
-                    "first success p50 {}, p95 {}, max {} over {} of {due} faults{} (resolution {})",
-                    results.restored_as(first.p50()),
-                    results.restored_as(first.p95()),
-                    results.restored_as(first.max()),
+                    "first success p50 {}, p95 {}, max {} over {} of {}{} (resolution {})",
+                    results.format_probed_reading(first.p50()),
+                    results.format_probed_reading(first.p95()),
+                    results.format_probed_reading(first.max()),
                     first.n,
+                    several(due as usize, "fault"),
                     match rto.all.censored {
                         0 => String::new(),
-                        open => format!("; {open} not over before the next fault"),
+                        open => format!("; {open} not recovered before the next fault"),
                     },
                     duration(rto.resolution_ms)
                 ),
@@ -176,9 +178,9 @@ fn figures(results: &Results) -> Vec<Figure> {
             said: match service.up_ratio.zip(service.ratio) {
                 None => "not measured: no probes".to_owned(),
                 Some((up, served)) => format!(
-                    "{} of the time; {} outages, longest {}, together {}; {} of {} probes served",
+                    "{} of the time; {}, longest {}, total {}; {} of {} probes served",
                     percent(up),
-                    service.outages.count,
+                    several(service.outages.count as usize, "outage"),
                     duration(service.outages.longest_ms),
                     duration(service.outages.total_ms),
                     percent(served),
@@ -209,10 +211,10 @@ fn figures(results: &Results) -> Vec<Figure> {
 fn timeline(plots: &Plots) -> Section {
     let pictures = plots.timeline.iter();
     Section::new("time", "Over time")
-        .explain("Bands are faults, from the moment each took effect until it was healed. All pictures share one scale. Clients \
-             wait for each answer before they ask again; probes are sent at fixed times, whatever becomes of those before. \
-             An operation is ok if it happened, fail if it certainly did not, and unknown if its client never learnt; where \
-             it says partly, some of the probes were served.")
+        .explain("Each band is a fault, from when it took effect until it was healed. All plots share one time axis. Clients \
+        wait for each response before sending the next request, whereas probes are sent on a fixed schedule. An operation \
+        is ok if it happened, fail if it certainly did not, and unknown if its client never learned the outcome. Partly \
+        means that only some of the probes were served.")
         .more(Block::Drawn(cursor::readout(&plots.series), Vec::new()))
         .pictures(pictures, true)
 }
@@ -221,9 +223,9 @@ fn latency(results: &Results) -> Section {
     let latency = &results.latency;
     let clients = latency.operations.iter().map(|of| ("clients", of));
     let probes = latency.probes.iter().map(|of| ("probes", of));
-    type Asked<'a> = (&'static str, (&'a String, &'a Quantiles));
+    type LatencyRow<'a> = (&'static str, (&'a String, &'a Quantiles));
     let rows = Rows::of(clients.chain(probes))
-        .text("asked by", |(by, _): &Asked| *by)
+        .text("sent by", |(by, _): &LatencyRow| *by)
         .text("operation", |(_, (name, _))| *name)
         .number("n", |(_, (_, all))| count(all.n))
         .number("p50", |(_, (_, all))| duration(all.p50_ms))
@@ -231,10 +233,10 @@ fn latency(results: &Results) -> Section {
         .number("p99", |(_, (_, all))| duration(all.p99_ms))
         .number("p99.9", |(_, (_, all))| duration(all.p99_9_ms))
         .number("max", |(_, (_, all))| duration(all.max_ms));
-    let method = "Clients work in a closed loop: each waits for its answer before it asks again, so a stall is counted once \
-                  for each client. Probes work in an open loop: each is timed from the moment it was meant to be sent, so a \
-                  stall is counted as often as it would have been felt. Only successful requests are counted here; the \
-                  others are in the availability.";
+    let method = "Clients run in a closed loop: each waits for its response before sending the next request, so a stall \
+    counts once per client. Probes run in an open loop: each is timed from its scheduled send time, so a stall counts \
+    for every probe that it delays, and their latency can be much higher. Only successful requests are included here. \
+    The others count toward availability.";
     Section::new("latency", "Latency")
         .more(rows)
         .more(Block::folded(
@@ -253,7 +255,7 @@ fn availability(results: &Results) -> Section {
         .map(|(name, lane)| (name.clone(), lane));
     let lanes = std::iter::once(("service".to_owned(), &found.service));
     let rows = Rows::of(lanes.chain(connections).chain(nodes))
-        .text("probes of", |(name, _): &(String, &Lane)| name.clone())
+        .text("probes to", |(name, _): &(String, &Lane)| name.clone())
         .number("available", |(_, lane)| lane.up_ratio.map(percent))
         .number("served", |(_, lane)| lane.ratio.map(percent))
         .number("sent", |(_, lane)| count(lane.probes))
@@ -262,11 +264,11 @@ fn availability(results: &Results) -> Section {
         .number("median", |(_, lane)| optional(lane.outages.p50_ms))
         .number("p95", |(_, lane)| optional(lane.outages.p95_ms))
         .number("longest", |(_, lane)| duration(lane.outages.longest_ms))
-        .number("together", |(_, lane)| duration(lane.outages.total_ms));
+        .number("total", |(_, lane)| duration(lane.outages.total_ms));
     let mut method = format!(
-        "A probe counts as served if it succeeded within {} of the moment it was meant to be sent. An outage is a longest run \
-         of windows of {} in which less than {} of the probes were served; its ends are known to {}, the time between two \
-         probes. The service is all nodes together: one node of five being down is no outage of the service.",
+        "A probe counts as served if it succeeded within {} of its scheduled send time. An outage is a sequence of \
+        windows of {} in which less than {} of the probes were served. Its resolution is {}, the probe interval. The \
+        service means all nodes together, so one node of five being down is not a service outage.",
         duration(found.late_ms),
         duration(found.window_ms),
         percent(found.threshold),
@@ -274,8 +276,8 @@ fn availability(results: &Results) -> Section {
     );
     if found.taking_writes < 1.0 {
         method += &format!(
-            " Before the first fault some servers turned every write away, and {} of the probes went to the others: of the \
-             service, that share of the threshold is asked for.",
+            " Before the first fault, some servers rejected every write, and {} of the probes went to the other servers. The \
+            threshold for the service is scaled by that fraction.",
             percent(found.taking_writes)
         );
     }
@@ -287,16 +289,17 @@ fn availability(results: &Results) -> Section {
         ))
 }
 
-/// What nothing is known of after this run, so that nobody takes silence for safety.
+/// Lists what the run did not test, so that the absence of a failure is not mistaken for evidence.
 fn not_exercised(results: &Results) -> Section {
     let left_out = &results.run.not_exercised;
     let section = Section::new("not-exercised", "Not exercised");
-    match left_out.is_empty() {
-        true => section.more("Nothing on the list of what a run can leave out was left out."),
-        false => section
-            .explain("What this run did not do, and so says nothing about. It does not change the verdict; what must not be \
-                 missing is a gate.")
-            .say(Block::List(texts(left_out))),
+    if left_out.is_empty() {
+        section.more("The run exercised everything that shakedown tracks.")
+    } else {
+        section
+            .explain("This run provides no evidence about the following. These gaps do not change the verdict; mandatory \
+            coverage is enforced by the gates.")
+            .say(Block::List(texts(left_out)))
     }
 }
 
@@ -310,12 +313,13 @@ fn circumstances(results: &Results, spec: &str) -> Section {
         .with("started", &run.started)
         .with("shakedown", &run.version)
         .with_all(&run.machine);
-    let section = Section::new("settings", "Settings and circumstances").more(facts);
-    match spec.is_empty() {
-        true => section,
-        false => section.more(Block::folded(
+    let section = Section::new("settings", "Settings and environment").more(facts);
+    if spec.is_empty() {
+        section
+    } else {
+        section.more(Block::folded(
             Text::from("All settings (") + code("spec.yaml") + ")",
             vec![Block::Verbatim(spec.to_owned())],
-        )),
+        ))
     }
 }

@@ -1,4 +1,4 @@
-//! Checks with their evidence, faults with their proof, gates.
+//! Report sections for the checks with their evidence, the faults with their proofs, and the gates.
 
 use super::meanings;
 use crate::amounts::{count, duration, optional};
@@ -18,24 +18,25 @@ use serde_json::{Map, Value};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A single piece of evidence is cut here; the whole is in `results.json`.
+/// Maximum length of one item of evidence. The full text is in `results.json`.
 const EVIDENCE_CHARS_MAX: usize = 20_000;
 
-/// Of more faults than this, only the slowest recoveries are drawn on the page, so that it stays light; the others have
-/// their pictures in files.
-const PICTURES_MAX: usize = 60;
+/// Maximum number of recovery plots to embed, which keeps the page small. The slowest recoveries are embedded, and the
+/// others are linked as files.
+const MAX_EMBEDDED_PLOTS: usize = 60;
 
 pub(super) fn checks(results: &Results) -> Section {
     let mut checks: Vec<_> = results.checks.iter().collect();
     checks.sort_by_key(|(_, verdict)| Reverse(verdict.valid));
     let section = Section::new("checks", "Checks");
-    match checks.is_empty() {
-        true => section.more("No checker judged this run."),
-        false => section.say_all(
+    if checks.is_empty() {
+        section.more("No checker ran.")
+    } else {
+        section.say_all(
             checks
                 .into_iter()
                 .map(|(name, verdict)| check(name, verdict, &results.run)),
-        ),
+        )
     }
 }
 
@@ -49,12 +50,12 @@ fn check(name: &str, verdict: &Verdict, run: &Run) -> Card {
     }
     let blocks = match Explanation::of(verdict) {
         None => pairs(&details),
-        // The picture says what the details are made of; they stay for who wants to know.
+        // The diagram presents the details, so the raw values are collapsed.
         Some(explanation) => {
             details.remove(checker::explain::DETAIL);
             let asked = servers(&explanation, run);
-            let asked = asked.map(|servers| explained(format!("Who was asked: {servers}.")));
-            let found = Block::folded("All that the checker found", pairs(&details));
+            let asked = asked.map(|servers| explained(format!("Nodes contacted: {servers}.")));
+            let found = Block::folded("Checker details", pairs(&details));
             [explanation::block(&explanation)]
                 .into_iter()
                 .chain(asked)
@@ -65,20 +66,21 @@ fn check(name: &str, verdict: &Verdict, run: &Run) -> Card {
     Card {
         verdict: (verdict.valid.into(), verdict.valid.to_string()),
         name: name.to_owned(),
-        meaning: meanings::check(name),
+        // The description states what holds in a valid run, so it would contradict any other verdict.
+        meaning: meanings::check(name).filter(|_| verdict.valid == Validity::Valid),
         said: verdict.reason.as_str().into(),
         blocks,
     }
 }
 
-/// Which server each process of the picture asked: `n2 by the processes 17 and 24; n3 by 5`.
+/// Describes which node each process in the diagram contacted: `n2 by processes 17, 24; n3 by process 5`.
 fn servers(explanation: &Explanation, run: &Run) -> Option<String> {
     let mut asked: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
     for operation in &explanation.operations {
         let node = run.asked(operation.process)?;
         asked.entry(node).or_default().insert(operation.process);
     }
-    let mut told = asked.iter().map(|(node, processes)| {
+    let mut formatted = asked.iter().map(|(node, processes)| {
         let word = if processes.len() == 1 {
             "process"
         } else {
@@ -86,26 +88,28 @@ fn servers(explanation: &Explanation, run: &Run) -> Option<String> {
         };
         format!("{node} by {word} {}", processes.iter().join(", "))
     });
-    Some(told.join("; ")).filter(|told| !told.is_empty())
+    Some(formatted.join("; ")).filter(|formatted| !formatted.is_empty())
 }
 
-/// Figures side by side; evidence with a shape of its own below.
+/// Renders scalar values as a list of facts, followed by the structured values.
 fn pairs(pairs: &Map<String, Value>) -> Vec<Block> {
     let spaced = |name: &str| name.replace('_', " ");
-    let shaped = |value: &Value| value.is_object() || (value.is_array() && text(value).len() > 80);
-    let (shaped, plain): (Vec<_>, Vec<_>) = pairs.iter().partition(|(_, value)| shaped(value));
+    let structured =
+        |value: &Value| value.is_object() || (value.is_array() && text(value).len() > 80);
+    let (structured, plain): (Vec<_>, Vec<_>) =
+        pairs.iter().partition(|(_, value)| structured(value));
     let plain = plain
         .into_iter()
         .fold(Facts::default(), |facts, (name, value)| {
-            facts.with(spaced(name), told(name, value))
+            facts.with(spaced(name), formatted(name, value))
         });
-    let shaped = shaped
+    let structured = structured
         .into_iter()
         .flat_map(|(name, value)| [explained(spaced(name)), evidence(value)]);
-    std::iter::once(plain.into()).chain(shaped).collect()
+    std::iter::once(plain.into()).chain(structured).collect()
 }
 
-/// An object of alike objects is a table; anything else with a shape is shown as it is.
+/// Renders an object of flat objects as a table, and any other structured value as JSON.
 fn evidence(value: &Value) -> Block {
     if let Some(rows) = rows(value) {
         let columns: BTreeSet<&String> = rows.iter().flat_map(|(_, row)| row.keys()).collect();
@@ -118,18 +122,18 @@ fn evidence(value: &Value) -> Block {
         return table.into();
     }
     let mut text = match value.as_array() {
-        // One item a line reads better than every brace on its own.
+        // One item per line is easier to read than pretty-printed JSON.
         Some(items) => items.iter().map(|item| format!("{item}\n")).collect(),
         None => serde_json::to_string_pretty(value).unwrap_or_default(),
     };
     if let Some((cut, _)) = text.char_indices().nth(EVIDENCE_CHARS_MAX) {
         text.truncate(cut);
-        text += "\n... cut here; the whole is in results.json";
+        text += "\n... truncated; the full text is in results.json";
     }
     Block::Verbatim(text)
 }
 
-/// Of an object: its objects, if it holds nothing else and they hold only single values.
+/// Returns the entries of an object if all of them are objects that contain only scalars.
 fn rows(value: &Value) -> Option<Vec<(&String, &Map<String, Value>)>> {
     let rows = value.as_object()?.iter();
     let rows: Vec<_> = rows
@@ -140,8 +144,8 @@ fn rows(value: &Value) -> Option<Vec<(&String, &Map<String, Value>)>> {
     (alike && !rows.is_empty()).then_some(rows)
 }
 
-/// A value by its name: what ends with `_at` is a moment of the run in nanoseconds, as in `faults.jsonl`.
-fn told(name: &str, value: &Value) -> String {
+/// Formats a named value. A name that ends in `_at` denotes a time in nanoseconds, as in `faults.jsonl`.
+fn formatted(name: &str, value: &Value) -> String {
     match value.as_u64().filter(|_| name.ends_with("_at")) {
         Some(nanoseconds) => duration(nanoseconds as f64 / 1e6),
         None => text(value),
@@ -163,7 +167,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// The faults whose recoveries are drawn on the page.
+/// Returns the faults whose recovery plots are embedded in the page.
 fn drawn(results: &Results) -> BTreeSet<u32> {
     let faults = results.faults.iter();
     let mut slowest: Vec<(u32, f64)> = faults
@@ -173,7 +177,7 @@ fn drawn(results: &Results) -> BTreeSet<u32> {
     slowest
         .into_iter()
         .map(|(id, _)| id)
-        .take(PICTURES_MAX)
+        .take(MAX_EMBEDDED_PLOTS)
         .collect()
 }
 
@@ -184,28 +188,28 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
     }
     let drawn = drawn(results);
     let onsets = Rows::of(&results.onset)
-        .text("in force after", |(kind, _)| *kind)
+        .text("time to take effect", |(kind, _)| *kind)
         .number("faults", |(_, onset)| onset.cells()[0].clone())
         .number("median", |(_, onset)| onset.cells()[1].clone())
         .number("worst", |(_, onset)| onset.cells()[2].clone());
-    let section = match results.onset.is_empty() {
-        true => section,
-        false => section.say(onsets).explain("From the order until in force. The journal's line for a fault is written to the disk in between, before \
-             anything is broken."),
+    let section = if results.onset.is_empty() {
+        section
+    } else {
+        section.say(onsets).explain("The time from the request for a fault until it took effect. It includes writing the fault \
+        to the journal, which happens before the injection.")
     };
     section
-        .explain("Each opens to the proof that it took effect and to the timeline of the recovery from it: when it was noticed, \
-             who was served again and when, and when all was as before.")
+        .explain("Expand a fault to see the proof that it took effect and the timeline of its recovery: when it was detected, \
+        when requests succeeded again, and when performance returned to its baseline.")
         .more_all(results.faults.iter().map(|fault| {
             let mut blocks = proof(fault);
             for (_, picture) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
-                blocks.extend(match drawn.contains(&fault.id) {
-                    true => vec![Block::Picture(picture.clone(), false)],
-                    false => {
-                        let file = format!("plots/{}.svg", picture.name);
-                        let why = format!(" (this page draws those of the {PICTURES_MAX} slowest recoveries)");
-                        vec![explained(Text::from("Timeline: ") + link(&file, &file) + why)]
-                    }
+                blocks.extend(if drawn.contains(&fault.id) {
+                    vec![Block::Picture(picture.clone(), false)]
+                } else {
+                    let file = format!("plots/{}.svg", picture.name);
+                    let why = format!(" (this page embeds only the {MAX_EMBEDDED_PLOTS} slowest recoveries)");
+                    vec![explained(Text::from("Timeline: ") + link(&file, &file) + why)]
                 });
             }
             blocks.extend(moments(fault));
@@ -231,7 +235,7 @@ fn proof(fault: &FaultSummary) -> Vec<Block> {
         blocks.push(bad(error).into());
     }
     if fault.proof.is_empty() && fault.effective {
-        blocks.push("It was confirmed without further figures.".into());
+        blocks.push("It was confirmed without further details.".into());
     }
     for (what, proof) in [
         ("Proof that it took effect:", &fault.proof),
@@ -253,18 +257,21 @@ fn proof(fault: &FaultSummary) -> Vec<Block> {
             blocks.push(restarts(rto).into());
         }
         if rto.carried_over {
-            let before = "The service was still away because of the fault before, so the first success ends that outage.";
+            let before = "The service was still down from the previous fault, so the first success ends that outage.";
             blocks.push(explained(before));
         }
     }
     blocks
 }
 
-/// What the restarted servers say of their recovery.
+/// Returns a table of the recovery statistics that restarted servers reported.
 fn restarts(rto: &Rto) -> Rows<(&String, &Recovery)> {
-    let told = rto.recovery.values();
-    let counts: BTreeSet<&String> = told.clone().flat_map(|one| one.counts.keys()).collect();
-    let phases = told.flat_map(Recovery::phases).map(|(phase, _)| phase);
+    let formatted = rto.recovery.values();
+    let counts: BTreeSet<&String> = formatted
+        .clone()
+        .flat_map(|one| one.counts.keys())
+        .collect();
+    let phases = formatted.flat_map(Recovery::phases).map(|(phase, _)| phase);
     let mut rows = Rows::of(&rto.recovery).text("restarted", |(node, _)| *node);
     for name in counts {
         rows = rows.number(name.replace('_', " "), |(_, one)| {
@@ -280,29 +287,29 @@ fn restarts(rto: &Rto) -> Rows<(&String, &Recovery)> {
     rows
 }
 
-/// The timeline of one fault in words: the same as its picture, to copy, and for who cannot see it.
+/// Returns the timeline of one fault as a table, which is a copyable and accessible alternative to its plot.
 fn moments(fault: &FaultSummary) -> Option<Block> {
     let timeline = &fault.rto.as_ref()?.timeline;
     let meaning = |one: &&Milestone| {
         let text = Text::from(format!("{}.", one.moment.meaning()));
         match &one.reason {
-            Some(reason) => text + strong(format!(" Here: {reason}.")),
+            Some(reason) => text + strong(format!(" In this run: {reason}.")),
             None => text,
         }
     };
     let rows = Rows::of(timeline)
-        .text("moment", |one| one.moment.name())
-        .number("after t0", |one| one.written())
-        .number("known to", |one| match one.resolution_ms > 0.0 {
-            true => duration(one.resolution_ms),
-            false => "exact".to_owned(),
+        .text("milestone", |one| one.moment.name())
+        .number("after t0", |one| one.format_at())
+        .number("resolution", |one| {
+            if one.resolution_ms > 0.0 {
+                duration(one.resolution_ms)
+            } else {
+                "exact".to_owned()
+            }
         })
-        .text("what it is", meaning)
+        .text("description", meaning)
         .faint(|one| one.at_ms.is_none());
-    let folded = Block::folded(
-        "These moments in words, and what they mean",
-        vec![rows.into()],
-    );
+    let folded = Block::folded("Milestones and their definitions", vec![rows.into()]);
     (!timeline.is_empty()).then_some(folded)
 }
 
@@ -321,7 +328,7 @@ pub(super) fn gates(results: &Results) -> Section {
             blocks: Vec::new(),
         }
     });
-    Section::new("gates", "Gates against empty success")
+    Section::new("gates", "Gates against vacuous success")
         .explain("A run in which nothing was really tested is unknown, never valid.")
         .say_all(gates)
 }

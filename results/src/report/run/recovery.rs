@@ -1,6 +1,6 @@
-//! How long until clients were served again, and whether anything was lost.
+//! The report section on recovery: how long it took until clients were served again, and whether data was lost.
 
-use super::known::{known_as, longer};
+use super::times::{format_censored, format_reading};
 use crate::amounts::{count, duration, optional, ratio};
 use crate::analysis::measure::{By, FaultSummary, KindRto, RecoveryStep, Results};
 use crate::analysis::statistics::censored::Reading;
@@ -18,9 +18,9 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
     }
     let pictures = plots.recoveries.iter();
     section
-        .explain("Each row starts when the fault took effect (t0). The thick bar is the time without service, the thin blue one \
-             lasts until throughput and p99 were back, the green one below is the hit nodes catching up after the heal; the \
-             pale ground is the fault itself. On the right: first success.")
+        .explain("Each row starts when the fault took effect (t0). The thick bar is the outage. The thin blue bar lasts until \
+        throughput and p99 had recovered, and the green bar shows the targets catching up after the heal. The pale \
+        background is the fault itself. The time to the first success is on the right.")
         .pictures(pictures, false)
         .say(kinds(results))
         .more(heading("Fault by fault"))
@@ -38,7 +38,7 @@ fn ledgers(results: &Results) -> Option<Rows<&LedgerFigures>> {
             .number("written within", |ledger| {
                 format!("{:.3} s", ledger.lost_span_seconds)
             })
-            .number("without an answer", |ledger| count(ledger.unacknowledged))
+            .number("unknown outcome", |ledger| count(ledger.unacknowledged))
             .number("of these survived", |ledger| {
                 count(ledger.unacknowledged_survived)
             })
@@ -57,16 +57,16 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     let kinds = results.rto.by_kind.iter();
     let kinds = kinds.map(|(name, kind)| (name.as_str(), kind, due(name)));
     let all = [("all", &results.rto.all, results.rto.due)];
-    let served = |reading: Option<Reading>| results.restored_as(reading);
-    let sampled = |reading: Option<Reading>| results.sampled_as(reading);
+    let served = |reading: Option<Reading>| results.format_probed_reading(reading);
+    let format_sampled = |reading: Option<Reading>| results.format_sampled_reading(reading);
     Rows::of(kinds.chain(all))
         .text("after", |(name, ..)| *name)
         .number("faults", |(_, kind, _)| kind.effective)
-        .number("due", |(_, kind, due)| match kind.censored {
+        .number("with RTO", |(_, kind, due)| match kind.censored {
             0 => due.to_string(),
-            open => format!("{due}, {open} open"),
+            open => format!("{due}, {open} censored"),
         })
-        .meaning("Faults that took the leader or the majority away; open: no success came before the next fault or the end")
+        .meaning("Faults that hit the leader or a majority; censored: no probe succeeded before the next fault or the end of the run")
         .group("first success")
         .number("p50", |(_, kind, _)| served(kind.first_success.p50()))
         .wide(true)
@@ -75,19 +75,19 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
         .number("max", |(_, kind, _)| served(kind.first_success.max()))
         .group("")
         .number("first write p50", |(_, kind, _)| served(kind.first_write.p50()))
-        .number("steady p50", |(_, kind, _)| known_as(0.0, kind.steady.p50()))
+        .number("steady p50", |(_, kind, _)| format_reading(0.0, kind.steady.p50()))
         .group("caught up")
         .number("p50", |(_, kind, _)| match kind.rejoin.p50() {
             None => "not measured".to_owned(),
-            reading => sampled(reading),
+            reading => format_sampled(reading),
         })
         .wide(true)
-        .number("p95", |(_, kind, _)| sampled(kind.rejoin.p95()))
+        .number("p95", |(_, kind, _)| format_sampled(kind.rejoin.p95()))
         .wide(false)
-        .number("max", |(_, kind, _)| sampled(kind.rejoin.max()))
+        .number("max", |(_, kind, _)| format_sampled(kind.rejoin.max()))
 }
 
-/// ` (with 2, 3)`; nothing of a fault that was alone.
+/// Lists the overlapping faults as ` (with 2, 3)`, or returns an empty string if there are none.
 pub(super) fn together(fault: &FaultSummary) -> String {
     match fault.together.iter().map(u32::to_string).join(", ") {
         none if none.is_empty() => none,
@@ -110,8 +110,8 @@ pub fn fault_by_fault(results: &Results) -> Table {
             return format!("see {later}");
         }
         match ms {
-            None if rto.cut_off(name) => longer(rto.window_ms),
-            ms => results.restored(ms),
+            None if rto.cut_off(name) => format_censored(rto.window_ms),
+            ms => results.format_probed(ms),
         }
     };
     let later = |fault: &FaultSummary, step: RecoveryStep| -> Text {
@@ -120,15 +120,15 @@ pub fn fault_by_fault(results: &Results) -> Table {
         };
         let (ended, reason) = match step {
             RecoveryStep::Steady => (optional(rto.steady_ms), &rto.steady_reason),
-            _ => (results.sampled(rto.rejoin_ms), &rto.rejoin_reason),
+            _ => (results.format_sampled(rto.rejoin_ms), &rto.rejoin_reason),
         };
-        let said = match results.observed().reading(fault, step) {
-            Some(Reading::AtLeast(ms)) => longer(ms),
+        let cell = match results.observed().reading(fault, step) {
+            Some(Reading::AtLeast(ms)) => format_censored(ms),
             _ => ended,
         };
-        Text::from(said).hint(reason.as_deref())
+        Text::from(cell).hint(reason.as_deref())
     };
-    let seen = |ms: Option<f64>| results.sampled(ms);
+    let seen = |ms: Option<f64>| results.format_sampled(ms);
     Rows::of(&results.faults)
         .number("#", |fault| link(fault.id, format!("#fault-{}", fault.id)))
         .text("fault", |fault| fault.title() + &together(fault))
@@ -148,7 +148,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
         .group("")
         .number("first write", |fault| served(fault, "first_write"))
         .wide(true)
-        .number("noticed", |fault| {
+        .number("detected", |fault| {
             seen(fault.rto.as_ref().and_then(|rto| rto.detect_ms))
         })
         .number("new leader", |fault| {
@@ -158,11 +158,11 @@ pub fn fault_by_fault(results: &Results) -> Table {
         .number("steady", |fault| later(fault, RecoveryStep::Steady))
         .number("caught up", |fault| later(fault, RecoveryStep::Rejoin))
         .text("by", |fault| {
-            let mut ways = fault.returns.iter().map(|way| match way.ratio {
-                Some(part) if way.by == By::Delta => format!("delta {}", ratio(Some(part))),
-                _ => way.by.name().to_owned(),
+            let mut catch_ups = fault.returns.iter().map(|catch_up| match catch_up.ratio {
+                Some(part) if catch_up.by == By::Delta => format!("delta {}", ratio(Some(part))),
+                _ => catch_up.by.name().to_owned(),
             });
-            ways.join(", ")
+            catch_ups.join(", ")
         })
         .faint(|fault| !due(fault))
         .into()
@@ -177,32 +177,32 @@ fn definitions(results: &Results) -> Block {
     let terms = [
         (
             "t0",
-            "the moment the fault took effect, as it was shown, not the moment it was ordered. Only a hand-over counts from \
-             its order: from then on the leader takes no more writes."
+            "the time at which the fault was confirmed to have taken effect, not when it was requested. Only a leadership \
+            transfer counts from its request, because the leader accepts no writes from then on."
                 .to_owned(),
         ),
         (
             "first success",
             format!(
-                "until the first answer to a probe that was meant and sent after t0 and follows a failure caused by the \
-                 fault, on the nodes that were not hit (on all nodes, if the majority was, or if no other served). \
-                 Connections that were kept open \
-                 and connections opened afresh are told apart, because a cut stalls an open TCP connection for longer than \
-                 the cut itself. Known to {probes}, the time between two probes; shorter is shown as < {probes}."
+                "the time until the first response to a probe that was scheduled and sent after t0 and that follows a failure \
+                caused by the fault. Only nodes that the fault did not hit count, unless it hit a majority or no other node \
+                served. Kept-open and new connections are measured separately, because a partition stalls an open TCP \
+                connection for longer than the partition lasts. The resolution is {probes}, the probe interval; shorter \
+                times are shown as < {probes}."
             ),
         ),
         (
-            "noticed, new leader",
+            "detected, new leader",
             format!(
-                "until a server was seen with a higher term, as a candidate or without a leader, and from then until a new \
-                 leader was seen. Known to {samples}, the time between two looks at a server."
+                "the time until a server reported a higher term, being a candidate or having no leader, and from then until a \
+                new leader was observed. The resolution is {samples}, the status polling interval."
             ),
         ),
         (
             "steady",
             format!(
-                "until, for {} on end, throughput was at least {:.0} % of what it was before the fault, and p99 at most {} \
-                 times. Hover for the reason where it did not come in time.",
+                "the time until, for a whole window of {}, throughput was at least {:.0} % of its baseline and p99 at most {} \
+                times its baseline. If that did not happen in time, hover over the value for the reason.",
                 duration(rto.steady_hold_ms),
                 method.steady_throughput * 100.0,
                 method.steady_p99
@@ -211,24 +211,24 @@ fn definitions(results: &Results) -> Block {
         (
             "caught up",
             format!(
-                "from the beginning of the heal until every node that was hit had applied all that anyone had seen \
-                 committed when it came back. Known to {samples}."
+                "the time from the start of the heal until every target had applied all entries that were known to be \
+                committed when it returned. The resolution is {samples}."
             ),
         ),
         (
             "> time",
-            "it had not come when the next fault took effect, or the run ended. Such times count as longer than all that \
-             came: a percentile that falls on one is only known to be at least so much (≥)."
+            "a censored time: the event had not happened by the next fault or the end of the run. Censored times rank above \
+            all others, so a percentile that falls on one is a lower bound (≥)."
                 .to_owned(),
         ),
         (
             "RPO",
-            "acknowledged writes that the final reads found on no server; as time, from the first of them to the last."
+            "acknowledged writes that the final reads found on no server; as a duration, the time from the first of them to the last."
                 .to_owned(),
         ),
     ];
     Block::folded(
-        "What these times mean, and how finely they are known",
+        "Definitions and resolution of these times",
         vec![
             Block::Terms(terms.map(|(term, meaning)| (term, meaning.into())).into()),
             explained("The verdict does not depend on any of these times."),

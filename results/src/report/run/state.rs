@@ -1,4 +1,4 @@
-//! How state moved and was kept: by what the servers that were away came back, and what checkpoints cost.
+//! The report section on snapshots and checkpoints: how servers caught up, and what checkpoints cost.
 
 use super::returns;
 use crate::amounts::{amplification, count, micros, ratio, size};
@@ -19,52 +19,57 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
         )
     });
     let facts = Facts::default()
-        .with_any("came back", returns::ways_back(results))
+        .with_any("caught up", returns::catch_up_summary(results))
         .with_any("checkpoints", written);
     let section = Section::new("state", "Snapshots and checkpoints")
         .say(facts)
-        .more(heading("How servers came back"));
-    let section = match results.faults.iter().all(|fault| fault.returns.is_empty()) {
-        true => section.more("No server was held away for long, and none received an image."),
-        false => section
-            .explain("A server that was away gets what it missed from the log; when the log no longer reaches back to it, from an \
-                 image: a delta, with the pages changed since a checkpoint of its own (the base), or all.")
-            .more(ways(results)),
+        .more(heading("How servers caught up"));
+    let section = if results.faults.iter().all(|fault| fault.returns.is_empty()) {
+        section.more("No server was kept offline for long, and none received a snapshot.")
+    } else {
+        section
+            .explain("A lagging server catches up from the log. If the log no longer reaches back far enough, it receives a snapshot: \
+            either a delta with the pages that changed since one of its own checkpoints (the base), or the full state.")
+            .more(catch_ups(results))
     };
     let section = section.more(heading("Checkpoints"));
-    match found.measured {
-        false => section.more("No server told of the checkpoints that it wrote."),
-        true => section
-            .explain("What was written for what had changed, the files that a restart would have read, and the longest time for \
-                 which taking a checkpoint stopped a server.")
+    if found.measured {
+        section
+            .explain("The bytes written per byte changed, the number of files that a restart would have read, and the longest time \
+            for which a checkpoint paused a server.")
             .pictures(&plots.chains, true)
-            .more(checkpoints(results)),
+            .more(checkpoints(results))
+    } else {
+        section.more("No server reported checkpoint statistics.")
     }
 }
 
-fn ways(results: &Results) -> Rows<(&FaultSummary, &Return)> {
+fn catch_ups(results: &Results) -> Rows<(&FaultSummary, &Return)> {
     let faults = results.faults.iter();
-    let ways = faults.flat_map(|fault| fault.returns.iter().map(move |way| (fault, way)));
-    let told = |bytes: u64| (bytes > 0).then(|| size(bytes));
-    Rows::of(ways)
+    let catch_ups =
+        faults.flat_map(|fault| fault.returns.iter().map(move |catch_up| (fault, catch_up)));
+    let size_if_known = |bytes: u64| (bytes > 0).then(|| size(bytes));
+    Rows::of(catch_ups)
         .number("#", |(fault, _)| {
             link(fault.id, format!("#fault-{}", fault.id))
         })
         .text("fault", |(fault, _)| fault.title())
-        .text("server", |(_, way)| &way.node)
-        .text("by", |(_, way)| match way.by {
+        .text("server", |(_, catch_up)| &catch_up.node)
+        .text("by", |(_, catch_up)| match catch_up.by {
             By::Log => "log".into(),
             by => strong(by.name()),
         })
-        .number("on the wire", |(_, way)| told(way.bytes))
-        .number("in full", |(_, way)| told(way.full_bytes))
-        .number("ratio", |(_, way)| ratio(way.ratio))
-        .number("caught up", |(fault, _)| {
-            results.sampled(fault.rto.as_ref().and_then(|rto| rto.rejoin_ms))
+        .number("transferred", |(_, catch_up)| size_if_known(catch_up.bytes))
+        .number("full size", |(_, catch_up)| {
+            size_if_known(catch_up.full_bytes)
         })
-        .number("base index", |(_, way)| way.base.map(count))
-        .number("images", |(_, way)| way.images.to_string())
-        .faint(|(_, way)| way.by == By::Log)
+        .number("ratio", |(_, catch_up)| ratio(catch_up.ratio))
+        .number("caught up", |(fault, _)| {
+            results.format_sampled(fault.rto.as_ref().and_then(|rto| rto.rejoin_ms))
+        })
+        .number("base index", |(_, catch_up)| catch_up.base.map(count))
+        .number("snapshots", |(_, catch_up)| catch_up.images.to_string())
+        .faint(|(_, catch_up)| catch_up.by == By::Log)
 }
 
 fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointFigures)> {

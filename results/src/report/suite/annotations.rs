@@ -1,18 +1,18 @@
-//! Workflow commands of GitHub: what is bad, shown beside the build. GitHub keeps ten errors and ten warnings of a
-//! step, so the worst come first.
+//! Renders the failures of a suite run as GitHub Actions annotations. GitHub keeps only ten errors and ten warnings per
+//! step, so the most severe come first.
 
 use crate::suite::{Outcome, Summary};
 use text::shown::annotation;
 
-/// One command a line.
+/// Returns the workflow commands, one per line.
 pub fn render(summary: &Summary) -> String {
     let mut text = String::new();
     for red in summary.reds() {
         let (level, what) = match red.outcome {
             Outcome::Invalid => ("error", "violation in"),
-            Outcome::Broken => ("error", "could not be made:"),
+            Outcome::Broken => ("error", "could not be executed:"),
             Outcome::Missed => ("error", "threshold missed:"),
-            Outcome::Unknown | Outcome::Valid => ("warning", "proved nothing:"),
+            Outcome::Unknown | Outcome::Valid => ("warning", "inconclusive:"),
         };
         let title = format!("{}: {what} {}", summary.name, red.test);
         text += &annotation(level, &title, &red.lines());
@@ -31,7 +31,7 @@ mod tests {
     use crate::suite::{Ended, Run};
 
     #[test]
-    fn each_is_one_line_whatever_the_reason_says() {
+    fn an_annotation_is_one_line_for_any_reason_text() {
         let runs = vec![Run {
             reason: "100 % bad\n::set-env name=x::y".into(),
             ..run(1, "a", 2, Ended::Invalid)
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn doubt_is_a_warning() {
+    fn an_unknown_verdict_is_a_warning() {
         let runs = vec![run(1, "a", 2, Ended::Unknown), run(2, "a", 3, Ended::Valid)];
         let summary = Summary::of(&plan(&[]), runs, false, Vec::new());
         let text = render(&summary);

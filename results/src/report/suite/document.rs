@@ -1,5 +1,5 @@
-//! All that is said of a suite's night: the verdict first, then what is wrong with the command that repeats it, then the
-//! tests with their thresholds, then the nights before.
+//! The report of a suite run: the verdict, the failures with the commands that reproduce them, the tests with their
+//! thresholds, and the trends.
 
 use super::Links;
 use crate::amounts::duration;
@@ -15,7 +15,7 @@ use crate::suite::trend::Trend;
 use crate::suite::{Because, Ended};
 use ::text::shown::capital;
 
-/// `trends`: none where nobody looked over the nights. Links lead to the reports of the runs, below the night's folder.
+/// Builds the report of a suite run. `trends` is `None` if they were not computed. Links are relative to its directory.
 pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
     linked(summary, trends, Links::Night)
 }
@@ -28,7 +28,7 @@ fn tone(outcome: Outcome) -> Tone {
     }
 }
 
-/// A night that has not come to its end is not green.
+/// Returns the verdict to display. An unfinished suite run is never shown as passing.
 pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
     match summary.outcome {
         Outcome::Valid if !summary.finished => (Tone::Doubt, "valid so far".into()),
@@ -39,15 +39,15 @@ pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
 pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) -> Document {
     let seconds: f64 = summary.runs.iter().map(|run| run.took_s).sum();
     let facts = Facts::default()
-        .with("night", &summary.night)
+        .with("suite run", &summary.night)
         .with(
-            "made",
+            "executed",
             format!("{} in {}", summary.size(), duration(seconds * 1e3)),
         )
         .with("seed", summary.seed)
         .with("started", &summary.started)
         .with_any("program", summary.program.as_ref());
-    let going_on = !summary.finished && !summary.resume.is_empty();
+    let can_resume = !summary.finished && !summary.resume.is_empty();
     let reds = summary.reds();
     let of = |outcome| reds.iter().filter(move |red| red.outcome == outcome);
     let listed = |id, title, outcome| {
@@ -65,12 +65,12 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         Section::new("violations", "Violations")
             .say_all(of(Outcome::Invalid).map(|red| card(summary, red, links))),
         listed("missed", "Thresholds missed", Outcome::Missed),
-        listed("broken", "Could not be made", Outcome::Broken),
-        listed("unknown", "Proved nothing", Outcome::Unknown),
+        listed("broken", "Could not be executed", Outcome::Broken),
+        listed("unknown", "Inconclusive", Outcome::Unknown),
         missing(summary),
         tests(summary),
         watched(summary),
-        over_nights(summary, trends),
+        trend_section(summary, trends),
         runs(summary, links),
         method(),
     ];
@@ -80,7 +80,7 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         heading: summary.name.as_str().into(),
         said: texts(std::iter::once(&summary.sentence).chain(&summary.remarks)),
         facts,
-        commands: Vec::from_iter(going_on.then(|| ("go on with", summary.resume.clone()))),
+        commands: Vec::from_iter(can_resume.then(|| ("resume with", summary.resume.clone()))),
         sections: sections.into(),
         footer: footer(
             &summary.version,
@@ -94,9 +94,9 @@ pub(super) fn card(summary: &Summary, red: &Red, links: Links) -> Card {
     let details = red
         .details()
         .into_iter()
-        .map(|said| Block::Says((capital(&said) + ".").into()));
+        .map(|detail| Block::Says((capital(&detail) + ".").into()));
     let run = red.run.map_or("", |run| &run.run);
-    // They name files of the run.
+    // The commands refer to files of the run, so omit them if it has been removed.
     let commands = red
         .commands()
         .into_iter()
@@ -112,23 +112,23 @@ pub(super) fn card(summary: &Summary, red: &Red, links: Links) -> Card {
     }
 }
 
-/// Those that regressed are among the thresholds missed.
+/// Lists the `no regression` thresholds that have not regressed. The others are among the missed thresholds.
 fn watched(summary: &Summary) -> Section {
     let watched = summary.watched.iter().filter(|watch| watch.since.is_none());
     let lines = watched
         .map(|watch| strong(&watch.test) + format!(", {}: {}", watch.metric, watch.sentence));
-    Section::new("watched", "Against earlier nights").say(Block::List(lines.collect()))
+    Section::new("watched", "Compared with earlier suite runs").say(Block::List(lines.collect()))
 }
 
 fn missing(summary: &Summary) -> Section {
     let runs = summary.missing.iter();
     let runs = runs.map(|run| format!("{}, seed {}", run.test, run.seed).into());
-    Section::new("missing", "Planned and not made: the night ended before")
+    Section::new("missing", "Not executed because the suite run ended early")
         .say(Block::List(runs.collect()))
 }
 
-/// What people compare stores by: shown wherever it was measured.
-const USUAL: [&str; 5] = [
+/// The metrics that are shown whenever they were measured, because stores are commonly compared by them.
+const DEFAULT_METRICS: [&str; 5] = [
     "throughput.ok",
     "availability.up",
     "rto.first_success_p50",
@@ -136,7 +136,7 @@ const USUAL: [&str; 5] = [
     "rpo.lost",
 ];
 
-/// Tests in rows; in columns the usual measures, and those with a threshold.
+/// Returns a table with a row per test, and a column for each default metric and each metric with a threshold.
 fn tests(summary: &Summary) -> Section {
     let expected = |metric: &Metric| {
         summary
@@ -144,8 +144,8 @@ fn tests(summary: &Summary) -> Section {
             .iter()
             .any(|test| test.expect.contains_key(metric.name))
     };
-    let usual = |metric: &Metric| {
-        USUAL.contains(&metric.name)
+    let is_default = |metric: &Metric| {
+        DEFAULT_METRICS.contains(&metric.name)
             && summary
                 .tests
                 .iter()
@@ -156,22 +156,24 @@ fn tests(summary: &Summary) -> Section {
         .text("runs", |test| {
             let missed =
                 !test.missed.is_empty() || summary.regressed().any(|watch| watch.test == test.name);
-            match missed {
-                true => outcomes(test) + ", " + bad(Outcome::Missed),
-                false => outcomes(test),
+            if missed {
+                outcomes(test) + ", " + bad(Outcome::Missed)
+            } else {
+                outcomes(test)
             }
         });
-    for metric in metrics::ALL
+    let columns = metrics::ALL
         .iter()
-        .filter(|metric| expected(metric) || usual(metric))
-    {
+        .filter(|metric| expected(metric) || is_default(metric));
+    let note = metrics::probe_latency_note(columns.clone().map(|metric| metric.name));
+    for metric in columns {
         rows = rows
             .wide(!expected(metric))
             .number(metric.name, |test| cell(test, metric))
             .meaning(metric.help);
     }
-    Section::new("tests", "Tests").say(rows).explain(
-        "Medians over the runs of the night, reruns left out, with what is expected of every run.",
+    Section::new("tests", "Tests").say(rows).say_all(note).explain(
+        "Medians over the runs of each test, excluding reruns, with the thresholds that every run must meet.",
     )
 }
 
@@ -207,12 +209,15 @@ fn cell(test: &Tested, metric: &Metric) -> Text {
     found + below(format!("expected {expected}{}", missed.unwrap_or_default()))
 }
 
-fn over_nights(summary: &Summary, trends: Option<&[Trend]>) -> Section {
-    let shifts = summary.shifts.iter().map(|shift| match shift.worse {
-        true => bad("▼ ") + format!("{shift}."),
-        false => good("▲ ") + format!("{shift}."),
+fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
+    let shifts = summary.shifts.iter().map(|shift| {
+        if shift.worse {
+            bad("▼ ") + format!("{shift}.")
+        } else {
+            good("▲ ") + format!("{shift}.")
+        }
     });
-    let section = Section::new("trend", "Over the nights").say(Block::List(shifts.collect()));
+    let section = Section::new("trend", "Trends").say(Block::List(shifts.collect()));
     let Some(trends) = trends else {
         return section;
     };
@@ -220,18 +225,18 @@ fn over_nights(summary: &Summary, trends: Option<&[Trend]>) -> Section {
     let (changed, same): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| !trend.changes.is_empty());
     let same = summary.tests.iter().filter_map(|test| {
-        let of_test = same.iter().filter(|trend| trend.test == test.name);
-        let pictures: Vec<Block> = of_test.map(|trend| picture(trend)).collect();
-        let title = format!("{}: measures whose level did not change", test.name);
+        let test_trends = same.iter().filter(|trend| trend.test == test.name);
+        let pictures: Vec<Block> = test_trends.map(|trend| picture(trend)).collect();
+        let title = format!("{}: metrics without a change point", test.name);
         (!pictures.is_empty()).then(|| Block::folded(title, pictures))
     });
-    let told = match (trends.is_empty(), summary.shifts.is_empty()) {
-        (true, _) => Some("A trend needs a second night."),
-        (false, true) => Some("No measure changed its level, as far as can be told."),
+    let remark = match (trends.is_empty(), summary.shifts.is_empty()) {
+        (true, _) => Some("A trend needs a second suite run."),
+        (false, true) => Some("No significant change was detected in any metric."),
         (false, false) => None,
     };
     section
-        .more_all(told)
+        .more_all(remark)
         .more_all(changed.into_iter().map(picture))
         .more_all(same)
 }
@@ -240,7 +245,7 @@ fn runs(summary: &Summary, links: Links) -> Section {
     let rows = Rows::of(&summary.runs)
         .text("test", |run| &run.test)
         .text("seed", |run| run.seed)
-        .text("ended", |run| {
+        .text("outcome", |run| {
             let ended = match run.ended {
                 Ended::Valid => good("valid"),
                 Ended::Unknown => "unknown".into(),
@@ -263,12 +268,11 @@ fn runs(summary: &Summary, links: Links) -> Section {
 }
 
 fn method() -> Section {
-    Section::new("method", "How this is judged").explain("The worst run decides: one that could not be made, then a proved violation, then a threshold missed, then a run that \
-         proved nothing. A threshold on a measure that a run does not have is missed. A seed that proved a violation is run \
-         again to state how often it fails; runs that pass then change nothing, and the interval is that of Clopper and \
-         Pearson. A trend has one value a night, the median of the planned runs of the test; its level changed where ranks \
-         before and after differ more than in shuffled orders of the same values (after Pettitt, at 5 % for all series of \
-         the page together, but no stricter than 1 in 1,000 each), by at least 2 %. A measure regressed if its \
-         latest three or seven nights are at least 10 % worse than those before, and chance does that to any measure of the \
-         suite in at most 1 of 1,000 nights.")
+    Section::new("method", "Method").explain("The worst run determines the outcome. From worst to best, these are: a run that could not be executed, a violation, \
+    a missed threshold, and an inconclusive run. A metric that a run did not measure misses its threshold. A seed that \
+    found a violation is rerun to estimate its failure rate, with a Clopper-Pearson interval; passing reruns do not change \
+    the outcome. A trend has one value per suite run, the median of the test's planned runs. A change point must be at \
+    least 2 % and pass Pettitt's test, at 5 % for all series on the page together but no stricter than 1 in 1,000 each. \
+    A metric has regressed if its latest three or seven suite runs are at least 10 % worse than the earlier ones. False \
+    alarms affect at most 1 in 1,000 suite runs.")
 }

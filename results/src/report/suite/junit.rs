@@ -1,8 +1,8 @@
-//! `junit.xml` of a night: one test case for each test, under the same name every night, so that build servers can follow it.
+//! The `junit.xml` of a suite run. It has one test case per test, with a stable name so that CI servers can track it.
 //!
-//! A violation and a missed threshold are failures. A run that proved nothing or could not be made is an error, not
-//! a skipped one: build servers show skipped as fine. Skipped is a test whose runs were not all made; a night that has not
-//! come to its end has an error of its own.
+//! Violations and missed thresholds are failures. An inconclusive or broken run is an error, not a skipped test,
+//! because CI servers show skipped tests as passing. A test is skipped if some of its runs were not executed, and an
+//! unfinished suite run gets an additional test case with an error.
 
 use crate::report::junit::{Case, Document, Problem, Severity};
 use crate::suite::reds::Red;
@@ -15,13 +15,13 @@ pub fn render(summary: &Summary) -> String {
     let tests = summary.tests.iter().map(|test| case(summary, test, &reds));
     let unfinished = (!summary.finished).then(|| Case {
         class: summary.name.clone(),
-        name: "the night ran to its end".into(),
+        name: "the suite run finished".into(),
         seconds: None,
         problem: Some(Problem {
             severity: Severity::Error,
             kind: "unfinished",
             message: format!(
-                "night {} did not finish; go on with: {}",
+                "suite run {} did not finish; resume with: {}",
                 summary.night, summary.resume
             ),
             text: String::new(),
@@ -66,10 +66,10 @@ fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
     let skipped = (test.runs == 0 || missing().next().is_some()).then(|| Problem {
         severity: Severity::Skipped,
         kind: "",
-        message: "the night ended before its runs were made".into(),
+        message: "the suite run ended before all runs of this test were executed".into(),
         text: String::new(),
     });
-    let made = runs().map(|run| {
+    let executed = runs().map(|run| {
         let before = if run.because == Because::Corpus {
             " (failed before)"
         } else {
@@ -77,7 +77,7 @@ fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
         };
         format!("seed {}{before}: {} {}", run.seed, outcome_of(run), run.run)
     });
-    let seeds = made.chain(missing().map(|run| format!("seed {}: not made", run.seed)));
+    let seeds = executed.chain(missing().map(|run| format!("seed {}: not executed", run.seed)));
     Case {
         class: format!("{}.{}", summary.name, test.name),
         name: test.name.clone(),
@@ -131,13 +131,13 @@ mod tests {
     }
 
     #[test]
-    fn violations_and_missed_thresholds_fail_and_doubt_is_an_error() {
+    fn violations_and_missed_thresholds_fail_and_unknown_is_an_error() {
         let xml = render(&night());
         assert!(
             xml.contains("tests=\"6\" failures=\"2\" errors=\"3\" skipped=\"1\" time=\"62.500\""),
             "{xml}"
         );
-        crate::report::junit::tests::assert_strict_servers_take(&xml);
+        crate::report::junit::tests::assert_matches_schema(&xml);
         assert!(xml.contains(
             "message=\"[store] invalid because\">[store] invalid because\nseed 2\nfailed again in 1 of 1 reruns"
         ));

@@ -1,4 +1,4 @@
-//! Where the pages of a suite lead: that depends on where they are shown.
+//! Links in the reports of a suite, whose targets depend on where the report is shown.
 
 use crate::report::document::{Text, report_of};
 use crate::report::web::encoded;
@@ -6,13 +6,13 @@ use crate::suite::Summary;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Links<'a> {
-    /// A file in the folder of the night.
+    /// The report is a file in the directory of the suite run.
     Night,
-    /// A file in the folder of the suite.
+    /// The report is a file in the directory of the suite.
     Suite,
-    /// `serve`, with the folder of the suite below the store.
+    /// The report is a page of `shakedown serve`. The value is the suite's directory relative to the run store.
     Served(&'a str),
-    /// A terminal.
+    /// The report is shown in a terminal, without links.
     Nowhere,
 }
 
@@ -24,7 +24,7 @@ impl Links<'_> {
             _ if night.removed.contains(run) => "(the run was removed)".into(),
             Links::Night => report_of(run),
             Links::Suite => report_of(&below),
-            Links::Served(suite) => Text::from("report").leading_to(&encoded(
+            Links::Served(suite) => Text::from("report").linked_to(&encoded(
                 &format!("/run/{suite}/{below}").replace("//", "/"),
             )),
             Links::Nowhere => Text::default(),
@@ -39,6 +39,6 @@ impl Links<'_> {
                 format!("/collection/{suite}/{}", night.night).replace("//", "/")
             }
         };
-        text.leading_to(&encoded(&address))
+        text.linked_to(&encoded(&address))
     }
 }

@@ -1,4 +1,4 @@
-//! How a suite's night is said: to people, and in the formats of build servers.
+//! Reports of suite runs, for people and for CI servers. The public API calls a suite run a "night".
 
 pub mod annotations;
 mod document;
@@ -12,7 +12,7 @@ pub use document::document;
 pub(crate) use document::{linked, verdict};
 pub use links::Links;
 
-/// A night as a page.
+/// Renders a suite run as an HTML page.
 pub mod page {
     use crate::suite::trend::Trend;
 
@@ -21,19 +21,19 @@ pub mod page {
     }
 }
 
-/// A night as Markdown: for the summary of a build, or a pull request.
+/// Renders a suite run as Markdown, for a CI job summary or a pull request.
 pub mod markdown {
-    /// `folder`: that of the night.
+    /// Renders the report. `folder` is the directory of the suite run.
     pub fn render(summary: &super::Summary, folder: &str) -> String {
         let mut document = super::document(summary, None);
         document.facts = document
             .facts
-            .with("folder", crate::report::document::code(folder));
+            .with("directory", crate::report::document::code(folder));
         document.markdown()
     }
 }
 
-/// Plans and nights on the terminal.
+/// Renders plans and suite runs for a terminal.
 pub mod table {
     pub use super::plan::plan;
 

@@ -1,4 +1,5 @@
-//! The first look in the morning: what is red, since when, why, and how to see it again.
+//! The overview of a suite's recent suite runs ("nights"): which tests are failing, since when, why, and how to
+//! reproduce them.
 
 use super::Links;
 use super::document::{card, verdict};
@@ -10,23 +11,23 @@ use crate::suite::reds::Red;
 use crate::suite::{Outcome, Summary};
 use itertools::Itertools;
 
-/// So many of the latest nights are looked at.
+/// Number of recent suite runs that the overview covers.
 pub const NIGHTS: usize = 60;
-/// So many have a column, and fewer in a terminal.
-const COLUMNS: usize = 14;
-const COLUMNS_OF_TERMINAL: usize = 7;
-/// In the list of nights: so many reasons of each, of so many letters.
-const REASONS: usize = 5;
-const REASON: usize = 160;
+/// Maximum number of suite runs that get a column. The terminal shows fewer.
+const MAX_COLUMNS: usize = 14;
+const MAX_TERMINAL_COLUMNS: usize = 7;
+/// Maximum number of failures to list for each suite run.
+const MAX_REASONS: usize = 5;
+const MAX_REASON_CHARS: usize = 160;
 
-struct Night<'a> {
+struct SuiteRun<'a> {
     summary: &'a Summary,
-    /// The worst of each test.
+    /// The most severe failure of each test.
     reds: Vec<Red<'a>>,
 }
 
-impl<'a> Night<'a> {
-    fn of(summary: &'a Summary) -> Self {
+impl<'a> SuiteRun<'a> {
+    fn new(summary: &'a Summary) -> Self {
         let reds = Vec::from_iter(summary.reds().into_iter().unique_by(|red| red.test));
         Self { summary, reds }
     }
@@ -35,13 +36,13 @@ impl<'a> Night<'a> {
         self.reds.iter().find(|red| red.test == test)
     }
 
-    fn judged(&self, test: &str) -> bool {
+    fn has_run(&self, test: &str) -> bool {
         let mut tests = self.summary.tests.iter();
         self.red(test).is_some() || tests.any(|one| one.name == test && one.runs > 0)
     }
 
-    /// To the minute.
-    fn began(&self) -> String {
+    /// Formats the start time, to the minute.
+    fn start_time(&self) -> String {
         let minute = self.summary.started.get(..16);
         minute.map_or_else(
             || self.summary.night.clone(),
@@ -50,17 +51,17 @@ impl<'a> Night<'a> {
     }
 
     fn named(&self, links: Links) -> Text {
-        links.night(self.summary, self.began().into())
+        links.night(self.summary, self.start_time().into())
     }
 }
 
-/// `nights`: of one suite, the newest first.
+/// Builds the overview. `nights` are the suite runs of one suite, newest first.
 pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
-    let nights: Vec<Night> = nights.iter().map(Night::of).collect();
+    let nights: Vec<SuiteRun> = nights.iter().map(SuiteRun::new).collect();
     let empty = Document {
-        title: format!("nights of {suite}"),
-        heading: format!("Nights of {suite}").into(),
-        said: vec!["There was no night yet.".into()],
+        title: format!("suite runs of {suite}"),
+        heading: format!("Suite runs of {suite}").into(),
+        said: vec!["This suite has not run yet.".into()],
         footer: footer(env!("CARGO_PKG_VERSION"), &[]),
         ..Document::default()
     };
@@ -69,9 +70,9 @@ pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
     };
     let summary = last.summary;
     let state = if summary.finished {
-        "Last night"
+        "Latest suite run"
     } else {
-        "Last night has not finished"
+        "Latest suite run has not finished"
     };
     Document {
         verdict: Some(verdict(summary)),
@@ -81,11 +82,11 @@ pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
                 .into(),
         ],
         facts: Facts::default()
-            .with("began, UTC", last.named(links))
-            .with("made", summary.size())
+            .with("started, UTC", last.named(links))
+            .with("executed", summary.size())
             .with_any("program", summary.program.as_ref()),
         commands: Vec::from_iter(
-            (!summary.finished).then(|| ("go on with", summary.resume.clone())),
+            (!summary.finished).then(|| ("resume with", summary.resume.clone())),
         ),
         sections: vec![
             failing(&nights, links),
@@ -96,24 +97,24 @@ pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
     }
 }
 
-/// The tests that did not pass when they last ran.
-fn failing(nights: &[Night], links: Links) -> Section {
+/// Lists the tests that did not pass the last time they ran.
+fn failing(nights: &[SuiteRun], links: Links) -> Section {
     let cards = nights[0].summary.tests.iter().filter_map(|test| {
-        let ran: Vec<&Night> = nights
+        let ran: Vec<&SuiteRun> = nights
             .iter()
-            .filter(|night| night.judged(&test.name))
+            .filter(|night| night.has_run(&test.name))
             .collect();
         let red = ran.first()?.red(&test.name)?;
-        let is_red = |night: &&&Night| night.red(&test.name).is_some();
+        let is_red = |night: &&&SuiteRun| night.red(&test.name).is_some();
         let (streak, all) = (
             ran.iter().take_while(is_red).count(),
             ran.iter().filter(is_red).count(),
         );
         let since = Text::from("Failing since ")
             + ran[streak - 1].named(links)
-            + format!(", {}. ", several(streak, "night"));
+            + format!(", {}. ", several(streak, "suite run"));
         let passed = match ran.get(streak) {
-            None => "It passed in no night of this page.".into(),
+            None => "It did not pass in any suite run on this page.".into(),
             Some(passed) => {
                 let programs = passed
                     .summary
@@ -125,34 +126,34 @@ fn failing(nights: &[Night], links: Links) -> Section {
                 Text::from("It last passed ")
                     + passed.named(links)
                     + other.unwrap_or_default()
-                    + format!("; it failed in {all} of {} nights.", ran.len())
+                    + format!("; it failed in {all} of {} suite runs.", ran.len())
             }
         };
         let mut card = card(ran[0].summary, red, links);
         card.blocks.insert(0, Block::Says(since + passed));
         Some(((red.outcome != Outcome::Invalid, streak), card))
     });
-    // Violations first, then what is new.
+    // Sort violations first, and then the most recent failures.
     let cards = cards.sorted_by_key(|(order, _)| *order);
     Section::new("failing", "Failing").say_all(cards.map(|(_, card)| card))
 }
 
-fn grid(nights: &[Night], links: Links) -> Section {
-    let nights = &nights[..nights.len().min(COLUMNS)];
+fn grid(nights: &[SuiteRun], links: Links) -> Section {
+    let nights = &nights[..nights.len().min(MAX_COLUMNS)];
     let tests = nights.iter().flat_map(|night| &night.summary.tests);
     let tests = tests.map(|test| test.name.as_str()).unique();
     let is_daily = nights
         .windows(2)
-        .all(|pair| pair[0].began().get(..10) != pair[1].began().get(..10));
+        .all(|pair| pair[0].start_time().get(..10) != pair[1].start_time().get(..10));
     let mut rows = Rows::of(tests).text("test", |test| *test);
     for (at, night) in nights.iter().enumerate() {
         let day = night
-            .began()
+            .start_time()
             .get(5..if is_daily { 10 } else { 16 })
             .unwrap_or_default()
             .to_owned();
         rows = rows
-            .wide(at >= COLUMNS_OF_TERMINAL)
+            .wide(at >= MAX_TERMINAL_COLUMNS)
             .text(day, |test| match night.red(test) {
                 Some(red) => {
                     let cell = match red.outcome {
@@ -161,16 +162,16 @@ fn grid(nights: &[Night], links: Links) -> Section {
                     };
                     links.night(night.summary, cell.hint(Some(&red.reason)))
                 }
-                None if night.judged(test) => good("✓"),
+                None if night.has_run(test) => good("✓"),
                 None => "-".into(),
             });
     }
     Section::new("tests", "Tests")
         .say(rows)
-        .explain("The newest night first. ✓ passed, ✗ failed, ? proved nothing, - did not run; beside it whose fault it is.")
+        .explain("The newest suite run is first. ✓ passed, ✗ failed, ? inconclusive, - did not run. A failure names its likely cause.")
 }
 
-fn list(nights: &[Night], links: Links) -> Section {
+fn list(nights: &[SuiteRun], links: Links) -> Section {
     let lines = nights.iter().map(|night| {
         let (tone, word) = verdict(night.summary);
         let cut = if night.summary.finished {
@@ -182,19 +183,19 @@ fn list(nights: &[Night], links: Links) -> Section {
             + " "
             + badged(tone, word)
             + format!(" {}{cut}", night.summary.size());
-        let reasons = night.reds.iter().take(REASONS);
-        let reasons = reasons.map(|red| format!("{}: {}", red.test, beginning(red.to_string())));
-        let more = (night.reds.len() > REASONS)
-            .then(|| format!("and {} more", night.reds.len() - REASONS));
+        let reasons = night.reds.iter().take(MAX_REASONS);
+        let reasons = reasons.map(|red| format!("{}: {}", red.test, truncated(red.to_string())));
+        let more = (night.reds.len() > MAX_REASONS)
+            .then(|| format!("and {} more", night.reds.len() - MAX_REASONS));
         reasons
             .chain(more)
             .fold(head, |line, reason| line + below(reason))
     });
-    Section::new("nights", "Nights").more(Block::List(lines.collect()))
+    Section::new("nights", "Suite runs").more(Block::List(lines.collect()))
 }
 
-fn beginning(reason: String) -> String {
-    match reason.char_indices().nth(REASON) {
+fn truncated(reason: String) -> String {
+    match reason.char_indices().nth(MAX_REASON_CHARS) {
         Some((end, _)) => format!("{} …", &reason[..end]),
         None => reason,
     }

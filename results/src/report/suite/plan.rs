@@ -1,4 +1,4 @@
-//! What a suite would run.
+//! Renders the plan of a suite as a table.
 
 use crate::report::document::{Rows, Table};
 use crate::suite::{Plan, Test};
@@ -26,7 +26,7 @@ pub fn plan(plan: &Plan) -> String {
     table.terminal()
 }
 
-/// The kinds of fault of a test: those of its schedule, which replaces what the seed would draw.
+/// Returns the kinds of faults of a test. An explicit schedule takes precedence over `nemesis`.
 fn faults(spec: &Value) -> String {
     if spec.get("explore").is_some() {
         return "explore".into();
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_says_which_faults_there_are_in_place_of_the_kinds_to_draw() {
+    fn a_schedule_takes_precedence_over_nemesis() {
         let kill = json!({"kind": "kill", "start_ms": 1000});
         let cut = json!({"kind": "partition", "start_ms": 9000});
         let scheduled = json!({"nemesis": [], "schedule": [kill, cut, kill]});

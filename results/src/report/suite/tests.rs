@@ -23,7 +23,7 @@ fn violations_come_before_everything_else() {
 }
 
 #[test]
-fn what_was_measured_of_recovery_and_loss_stands_beside_each_test_without_a_threshold() {
+fn default_metrics_are_shown_without_a_threshold() {
     let mut measured = run(1, "a", 1, Ended::Valid);
     let measures = [("availability.up", 0.875), ("rpo.lost", 123.0)];
     let measures = measures.map(|(name, value)| (name.to_owned(), value));
@@ -36,7 +36,24 @@ fn what_was_measured_of_recovery_and_loss_stands_beside_each_test_without_a_thre
 }
 
 #[test]
-fn nothing_recorded_becomes_markup_or_leaves_the_folder() {
+fn probe_latency_is_explained_only_if_it_has_a_column() {
+    for (metric, is_explained) in [("latency.write_p99", true), ("latency.max", false)] {
+        let mut plan = plan(&[("a", &[1])]);
+        plan.tests[0].expect.insert(metric.into(), "< 5s".into());
+        let runs = vec![run(1, "a", 1, Ended::Valid)];
+        let summary = Summary::of(&plan, runs, false, Vec::new());
+        let text = super::table::summary(&summary, false);
+        assert!(text.contains(metric), "{text}");
+        assert_eq!(
+            text.contains("is measured by probes"),
+            is_explained,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn recorded_text_is_escaped_and_links_stay_in_the_directory() {
     let page = night(vec![Run {
         reason: "<script>alert(1)</script>".into(),
         run: "../../etc".into(),
@@ -65,7 +82,7 @@ fn violations_come_first_with_the_command_that_repeats_them() {
 }
 
 #[test]
-fn a_night_with_many_failures_stays_short() {
+fn a_report_with_many_failures_stays_short() {
     let runs: Vec<Run> = (0..200)
         .map(|n| run(n, "a", n.into(), Ended::Unknown))
         .collect();
@@ -75,7 +92,7 @@ fn a_night_with_many_failures_stays_short() {
 }
 
 #[test]
-fn a_time_too_short_to_be_seen_and_the_number_of_runs_are_said_as_elsewhere() {
+fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
     let mut quick = run(1, "a", 1, Ended::Invalid);
     quick.metrics.insert("rto.first_success_p50".into(), 0.0);
     quick.resolution.probes_ms = 20.0;
@@ -89,7 +106,7 @@ fn a_time_too_short_to_be_seen_and_the_number_of_runs_are_said_as_elsewhere() {
 }
 
 #[test]
-fn a_test_is_failing_since_the_first_red_night_after_it_last_passed() {
+fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
     let (red, green) = (Some(Ended::Invalid), Some(Ended::Valid));
     let nights = [
         (6, None),
@@ -107,11 +124,11 @@ fn a_test_is_failing_since_the_first_red_night_after_it_last_passed() {
         }
     });
     let text = super::nights::document("s", &nights, super::Links::Nowhere).terminal(false);
-    for said in [
-        "UNKNOWN: Last night has not finished",
+    for expected_text in [
+        "UNKNOWN: Latest suite run has not finished",
         "[store] invalid because",
-        "Failing since 2026-01-03 02:00, 2 nights. It last passed 2026-01-02 02:00; it failed in 3 of 4 nights.",
+        "Failing since 2026-01-03 02:00, 2 suite runs. It last passed 2026-01-02 02:00; it failed in 3 of 4 suite runs.",
     ] {
-        assert!(text.contains(said), "{text}");
+        assert!(text.contains(expected_text), "{text}");
     }
 }

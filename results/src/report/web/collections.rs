@@ -1,4 +1,4 @@
-//! Folders that hold many runs and say something of them together: sweeps, suites, explorations and comparisons of builds.
+//! Pages for collections of runs: sweeps, suites, explorations and comparisons.
 
 use super::{Section, encoded, page};
 use crate::amounts::several;
@@ -18,17 +18,17 @@ pub enum Kind {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Collection {
-    /// Its folder below the store.
+    /// The directory, relative to the run store.
     pub id: String,
     pub kind: Kind,
-    /// The page that it has by now.
+    /// File name of the HTML report, if it exists yet.
     pub report: Option<&'static str>,
     pub runs: usize,
-    /// UTC, to the second.
+    /// Time of the last modification in UTC, to the second.
     pub changed: String,
-    /// Of a night, what it came to.
+    /// The summary, if this is a suite run.
     pub night: Option<Summary>,
-    /// The Markdown that lies beside its page.
+    /// File name of the Markdown report, if there is one.
     pub markdown: Option<&'static str>,
 }
 
@@ -63,7 +63,7 @@ impl Entry {
         }
     }
 
-    /// Returns the entry of an exploration. One whose records can be read always has a report.
+    /// Returns the entry of an exploration. It always has a report if its records can be read.
     pub fn exploration(collection: Collection, summary: Option<&explore::Summary>) -> Self {
         let mut entry = Self::new(collection);
         entry.kind = "exploration";
@@ -79,13 +79,13 @@ impl Entry {
         entry
     }
 
-    /// Returns its page, with its report in place.
+    /// Renders the page of the collection, with its report embedded.
     pub fn page(&self) -> String {
         let (collection, kind) = (&self.collection, self.kind);
         let content = html! {
             p.crumbs { a href="/collections" { "Sweeps and suites" } " / " (collection.id) }
             h1 { (kind) " " (collection.id) }
-            p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (collection.runs) " runs" } }
+            p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (several(collection.runs, "run")) } }
             (framed(collection, kind))
         };
         page(
@@ -96,7 +96,7 @@ impl Entry {
     }
 }
 
-/// All of them, the one that changed last first.
+/// Renders the list of all collections, most recently modified first.
 pub fn render(collections: &[Collection]) -> String {
     list(collections.iter().cloned().map(Entry::new).collect())
 }
@@ -110,17 +110,17 @@ pub fn list(mut shown: Vec<Entry>) -> String {
         h1 { "Sweeps and suites" }
         @if shown.is_empty() {
             p.reason { "None yet." }
-            p { "Make one with " code { "shakedown sweep" } ", " code { "shakedown suite" } " or " code { "shakedown explore" } "." }
+            p { "Create one with " code { "shakedown sweep" } ", " code { "shakedown suite" } " or " code { "shakedown explore" } "." }
         } @else {
             form #compare method="get" action="/compare" {
                 div.scroll { table.runs {
                     thead { tr {
                         th title="base of a comparison" { "base" } th title="new in a comparison" { "new" }
-                        th { "kind" } th { "verdict" } th { "folder" } th { "made" } th { "changed, UTC" } th { "report" }
+                        th { "kind" } th { "verdict" } th { "directory" } th { "size" } th { "changed, UTC" } th { "report" }
                     } }
                     tbody { @for Entry { collection, kind, verdict, size } in shown {
                         tr data-run {
-                            (super::list::ticks(&collection.id, collection.runs > 0))
+                            (super::list::checkboxes(&collection.id, collection.runs > 0))
                             td { (kind) }
                             td { @if let Some((tone, word)) = verdict { (badged(tone, word)) } }
                             td { a href={ "/collection/" (collection.id) } { (collection.id) } }
@@ -132,7 +132,7 @@ pub fn list(mut shown: Vec<Entry>) -> String {
                 } }
                 p.actions {
                     button { "Compare base with new" }
-                    span.lead { " Runs of one test, or of one scenario and setting, are compared with their like." }
+                    span.lead { " Runs are matched by test, or by scenario and settings." }
                 }
             }
         }
@@ -140,7 +140,7 @@ pub fn list(mut shown: Vec<Entry>) -> String {
     page("Sweeps and suites", Section::Collections, content)
 }
 
-/// One of them, with its report in place.
+/// Renders the page of one collection, with its report embedded.
 pub fn one(collection: &Collection) -> String {
     Entry::new(collection.clone()).page()
 }
@@ -148,15 +148,15 @@ pub fn one(collection: &Collection) -> String {
 fn framed(collection: &Collection, kind: &str) -> Markup {
     html! {
         @match collection.report {
-            None => p.reason { "It has no report yet: it goes on, or was interrupted." },
+            None => p.reason { "It has no report yet: it is still running or was interrupted." },
             Some(report) => {
                 nav.actions {
                     a.button href={ "/files/" (collection.id) "/" (report) } { "Open the report" }
-                    // Links in the report lead on within its frame.
+                    // Links in the report navigate within its frame.
                     a href={ "/collection/" (collection.id) } { "Back to the report of the " (kind) }
                     @if let Some(file) = collection.markdown { a href={ "/files/" (collection.id) "/" (file) } { (file) } }
                 }
-                iframe.report src={ "/files/" (collection.id) "/" (report) } title="Its report"
+                iframe.report src={ "/files/" (collection.id) "/" (report) } title="Report"
                     sandbox="allow-scripts allow-top-navigation-by-user-activation" {}
             }
         }

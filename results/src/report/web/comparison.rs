@@ -1,4 +1,4 @@
-//! A comparison of ticked runs, among the other pages.
+//! The page that compares the selected runs.
 
 use super::{Section, page};
 use crate::compare::{self, Comparison};

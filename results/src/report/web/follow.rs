@@ -1,5 +1,5 @@
-//! What a run has written so far, counted as its lines come: memory grows with the run's seconds, never with its
-//! operations.
+//! Aggregates the records of a run in progress, line by line. Memory use grows with the duration of the run, not with
+//! its number of operations.
 
 use crate::report::plots::Series;
 use checker::history::faults::FaultRecord;
@@ -7,22 +7,22 @@ use hdrhistogram::Histogram;
 use serde::Deserialize;
 use std::collections::HashMap;
 
-/// Seconds that are kept; what comes later is counted, but not drawn.
+/// Maximum number of seconds to keep. Later operations are counted but not plotted.
 const SECONDS_MAX: usize = 4 * 3600;
-/// Points of a chart.
+/// Maximum number of points in a plot.
 const BINS_MAX: usize = 300;
-/// Lines that could not be understood may be a later version's; more faults than this are no run's.
+/// Maximum number of fault records to keep. No real run has more.
 const FAULTS_MAX: usize = 10_000;
 
-/// A run as far as it was read.
+/// The aggregates of the lines that have been read so far.
 #[derive(Clone, Debug, Default)]
 pub struct Follow {
     pub ok: u64,
     pub fail: u64,
     pub unknown: u64,
-    /// Lines that were no event.
+    /// Number of lines that could not be parsed as events.
     pub not_understood: u64,
-    /// Of the newest event, nanoseconds since the start.
+    /// Time of the newest event, in nanoseconds since the start of the run.
     pub newest: u64,
     pub faults: Vec<FaultRecord>,
     seconds: Vec<Second>,
@@ -32,7 +32,7 @@ pub struct Follow {
 #[derive(Clone, Debug, Default)]
 struct Second {
     ends: [u64; 3],
-    /// Of successful operations, in microseconds.
+    /// Latencies of the successful operations, in microseconds.
     latencies: Option<Histogram<u32>>,
     longest: u64,
 }
@@ -54,10 +54,10 @@ enum Process<'a> {
 }
 
 impl Follow {
-    /// One line of `history.jsonl`.
+    /// Adds one line of `history.jsonl`.
     pub fn event(&mut self, line: &[u8]) {
         let Ok(line) = serde_json::from_slice::<Line<'_>>(line) else {
-            // The first line is the header.
+            // The first line is the header, and other lines may come from a newer version.
             self.not_understood += 1;
             return;
         };
@@ -75,7 +75,7 @@ impl Follow {
             }
         };
         *[&mut self.ok, &mut self.fail, &mut self.unknown][end] += 1;
-        let begun = self.open.remove(&process);
+        let started_at = self.open.remove(&process);
         let at = (line.time / 1_000_000_000) as usize;
         if at >= SECONDS_MAX {
             return;
@@ -85,15 +85,15 @@ impl Follow {
         }
         let second = &mut self.seconds[at];
         second.ends[end] += 1;
-        if let (0, Some(begun)) = (end, begun) {
-            let latency = line.time.saturating_sub(begun);
+        if let (0, Some(started_at)) = (end, started_at) {
+            let latency = line.time.saturating_sub(started_at);
             second.longest = second.longest.max(latency);
             let latencies = second.latencies.get_or_insert_with(latencies);
             latencies.saturating_record(latency.div_ceil(1_000));
         }
     }
 
-    /// One line of `faults.jsonl`.
+    /// Adds one line of `faults.jsonl`.
     pub fn fault(&mut self, line: &[u8]) {
         if self.faults.len() < FAULTS_MAX
             && let Ok(record) = serde_json::from_slice::<FaultRecord>(line)
@@ -103,7 +103,7 @@ impl Follow {
         }
     }
 
-    /// Successful operations in each of the last whole seconds, on average.
+    /// Returns the mean number of successful operations per second over the last five complete seconds.
     pub fn rate(&self) -> f64 {
         let whole = self.seconds.len().saturating_sub(1);
         let last = &self.seconds[whole.saturating_sub(5)..whole];
@@ -111,7 +111,7 @@ impl Follow {
         ok as f64 / last.len().max(1) as f64
     }
 
-    /// For charts: bins of whole seconds.
+    /// Returns the data for plots, in bins of whole seconds.
     pub fn series(&self) -> Series {
         let length = self.seconds.len().div_ceil(BINS_MAX).max(1);
         let mut series = Series {
@@ -146,7 +146,8 @@ impl Follow {
     }
 }
 
-/// Up to an hour, at most 5 % off: one of each second has to be small.
+/// Returns a histogram for up to one hour with an error of at most 5 %. It must be small, because there is one per
+/// second.
 fn latencies() -> Histogram<u32> {
     Histogram::new_with_bounds(1, 3_600_000_000, 1)
         .expect("constant bounds that hdrhistogram accepts")
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn operations_are_counted_by_how_they_ended_and_when() {
+    fn operations_are_counted_by_outcome_and_time() {
         let mut follow = Follow::default();
         follow.event(b"{\"version\":1,\"workload\":\"register\",\"model\":\"register\"}");
         for at in 0..100 {
@@ -183,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_no_event_is_counted_and_nothing_more() {
+    fn a_malformed_line_is_counted_and_otherwise_ignored() {
         let mut follow = Follow::default();
         follow.event(b"{\"ind");
         follow.fault(b"nonsense");

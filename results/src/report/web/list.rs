@@ -1,4 +1,4 @@
-//! The list of runs: newest first, filtered by plain form fields, a hundred to a page.
+//! The list of runs, newest first, with filters and pagination.
 
 use super::row::{Row, State};
 use super::{Section, encoded, page};
@@ -6,23 +6,23 @@ use crate::amounts::{count, duration, several};
 use maud::{Markup, html};
 use std::collections::BTreeSet;
 
-/// Rows of one page.
+/// Number of rows per page.
 pub const ROWS: usize = 100;
 
-/// What a reader wants to see.
+/// The filters and the page that the user has selected.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Filter {
-    /// Words, all of which a run must mention.
+    /// Search terms, all of which a run must match.
     pub search: String,
     pub verdict: String,
     pub system: String,
     pub name: String,
-    /// From 1.
+    /// Page number, starting at 1.
     pub page: usize,
 }
 
 impl Filter {
-    /// From the fields of the form. What is not known is ignored, as a stale bookmark may have it.
+    /// Parses the form fields. Unknown fields are ignored, because an old bookmark may contain them.
     pub fn of(fields: &[(String, String)]) -> Self {
         let field = |name: &str| {
             let found = fields.iter().find(|(field, _)| field == name);
@@ -46,7 +46,7 @@ impl Filter {
             .any(|field| !field.is_empty())
     }
 
-    fn lets(&self, row: &Row) -> bool {
+    fn accepts(&self, row: &Row) -> bool {
         let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
         is(&self.verdict, row.word())
             && is(&self.system, &row.system)
@@ -72,9 +72,9 @@ impl Filter {
     }
 }
 
-/// The page. `rows` in any order; `store` names the folder.
+/// Renders the list. `rows` may be in any order, and `store` is the path of the run store.
 pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
-    let mut shown: Vec<&Row> = rows.iter().filter(|row| filter.lets(row)).collect();
+    let mut shown: Vec<&Row> = rows.iter().filter(|row| filter.accepts(row)).collect();
     shown.sort_by_cached_key(|row| std::cmp::Reverse(row.moment()));
     let pages = shown.len().div_ceil(ROWS).max(1);
     let number = filter.page.min(pages);
@@ -84,7 +84,7 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
         h1 { "Runs" }
         @if rows.is_empty() {
             p.reason { "No runs yet in " code { (store) } "." }
-            p { "Make one with " code { "shakedown test --runs " (store) } " and load this page again." }
+            p { "Create one with " code { "shakedown test --runs " (store) } " and load this page again." }
         } @else {
             (form(rows, filter))
             p.lead role="status" {
@@ -93,8 +93,8 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
                 @if reruns > 0 { " and " (several(reruns, "rerun")) }
                 @if pages > 1 { ", page " (number) " of " (pages) }
             }
-            @if here.is_empty() { p { "No run is like that. " a href="/" { "Show all" } } }
-            @else { (table(here)) (turn(filter, number, pages)) }
+            @if here.is_empty() { p { "No run matches the filter. " a href="/" { "Show all" } } }
+            @else { (table(here)) (pagination(filter, number, pages)) }
         }
     };
     page("Runs", Section::Runs, content)
@@ -119,7 +119,7 @@ fn form(rows: &[Row], filter: &Filter) -> Markup {
     }
 }
 
-/// A field of a form with the values that there are.
+/// Renders a drop-down field with the given values.
 pub(super) fn choice<'a>(
     field: &str,
     label: &str,
@@ -147,7 +147,7 @@ fn table(rows: &[&Row]) -> Markup {
             } }
             p.actions {
                 button { "Compare base with new" }
-                span.lead { " Tick at least one run of each; a comparison of several runs says more." }
+                span.lead { " Select at least one run for each side. More runs give a more reliable result." }
             }
         }
     }
@@ -158,7 +158,7 @@ fn line(row: &Row) -> Markup {
     let figures = row.measured.as_ref();
     html! {
         tr data-run {
-            (ticks(&row.id, whole))
+            (checkboxes(&row.id, whole))
             td { (row.badge()) }
             td.title { a href={ "/run/" (row.id) } { (row.name) } @if let Some(seed) = row.seed { small { " seed " (seed) @if row.is_rerun { ", rerun" } } } }
             td { (row.began()) }
@@ -175,7 +175,7 @@ fn line(row: &Row) -> Markup {
     }
 }
 
-fn turn(filter: &Filter, number: usize, pages: usize) -> Markup {
+fn pagination(filter: &Filter, number: usize, pages: usize) -> Markup {
     html! {
         @if pages > 1 {
             nav.pages aria-label="Pages of the list" {
@@ -187,8 +187,8 @@ fn turn(filter: &Filter, number: usize, pages: usize) -> Markup {
     }
 }
 
-/// The two cells in which a run, or a folder of runs, is ticked for a comparison.
-pub(super) fn ticks(id: &str, can_be_compared: bool) -> Markup {
+/// Renders the two checkboxes that select a run, or a directory of runs, for a comparison.
+pub(super) fn checkboxes(id: &str, can_be_compared: bool) -> Markup {
     html! {
         @for side in ["base", "new"] {
             td { @if can_be_compared { label.tick {

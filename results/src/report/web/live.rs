@@ -1,5 +1,5 @@
-//! A run that goes on: how far it is, what happened so far, its charts as they grow. The script of the page fetches
-//! the same page and takes over what changed; without it the page loads itself anew.
+//! The page of a run in progress, with its progress, its faults so far and live plots. A script polls the same page and
+//! updates what has changed. Without scripts, the page reloads itself.
 
 use super::follow::Follow;
 use super::row::{Row, State};
@@ -10,22 +10,22 @@ use crate::report::document::figure;
 use checker::history::faults::{FaultRecord, Step};
 use maud::{Markup, html};
 
-/// Faults that are shown, the newest first.
+/// Maximum number of faults to show, newest first.
 const FAULTS_MAX: usize = 50;
 
-/// What is known of a run beside what it wrote.
+/// The state of a run, beyond what its records contain.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Circumstances {
-    /// Of the main phase, as asked for; 0: not known.
+    /// Planned duration of the load phase, or 0 if unknown.
     pub planned_seconds: f64,
-    /// What it does now, in a word or two.
+    /// A short description of the current phase.
     pub phase: String,
-    /// Bytes of the history, and how many of them were read.
+    /// Size of the history. `bytes_read` is how much of it has been read.
     pub bytes: u64,
     pub bytes_read: u64,
 }
 
-/// The page, for as long as the run is live and after.
+/// Renders the page, both during the run and after it has ended.
 pub fn render(row: &Row, follow: &Follow, circumstances: &Circumstances) -> String {
     let live = row.state == State::Live;
     let more = html! {
@@ -46,14 +46,14 @@ pub fn render(row: &Row, follow: &Follow, circumstances: &Circumstances) -> Stri
     )
 }
 
-/// What changes while the run goes on.
+/// Renders the part of the page that changes during the run.
 fn fragment(row: &Row, follow: &Follow, known: &Circumstances) -> Markup {
     let elapsed = follow.newest as f64 / 1e9;
     let live = row.state == State::Live;
     html! {
         div #live data-state=(row.state.word()) {
             div.verdict { (row.state.badge()) h1 { (row.name) @if let Some(seed) = row.seed { " seed " (seed) } } }
-            p.reason role="status" { (said(row, known)) }
+            p.reason role="status" { (status_line(row, known)) }
             @if !live { p { a.button href={ "/run/" (row.id) } { "The run and its report" } } }
             @if known.planned_seconds > 0.0 {
                 div.progress {
@@ -65,7 +65,7 @@ fn fragment(row: &Row, follow: &Follow, known: &Circumstances) -> Markup {
             dl.facts {
                 @for (name, value) in [
                     ("ok", count(follow.ok)), ("fail", count(follow.fail)), ("unknown", count(follow.unknown)),
-                    ("ok a second, just now", format!("{:.0}", follow.rate())), ("system", row.system.clone()),
+                    ("ok per second, recently", format!("{:.0}", follow.rate())), ("system", row.system.clone()),
                     ("environment", row.environment.clone()), ("workload", row.workload.clone()),
                 ] { div { dt { (name) } dd { (value) } } }
             }
@@ -74,31 +74,31 @@ fn fragment(row: &Row, follow: &Follow, known: &Circumstances) -> Markup {
             }
             (charts(follow))
             (faults(follow))
-            @if live { noscript { p { "This page loads itself anew every three seconds. " a href="" { "Now" } } } }
+            @if live { noscript { p { "This page reloads every three seconds. " a href="" { "Reload now" } } } }
         }
     }
 }
 
-fn said(row: &Row, known: &Circumstances) -> String {
+fn status_line(row: &Row, known: &Circumstances) -> String {
     match &row.state {
-        State::Live => format!("The run goes on: {}.", known.phase),
+        State::Live => format!("The run is in progress: {}.", known.phase),
         State::Interrupted => {
-            "The run was interrupted: it has no results, and nothing writes it any more.".into()
+            "The run was interrupted: it has no results, and no process is writing to it.".into()
         }
-        State::Damaged(why) => format!("The run ended, but its results can't be read: {why}"),
+        State::Damaged(why) => format!("The run ended, but its results cannot be read: {why}"),
         State::Judged(valid) => format!("The run ended: {valid}."),
     }
 }
 
 fn charts(follow: &Follow) -> Markup {
     html! {
-        @if follow.ok + follow.fail + follow.unknown == 0 { p.lead { "No operation has ended yet." } }
+        @if follow.ok + follow.fail + follow.unknown == 0 { p.lead { "No operation has completed yet." } }
         @else { @for picture in plots::growing(&follow.series(), &follow.faults) { (figure(&picture)) } }
     }
 }
 
 fn faults(follow: &Follow) -> Markup {
-    let begun: Vec<&FaultRecord> = follow
+    let intents: Vec<&FaultRecord> = follow
         .faults
         .iter()
         .filter(|record| record.step == Step::Intend)
@@ -106,22 +106,22 @@ fn faults(follow: &Follow) -> Markup {
     html! {
         section #faults {
             h2 { "Faults so far" }
-            @if begun.is_empty() { p.lead { "None." } }
+            @if intents.is_empty() { p.lead { "None." } }
             @else {
-                @if begun.len() > FAULTS_MAX { p.lead { "The newest " (FAULTS_MAX) " of " (begun.len()) "." } }
+                @if intents.len() > FAULTS_MAX { p.lead { "The newest " (FAULTS_MAX) " of " (intents.len()) "." } }
                 div.scroll { table.fit {
-                    thead { tr { th.n { "no." } th { "fault" } th { "nodes" } th.n { "begun" } th.n { "effective" } th.n { "healed" } th { "" } } }
-                    tbody { @for fault in begun.iter().rev().take(FAULTS_MAX) { (life(fault, &follow.faults)) } }
+                    thead { tr { th.n { "no." } th { "fault" } th { "nodes" } th.n { "started" } th.n { "effective" } th.n { "healed" } th { "" } } }
+                    tbody { @for fault in intents.iter().rev().take(FAULTS_MAX) { (fault_row(fault, &follow.faults)) } }
                 } }
             }
         }
     }
 }
 
-fn life(begun: &FaultRecord, all: &[FaultRecord]) -> Markup {
+fn fault_row(intents: &FaultRecord, all: &[FaultRecord]) -> Markup {
     let step = |step: Step| {
         all.iter()
-            .find(|record| record.fault == begun.fault && record.step == step)
+            .find(|record| record.fault == intents.fault && record.step == step)
     };
     let at =
         |record: Option<&FaultRecord>| record.map_or("-".to_owned(), |record| seconds(record.time));
@@ -132,8 +132,8 @@ fn life(begun: &FaultRecord, all: &[FaultRecord]) -> Markup {
     );
     html! {
         tr {
-            td.n { (begun.fault) } td { (begun.kind) @if !begun.variant.is_empty() { " " (begun.variant) } }
-            td { (begun.targets.join(" ")) } td.n { (seconds(begun.time)) }
+            td.n { (intents.fault) } td { (intents.kind) @if !intents.variant.is_empty() { " " (intents.variant) } }
+            td { (intents.targets.join(" ")) } td.n { (seconds(intents.time)) }
             td.n { (at(effective)) } td.n { (at(healed)) }
             td { @match failed {
                 Some(record) => { "failed: " (record.error.as_deref().unwrap_or("no reason given")) }

@@ -1,12 +1,13 @@
-//! The pages of `shakedown serve`, as functions from data to HTML.
+//! The pages of `shakedown serve`, as pure functions from data to HTML. Nothing here accesses files, clocks or the
+//! network.
 //!
-//! [`row`] is what a list knows of a run, [`list`] shows many, [`run`] one; [`follow`] gathers what a run that
-//! goes on has written so far and [`live`] shows it; [`comparison`] and [`trend`] look over several runs,
-//! [`collections`] has sweeps and suites, [`nights`] what a suite came to.
-//! Nothing here reads files, clocks or the network.
+//! - [`row`] summarizes a run, [`list`] shows many runs, and [`run`] shows one.
+//! - [`follow`] aggregates the records of a run in progress, and [`live`] shows them.
+//! - [`comparison`] and [`trend`] analyze several runs.
+//! - [`collections`] lists sweeps and suites, and [`nights`] shows suite runs.
 //!
-//! Every page works without scripts. Style and scripts are files of their own ([`asset`]), so that the policy of
-//! the pages can forbid everything inline.
+//! Every page works without scripts. Styles and scripts are separate files ([`asset`]), so that the content security
+//! policy can forbid all inline code.
 
 pub mod collections;
 pub mod comparison;
@@ -21,18 +22,17 @@ pub mod trend;
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// The policy of every page made here: own style, own scripts, own pictures, nothing inline and nothing from
-/// elsewhere.
+/// The content security policy of these pages: only same-origin styles, scripts and images, and no inline code.
 pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; \
     connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
-/// The policy of pages that runs, sweeps and suites wrote. They bring their own, which names their script by its
-/// hash; this one confines them besides: an origin of their own, no requests.
+/// The content security policy for stored reports. They carry their own policy, which allows their script by its hash.
+/// This one additionally sandboxes them in a separate origin without network access.
 pub const POLICY_OF_REPORTS: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
     img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'self'; \
     sandbox allow-scripts allow-top-navigation-by-user-activation";
 
-/// A file of ours that pages load: its type and its text.
+/// Returns the content type and the text of a static asset.
 pub fn asset(name: &str) -> Option<(&'static str, String)> {
     const SCRIPT: &str = "text/javascript; charset=utf-8";
     match name {
@@ -48,7 +48,7 @@ fn style() -> String {
     checker::page::frame::style() + own
 }
 
-/// Where a page stands in the navigation.
+/// The navigation entry that a page belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Section {
     Runs,
@@ -58,21 +58,21 @@ pub enum Section {
     Nights,
 }
 
-/// A page around its content.
-pub(crate) fn page(title: &str, place: Section, content: Markup) -> String {
-    with_head(title, place, html! {}, content)
+/// Wraps content in the common page layout.
+pub(crate) fn page(title: &str, section: Section, content: Markup) -> String {
+    with_head(title, section, html! {}, content)
 }
 
-pub(crate) fn with_head(title: &str, place: Section, more: Markup, content: Markup) -> String {
+pub(crate) fn with_head(title: &str, section: Section, more: Markup, content: Markup) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
-        ("Nights", "/nights", Section::Nights),
+        ("Suite runs", "/nights", Section::Nights),
         ("Trend", "/trend", Section::Trend),
         ("Sweeps and suites", "/collections", Section::Collections),
     ];
     let head = html! {
         title { (title) " - shakedown" }
-        // An icon that is not there would be asked for again and again.
+        // Declare an empty icon, so that browsers do not keep requesting a missing one.
         link rel="icon" href="data:,";
         link rel="stylesheet" href="/assets/style.css";
         script src="/assets/keys.js" defer {}
@@ -83,7 +83,7 @@ pub(crate) fn with_head(title: &str, place: Section, more: Markup, content: Mark
         div.bar { nav aria-label="Pages" {
             strong { "shakedown" }
             @for (name, target, there) in links {
-                a href=(target) aria-current=[(there == place).then_some("page")] { (name) }
+                a href=(target) aria-current=[(there == section).then_some("page")] { (name) }
             }
             span.hint { kbd { "?" } " keys" }
         } }
@@ -93,18 +93,18 @@ pub(crate) fn with_head(title: &str, place: Section, more: Markup, content: Mark
             dl.keys {
                 @for (key, what) in [
                     ("j, k", "next and previous run of the list"), ("Enter", "open the run"),
-                    ("b, n", "tick the run as base, as new"), ("c", "compare what is ticked"),
+                    ("b, n", "select the run as base, as new"), ("c", "compare the selected runs"),
                     ("/", "search"), ("?", "show or hide this"), ("Esc", "close, or leave the search"),
                 ] { div { dt { kbd { (key) } } dd { (what) } } }
             }
             form method="dialog" { button { "Close" } }
         }
-        footer { p { "shakedown " (env!("CARGO_PKG_VERSION")) ", pages of this machine only." } }
+        footer { p { "shakedown " (env!("CARGO_PKG_VERSION")) ", accessible only from this machine." } }
     };
     checker::page::frame::around(head, body)
 }
 
-/// Why there is no such page.
+/// Renders an error page.
 pub fn refused(title: &str, why: &str) -> String {
     let content = html! {
         h1 { (title) }
@@ -114,18 +114,18 @@ pub fn refused(title: &str, why: &str) -> String {
     page(title, Section::Elsewhere, content)
 }
 
-/// In place of the report of a run that is gone. It needs nothing besides itself, since it may be shown in a frame.
+/// Renders the placeholder for the report of a removed run. It is self-contained, because it may be shown in a frame.
 pub fn removed(run: &str) -> String {
     let content = html! { header {
-        h1 { "This run is no longer there" }
+        h1 { "This run no longer exists" }
         p.repeat { code { (run) } }
-        p.reason { "Old runs are removed by " code { "shakedown gc" } ". Their suite or sweep keeps verdicts and measures." }
+        p.reason { "Old runs are removed by " code { "shakedown gc" } ". Their suite or sweep keeps their verdicts and metrics." }
         p { a href="/collections" target="_top" { "Sweeps and suites" } }
     } };
     crate::report::document::page("Removed", content, None)
 }
 
-/// A value in an address, so that it stays one value.
+/// Percent-encodes a value for use in a URL. Slashes are preserved.
 pub(crate) fn encoded(text: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
         .remove(b'-')
@@ -138,5 +138,5 @@ pub(crate) fn encoded(text: &str) -> String {
 #[cfg(test)]
 mod tests;
 
-#[deprecated(note = "it is called Section")]
+#[deprecated(note = "renamed to Section")]
 pub type Place = Section;

@@ -1,4 +1,4 @@
-//! The nights of suites, among the other pages.
+//! The pages for suite runs, which the API and the routes call "nights".
 
 use super::{Section, encoded, page};
 use crate::report::document::badged;
@@ -6,13 +6,14 @@ use crate::report::suite::{Links, linked, nights, verdict};
 use crate::suite::Summary;
 use maud::html;
 
-/// `suites`: the folder of each with its last night. `shown`: the folder of one of them; `all`: its nights, the newest first.
+/// Renders the overview of one suite. `suites` holds the directory and the latest suite run of every suite. `shown` is
+/// the directory of the selected suite, and `all` holds its suite runs, newest first.
 pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> String {
     let content = html! {
         @if suites.len() > 1 {
-            nav.pages aria-label="Suites" { @for (folder, last) in suites {
+            nav.pages aria-label="Suites" { @for (dir, last) in suites {
                 @let (tone, word) = verdict(last);
-                a href={ "/nights?suite=" (encoded(folder)) } { (last.name) " " (badged(tone, word)) }
+                a href={ "/nights?suite=" (encoded(dir)) } { (last.name) " " (badged(tone, word)) }
             } }
         }
         @if let Some(last) = all.first() {
@@ -20,24 +21,24 @@ pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> Strin
             (document.head())
             (document.body())
         } @else {
-            h1 { "Nights" }
+            h1 { "Suite runs" }
             p.reason { "None yet." }
-            p { "Each " code { "shakedown suite" } " makes one." }
+            p { "Each " code { "shakedown suite" } " creates one." }
         }
     };
-    page("Nights", Section::Nights, content)
+    page("Suite runs", Section::Nights, content)
 }
 
-/// One night of the suite in this folder.
+/// Renders one suite run. `suite` is the directory of its suite.
 pub fn one(suite: &str, night: &Summary, has_report: bool) -> String {
     let document = linked(night, None, Links::Served(suite));
-    let folder = encoded(&format!("{suite}/{}/", night.night));
+    let dir = encoded(&format!("{suite}/{}/", night.night));
     let content = html! {
-        p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Nights of " (night.name) } " / " (night.night) }
+        p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Suite runs of " (night.name) } " / " (night.night) }
         (document.head())
         nav {
-            a href={ "/?q=" (folder) } { "Its runs in the list" }
-            @if has_report { a href={ "/files/" (folder) "report.html" } { "The report with its trends" } }
+            a href={ "/?q=" (dir) } { "List its runs" }
+            @if has_report { a href={ "/files/" (dir) "report.html" } { "The report with its trends" } }
         }
         (document.body())
     };

@@ -1,4 +1,4 @@
-//! What a list knows of a run: kept in memory for thousands, so it holds figures and no histories.
+//! The summary of a run for lists. Thousands are kept in memory, so it holds metrics but no history.
 
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::censored::Reading;
@@ -9,21 +9,21 @@ use crate::suite::{Outcome, Resolution};
 use checker::Validity;
 use maud::{Markup, html};
 
-/// How a run stands.
+/// The state of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum State {
     Judged(Validity),
-    /// Somebody still writes it.
+    /// A process is still writing the run.
     Live,
-    /// It did not finish, and nobody writes it any more.
+    /// The run did not finish, and no process is writing it.
     Interrupted,
-    /// Its results can't be read, with the reason.
+    /// The results cannot be read, for the given reason.
     Damaged(String),
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Row {
-    /// Its folder below the store, which is its address too.
+    /// The run directory relative to the run store, which also identifies the run in URLs.
     pub id: String,
     pub state: State,
     pub name: String,
@@ -32,32 +32,32 @@ pub struct Row {
     pub workload: String,
     pub nemesis: Vec<String>,
     pub seed: Option<u64>,
-    /// UTC, RFC 3339; empty if not known.
+    /// Start time in UTC, in RFC 3339 format, or empty if unknown.
     pub started: String,
     pub measured: Option<Measured>,
-    /// The folder of the night that it belongs to.
+    /// The directory of the suite run that this run belongs to.
     pub night: Option<String>,
-    /// What that night holds against it beyond its own verdict.
+    /// The reason why the suite counts this run as failed, if its own verdict does not show that.
     pub missed: Option<String>,
     pub is_rerun: bool,
 }
 
-/// The figures of a judged run.
+/// The metrics of a checked run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Measured {
     pub faults: usize,
     pub faults_effective: usize,
-    /// As a reader is told, with what it is known to.
+    /// The median RTO, formatted for display.
     pub rto: String,
     pub rpo_lost: Option<u64>,
     pub load_seconds: f64,
-    /// In the order of [`metrics::ALL`].
+    /// The values of all metrics, in the order of [`metrics::ALL`].
     pub metrics: Vec<Option<Reading>>,
     pub resolution: Resolution,
 }
 
 impl State {
-    /// The word by which lists are filtered.
+    /// Returns the value by which the verdict filter selects this state.
     pub fn word(&self) -> &'static str {
         match self {
             State::Judged(Validity::Valid) => "valid",
@@ -97,7 +97,7 @@ impl State {
 impl Row {
     pub(crate) const MISSED: &'static str = "missed";
 
-    /// The word by which lists are filtered.
+    /// Returns the value by which the verdict filter selects this run.
     pub(crate) fn word(&self) -> &'static str {
         self.missed
             .as_ref()
@@ -111,14 +111,14 @@ impl Row {
         }
     }
 
-    /// A run with results.
+    /// Creates the row of a run with results.
     pub fn judged(id: &str, results: &Results) -> Self {
         let effective = results.faults.iter().filter(|fault| fault.effective);
         let measured = Measured {
             resolution: Resolution::of(results),
             faults: results.faults.len(),
             faults_effective: effective.count(),
-            rto: results.restored_as(results.rto.all.first_success.p50()),
+            rto: results.format_probed_reading(results.rto.all.first_success.p50()),
             rpo_lost: results.rpo.measured.then_some(results.rpo.lost),
             load_seconds: results.load_seconds(),
             metrics: metrics::ALL
@@ -136,13 +136,13 @@ impl Row {
         }
     }
 
-    /// A run without results, as far as its spec tells of it.
+    /// Creates the row of a run without results from its spec.
     pub fn unjudged(id: &str, state: State, run: &Run) -> Self {
-        let folder = id.rsplit('/').nth(1).unwrap_or(id);
+        let dir = id.rsplit('/').nth(1).unwrap_or(id);
         Self {
             id: id.to_owned(),
             state,
-            name: crate::amounts::or_else(&run.name, folder),
+            name: crate::amounts::or_else(&run.name, dir),
             system: run.system.clone(),
             environment: run.environment.clone(),
             workload: run.workload.clone(),
@@ -156,19 +156,20 @@ impl Row {
         }
     }
 
-    /// By which runs are put in order: when they began, or else what their folder's name says of it.
+    /// Returns the sort key: the start time, or else the time in the directory name.
     pub fn moment(&self) -> (String, &str) {
         let digits = |text: &str| -> String { text.chars().filter(char::is_ascii_digit).collect() };
         let leaf = self.id.rsplit('/').next().unwrap_or_default();
-        let mut moment = match self.started.is_empty() {
-            true => digits(leaf),
-            false => digits(&self.started),
+        let mut moment = if self.started.is_empty() {
+            digits(leaf)
+        } else {
+            digits(&self.started)
         };
         moment.truncate(14);
         (moment, &self.id)
     }
 
-    /// The start for a reader: to the second, UTC.
+    /// Formats the start time in UTC, to the second.
     pub fn began(&self) -> String {
         match self.started.get(..19) {
             Some(second) => second.replace('T', " "),
@@ -176,7 +177,7 @@ impl Row {
         }
     }
 
-    /// What a search looks through.
+    /// Returns whether a searchable field contains this lowercase term.
     pub(crate) fn mentions(&self, lower: &str) -> bool {
         let seed = self.seed.map(|seed| seed.to_string());
         [

@@ -1,4 +1,4 @@
-//! The page of one run that has ended: what it came to, its pictures, its report, its files.
+//! The page of a run that has ended: its verdict, its report and its files.
 
 use super::row::{Row, State};
 use super::{Section, encoded, page};
@@ -10,34 +10,34 @@ use crate::report::run;
 use crate::suite::Outcome;
 use maud::{Markup, html};
 
-/// A file of a run that may be fetched.
+/// A downloadable file of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct File {
-    /// Below the folder of the run.
+    /// Path relative to the run directory.
     pub name: String,
     pub bytes: u64,
 }
 
-/// The page. `results` of a run that was judged.
+/// Renders the page. `results` is `None` unless the run has been checked.
 pub fn render(row: &Row, results: Option<&Results>, files: &[File]) -> String {
     let has = |name: &str| files.iter().any(|file| file.name == name);
     let content = html! {
         p.crumbs { a href="/" { "Runs" } " / " a href={ "/?name=" (encoded(&row.name)) } { (row.name) } " / " (leaf(&row.id)) }
-        @if let Some(night) = &row.night { p.crumbs { a href={ "/collection/" (night) } { "Back to its night, " (leaf(night)) } } }
+        @if let Some(night) = &row.night { p.crumbs { a href={ "/collection/" (night) } { "Back to its suite run, " (leaf(night)) } } }
         @if results.is_none() {
             div.verdict { (row.state.badge()) h1 { (row.name) @if let Some(seed) = row.seed { " seed " (seed) } } }
         }
         @match (&row.state, results) {
-            (_, Some(results)) => (judged(row, results)),
+            (_, Some(results)) => (header(row, results)),
             (State::Damaged(why), _) => {
-                p.reason { "Its results can't be read: " (why) }
-                p { "Judge it again, from the folder of the runs:" } p.repeat { code { "shakedown analyze " (row.id) } }
+                p.reason { "Its results cannot be read: " (why) }
+                p { "To check it again, run this in the directory that holds the runs:" } p.repeat { code { "shakedown analyze " (row.id) } }
             }
             _ => {
-                p.reason { "This run did not finish, and nothing writes it any more." }
-                p { "What it recorded can still be judged, from the folder of the runs:" }
+                p.reason { "This run did not finish, and no process is writing to it." }
+                p { "To check what it recorded, run this in the directory that holds the runs:" }
                 p.repeat { code { "shakedown analyze " (row.id) } }
-                p { a href={ "/live/" (row.id) } { "What it recorded until then" } }
+                p { a href={ "/live/" (row.id) } { "Show what it recorded" } }
             }
         }
         @if has("report.html") { (report(&row.id)) }
@@ -54,8 +54,8 @@ fn leaf(id: &str) -> &str {
     id.rsplit('/').next().unwrap_or(id)
 }
 
-/// The same that its report begins with.
-fn judged(row: &Row, results: &Results) -> Markup {
+/// Renders the same header as the run's report.
+fn header(row: &Row, results: &Results) -> Markup {
     let mut document = run::document(results, &Plots::default(), "");
     if let Some(missed) = &row.missed {
         document.verdict = Some((Tone::Bad, Outcome::Missed.to_string()));
@@ -82,7 +82,7 @@ fn listing(id: &str, files: &[File]) -> Markup {
     html! {
         section #files {
             h2 { "Files" }
-            @if files.is_empty() { p.lead { "The folder holds none of the files of a run." } }
+            @if files.is_empty() { p.lead { "The directory contains no run files." } }
             ul.files {
                 @for file in files {
                     li { a href={ "/files/" (id) "/" (file.name) } { (file.name) } " " small { (size(file.bytes)) } }

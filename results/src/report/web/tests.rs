@@ -36,15 +36,15 @@ fn filter(fields: &[(&str, &str)]) -> Filter {
 }
 
 #[test]
-fn a_list_begins_with_the_newest_and_goes_on_with_the_next_page() {
+fn the_list_is_sorted_newest_first_and_paginated() {
     let page = list::render(&rows(250), &filter(&[]), "runs");
     assert!(page.find("/run/nightly/r249\"").unwrap() < page.find("/run/nightly/r150\"").unwrap());
     assert!(!page.contains("/run/nightly/r149\""));
-    assert!(page.contains("href=\"/?page=2\""), "the way on");
+    assert!(page.contains("href=\"/?page=2\""), "links to the next page");
     let last = list::render(&rows(250), &filter(&[("page", "99")]), "runs");
     assert!(
         last.contains("/run/nightly/r0\""),
-        "the last page instead of one that is not there"
+        "a page number out of range shows the last page"
     );
 }
 
@@ -56,17 +56,17 @@ fn filters_narrow_the_list_and_stay_in_the_address() {
     let page = list::render(&rows, &filter(&[("system", "<script>")]), "runs");
     assert!(page.contains("&amp;system=%3Cscript%3E"), "{page}");
     let page = list::render(&rows, &filter(&[("verdict", "live")]), "runs");
-    assert!(page.contains("No run is like that"));
+    assert!(page.contains("No run matches the filter"));
 }
 
 #[test]
-fn an_empty_store_says_how_to_fill_it() {
+fn an_empty_store_explains_how_to_create_a_run() {
     let page = list::render(&[], &filter(&[]), "runs");
     assert!(page.contains("shakedown test --runs runs"), "{page}");
 }
 
 #[test]
-fn no_page_loads_anything_from_elsewhere_or_runs_what_was_recorded() {
+fn no_page_loads_external_resources_or_executes_recorded_text() {
     let mut live = row(1, State::Live);
     live.name = "<img src=http://x>".into();
     let pages = [
@@ -96,7 +96,7 @@ fn no_page_loads_anything_from_elsewhere_or_runs_what_was_recorded() {
 }
 
 #[test]
-fn scripts_and_style_name_no_place_outside() {
+fn scripts_and_styles_load_nothing_external() {
     for name in ["style.css", "keys.js", "live.js"] {
         let (_, text) = asset(name).unwrap();
         for forbidden in ["://", "@import", "innerHTML", "eval(", "url("] {
@@ -128,5 +128,5 @@ fn a_trend_marks_the_run_with_which_a_level_changed() {
         "{page}"
     );
     let page = trend::render(&rows, "nightly", "rpo.lost");
-    assert!(page.contains("No run named nightly has this measure"));
+    assert!(page.contains("No run named nightly has this metric"));
 }

@@ -1,4 +1,4 @@
-//! One measure over the runs of a name, in the order of time, with the moments at which its level changed.
+//! The page that shows one metric over all runs of a name, in chronological order and with its change points.
 
 use super::list::choice;
 use super::row::{Row, State};
@@ -12,23 +12,23 @@ use checker::Validity;
 use maud::{Markup, html};
 use std::collections::BTreeSet;
 
-/// Of a series that does not change, one in a hundred shows a change.
+/// Significance level: one in a hundred series without a change shows a change point.
 const ALPHA: f64 = 0.01;
-/// The test for changes looks at every pair: of longer series, the newest count.
-const POINTS: usize = 500;
-const DEFAULT: &str = "rto.first_success_p50";
+/// Maximum number of runs, because change-point detection takes quadratic time. The newest ones are used.
+const MAX_POINTS: usize = 500;
+const DEFAULT_METRIC: &str = "rto.first_success_p50";
 
-/// The page. Without a name that is known, only the form.
+/// Renders the page. If `name` is empty, it has only the form.
 pub fn render(rows: &[Row], name: &str, metric: &str) -> String {
     let metric = Metric::by_name(metric)
-        .or_else(|| Metric::by_name(DEFAULT))
+        .or_else(|| Metric::by_name(DEFAULT_METRIC))
         .unwrap_or(&metrics::ALL[0]);
     let names: BTreeSet<&str> = rows.iter().map(|row| row.name.as_str()).collect();
     let content = html! {
         h1 { "Trend" }
         form.filter method="get" action="/trend" {
             (choice("name", "Runs named", names, name))
-            label { "Measure" select name="metric" {
+            label { "Metric" select name="metric" {
                 @for each in metrics::ALL { option value=(each.name) selected[each.name == metric.name] { (each.name) } }
             } }
             button { "Show" }
@@ -50,7 +50,7 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
         .filter_map(|row| Some((row, number(row)?)))
         .collect();
     series.sort_by_cached_key(|(row, _)| row.moment());
-    let earlier = series.len().saturating_sub(POINTS);
+    let earlier = series.len().saturating_sub(MAX_POINTS);
     let series = &series[earlier..];
     let readings: Vec<Reading> = series.iter().map(|(_, reading)| *reading).collect();
     let changes = change_points(&censored::ranked(&readings), ALPHA, 1);
@@ -73,9 +73,9 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
     let title = format!("{} of {name}, run after run", metric.name);
     html! {
         p.lead { (metric.help) "." }
-        @if series.is_empty() { p.reason { "No run named " (name) " has this measure." } }
+        @if series.is_empty() { p.reason { "No run named " (name) " has this metric." } }
         @else {
-            @if earlier > 0 { p.lead { "The newest " (POINTS) " runs; " (earlier) " earlier ones are left out." } }
+            @if earlier > 0 { p.lead { "The newest " (MAX_POINTS) " runs; " (earlier) " earlier ones are left out." } }
             (figure(&plots::progression(&title, &dots, &changes, metric.unit)))
             (found(series, &changes, &levels, &known))
             div.scroll.tall { table.fit {
@@ -107,7 +107,7 @@ fn found(
 ) -> Markup {
     html! {
         @if changes.is_empty() {
-            p { "No change of level: the order of the runs says nothing that chance would not say." }
+            p { "No change point was detected: the variation between runs is consistent with chance." }
         } @else {
             ul { @for (change, pair) in changes.iter().zip(levels.windows(2)) {
                 li {

@@ -1,7 +1,7 @@
 use super::*;
 use std::cell::RefCell;
 
-/// A spec of 60 s whose faults begin 5 s apart; they go round the first three nodes.
+/// Returns a 60 s spec whose faults start 5 s apart and cycle through the first three nodes.
 fn spec(faults: u64) -> Spec {
     let lines: String = (0..faults)
         .map(|at| {
@@ -20,41 +20,41 @@ fn spec(faults: u64) -> Spec {
     Spec::parse(&text, "test").unwrap()
 }
 
-fn answered(base: &Spec, fails: impl Fn(&Spec) -> bool) -> (Spec, usize) {
-    let asked = RefCell::new(0);
+fn reduce_with(base: &Spec, fails: impl Fn(&Spec) -> bool) -> (Spec, usize) {
+    let calls = RefCell::new(0);
     let smallest = reduce(base, |candidate| {
-        *asked.borrow_mut() += 1;
+        *calls.borrow_mut() += 1;
         Some(fails(candidate))
     });
-    (smallest.unwrap(), asked.into_inner())
+    (smallest.unwrap(), calls.into_inner())
 }
 
 #[test]
-fn a_failure_that_needs_nothing_loses_everything() {
-    let (smallest, _) = answered(&spec(8), |_| true);
+fn an_unconditional_failure_shrinks_to_the_minimum() {
+    let (smallest, _) = reduce_with(&spec(8), |_| true);
     assert!(smallest.schedule.is_empty() && smallest.nemesis.is_empty());
-    assert_eq!(smallest.time.0, TIME_LEAST);
+    assert_eq!(smallest.time.0, MIN_DURATION);
     assert_eq!((smallest.clients, smallest.prefill), (2, Size(0)));
-    assert!(smallest.rate < 2 * RATE_LEAST, "{}", smallest.rate);
+    assert!(smallest.rate < 2 * MIN_RATE, "{}", smallest.rate);
     assert_eq!(smallest.workloads.len(), 1);
 }
 
 #[test]
-fn the_two_faults_that_are_needed_together_stay_and_no_other() {
-    // By their nodes and order, since faults are moved in time and numbered anew.
+fn only_the_two_necessary_faults_remain() {
+    // Identify the faults by their nodes, because shrinking moves and renumbers them.
     let needed = |spec: &Spec| {
         let n3 = spec.schedule.iter().filter(|f| names(f, "n3")).count();
         let n1 = spec.schedule.iter().filter(|f| names(f, "n1")).count();
         n3 >= 1 && n1 >= 1
     };
-    let (smallest, asked) = answered(&spec(9), needed);
+    let (smallest, calls) = reduce_with(&spec(9), needed);
     assert_eq!(smallest.schedule.len(), 2);
     assert!(
         smallest.time.0 <= Duration::from_secs(9),
         "{}",
         smallest.time
     );
-    assert!(asked < 200, "{asked} candidates");
+    assert!(calls < 200, "{calls} candidates");
     assert_eq!(smallest.schedule[1].number, 2);
 }
 
@@ -63,9 +63,9 @@ fn names(fault: &PlannedFault, node: &str) -> bool {
 }
 
 #[test]
-fn no_single_step_from_the_end_fails() {
+fn no_single_reduction_of_the_result_fails() {
     let fails = |spec: &Spec| spec.schedule.len() >= 3 && spec.rate >= 100 && spec.clients >= 5;
-    let (smallest, _) = answered(&spec(8), fails);
+    let (smallest, _) = reduce_with(&spec(8), fails);
     assert_eq!(smallest.schedule.len(), 3);
     for (trial, smaller) in REDUCTIONS {
         for candidate in smaller(&smallest) {
@@ -75,14 +75,14 @@ fn no_single_step_from_the_end_fails() {
 }
 
 #[test]
-fn a_base_of_which_no_part_fails_stays_as_it_is() {
+fn the_base_is_unchanged_if_no_reduction_fails() {
     let base = spec(4);
-    let (smallest, _) = answered(&base, |_| false);
+    let (smallest, _) = reduce_with(&base, |_| false);
     assert_eq!(smallest, base);
 }
 
 #[test]
-fn the_search_stops_at_the_first_candidate_whose_end_is_unknown() {
+fn the_search_stops_at_the_first_candidate_with_an_unknown_outcome() {
     let base = spec(4);
     let unanswered = reduce(&base, |_| None).unwrap_err();
     assert_eq!(unanswered.smallest, base);
@@ -91,7 +91,7 @@ fn the_search_stops_at_the_first_candidate_whose_end_is_unknown() {
 }
 
 #[test]
-fn candidates_are_always_smaller_and_keep_to_the_bounds_of_a_spec() {
+fn candidates_are_always_smaller_and_valid() {
     let base = spec(7);
     for (trial, smaller) in REDUCTIONS {
         for candidate in smaller(&base) {
@@ -103,7 +103,7 @@ fn candidates_are_always_smaller_and_keep_to_the_bounds_of_a_spec() {
 }
 
 #[test]
-fn overlaps_and_rules_of_the_load_stay_with_their_faults() {
+fn overlaps_and_load_rules_stay_with_their_faults() {
     let mut base = spec(3);
     base.schedule[2].start_ms = 7_500;
     base.load = serde_yaml::from_str(

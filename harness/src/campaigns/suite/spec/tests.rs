@@ -22,7 +22,7 @@ tests:
 ";
 
 #[test]
-fn tests_are_laid_over_the_defaults() {
+fn tests_override_the_defaults() {
     let suite = parsed(SMALL);
     let [calm, kills] = suite.tests.as_slice() else {
         panic!("{suite:?}")
@@ -38,7 +38,7 @@ fn tests_are_laid_over_the_defaults() {
 }
 
 #[test]
-fn a_test_replaces_or_takes_away_thresholds_of_the_suite() {
+fn a_test_replaces_or_removes_thresholds_of_the_suite() {
     let suite = parsed(SMALL);
     let written = |test: &Test| Vec::from_iter(test.expect.iter().map(|(m, t)| format!("{m} {t}")));
     assert_eq!(written(&suite.tests[0]), ["rpo.lost == 0"]);
@@ -77,18 +77,18 @@ matrix: {nemesis: [[kill], [lag]]}
 }
 
 #[test]
-fn what_is_wrong_is_named_by_file_and_field() {
+fn errors_name_the_file_and_the_field() {
     for (text, expected) in [
         ("name: x\ntets: []\n", "my.yaml:2:1: unknown field `tets`"),
         ("tests: [{name: a}]", "my.yaml: name: \"\" must consist"),
-        ("name: x", "my.yaml: tests: there is none"),
+        ("name: x", "my.yaml: tests: there are no tests to run"),
         (
             "{name: x, tests: [{time: 5s}]}",
-            "my.yaml: test 1 of the list: name: a test needs one",
+            "my.yaml: test 1 of the list: name: every test needs a name",
         ),
         (
             "{name: x, tests: [{name: a}, {name: a}]}",
-            "my.yaml: tests: two are named a",
+            "my.yaml: tests: two tests are named a",
         ),
         (
             "{name: x, tests: [{name: a, tiem: 5s}]}",
@@ -108,7 +108,7 @@ fn what_is_wrong_is_named_by_file_and_field() {
         ),
         (
             "{name: x, tests: [{name: a, seeds: [1, 1]}]}",
-            "my.yaml: test a: seeds: one is named twice",
+            "my.yaml: test a: seeds: a seed is listed twice",
         ),
         (
             "{name: x, tests: [{name: a, expect: {rpo.lots: 0}}]}",
@@ -120,7 +120,7 @@ fn what_is_wrong_is_named_by_file_and_field() {
         ),
         (
             "{name: x, expect: {rto.steady_p95: \"< 5\"}, tests: [{name: a}]}",
-            "my.yaml: test a: expect: rto.steady_p95: \"< 5\" is no threshold",
+            "my.yaml: test a: expect: rto.steady_p95: \"< 5\" is not a threshold",
         ),
         (
             "{name: x, tests: [{name: a, env: netns}, {name: b, env: loopback}]}",
@@ -132,7 +132,7 @@ fn what_is_wrong_is_named_by_file_and_field() {
         ),
     ] {
         let text = refusal(text);
-        // Where the place is known, it stands behind the name of the file.
+        // The line and column follow the file name, if they are known.
         let (_, problem) = text.split_once(": ").unwrap();
         let unplaced = format!("my.yaml: {problem}");
         assert!(
@@ -143,7 +143,7 @@ fn what_is_wrong_is_named_by_file_and_field() {
 }
 
 #[test]
-fn an_error_in_a_test_names_the_place_where_its_value_was_written() {
+fn an_error_in_a_test_points_to_where_its_value_was_written() {
     for (text, expected) in [
         (
             "name: x\ndefaults:\n  time: 5\ntests:\n  - name: a\n",
@@ -193,7 +193,7 @@ fn flags_change_every_test() {
         .unwrap_err()
         .to_string();
     assert!(
-        text.contains("--only kill: no such test; there are calm, kills"),
+        text.contains("--only kill: no such test; the tests are calm, kills"),
         "{text}"
     );
 }

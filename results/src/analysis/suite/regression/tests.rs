@@ -3,9 +3,9 @@ use super::super::summary::tests::{plan, run};
 use super::*;
 use crate::analysis::statistics::random::Random;
 
-const NIGHTS: usize = 10_000;
+const SUITE_RUNS: usize = 10_000;
 
-/// Measures of real runs; the file says how they were made. By metric, on the scale of a series.
+/// Returns metrics of real runs, on the scale of a [`Series`]. `recorded.txt` describes how they were obtained.
 fn recorded() -> Vec<(&'static Metric, Vec<f64>)> {
     let lines = include_str!("recorded.txt")
         .lines()
@@ -14,26 +14,27 @@ fn recorded() -> Vec<(&'static Metric, Vec<f64>)> {
         let mut words = line.split(' ');
         let metric = Metric::by_name(words.next().unwrap()).unwrap();
         let values =
-            words.map(|word| sign(metric) * word.parse::<f64>().unwrap().max(NOTHING).ln());
+            words.map(|word| sign(metric) * word.parse::<f64>().unwrap().max(EPSILON).ln());
         (metric, values.collect())
     };
     lines.map(of).collect()
 }
 
-/// A night of so many recorded runs. They get 1 % of noise: equal values would keep every threshold quiet.
+/// Simulates a suite run by sampling `repeats` recorded runs. It adds 1 % of noise, because ties would suppress all
+/// alarms.
 fn night(runs: &[f64], repeats: usize, random: &mut Random) -> f64 {
     let drawn = (0..repeats).map(|_| runs[random.below(runs.len())]);
-    middle(&drawn.collect::<Vec<_>>()) + 0.01 * random.normal()
+    median_or_zero(&drawn.collect::<Vec<_>>()) + 0.01 * random.normal()
 }
 
 #[test]
-fn at_most_one_night_in_a_thousand_is_red_for_nothing() {
+fn at_most_one_suite_run_in_a_thousand_is_a_false_alarm() {
     let recorded = recorded();
-    // Old and young suites; in the last, one night in twenty has a machine of half the speed.
-    for (repeats, life, slow) in [(1, NIGHTS, 0.0), (3, 40, 0.0), (3, 500, 0.05)] {
+    // Simulate long and short histories. In the last case, one suite run in twenty gets a machine of half the speed.
+    for (repeats, life, slow) in [(1, SUITE_RUNS, 0.0), (3, 40, 0.0), (3, 500, 0.05)] {
         let mut random = Random::new(1);
         let mut red = 0;
-        for _ in 0..NIGHTS / life {
+        for _ in 0..SUITE_RUNS / life {
             let mut all = vec![Series::new(recorded.len()); recorded.len()];
             for _ in 0..life {
                 let machine = if random.unit() < slow { 2f64.ln() } else { 0.0 };
@@ -43,17 +44,17 @@ fn at_most_one_night_in_a_thousand_is_red_for_nothing() {
                 red += usize::from(all.iter().any(|series| !series.worse.is_empty()));
             }
         }
-        println!("{repeats} runs a night, suites of {life} nights: {red} of {NIGHTS} red");
-        assert!(red * 1_000 <= NIGHTS, "{red}");
+        println!("{repeats} repeats, histories of {life} suite runs: {red} of {SUITE_RUNS} failed");
+        assert!(red * 1_000 <= SUITE_RUNS, "{red}");
     }
 }
 
 #[test]
-fn a_regression_of_a_fifth_is_found_within_three_nights_where_nights_scatter_by_4_percent() {
+fn a_20_percent_regression_is_found_within_three_suite_runs_at_4_percent_noise() {
     const TRIES: usize = 300;
     let recorded = recorded();
     let mut random = Random::new(2);
-    // Most runs had no outage, and a fifth of nothing is no regression.
+    // Most runs had no outage, and a 20 % increase of zero is still zero.
     for (metric, runs) in recorded
         .iter()
         .filter(|(metric, _)| metric.name != "outage.longest")
@@ -65,7 +66,7 @@ fn a_regression_of_a_fifth_is_found_within_three_nights_where_nights_scatter_by_
             .map(|repeats| (repeats, nights(repeats)));
         let steady = more.find(|(_, nights)| variance(nights).unwrap().sqrt() <= 0.04);
         let (repeats, nights) = steady.unwrap_or_else(|| panic!("{metric:?} stays noisy"));
-        let planted = (sign(metric) * WANTED).ln_1p().abs();
+        let planted = (sign(metric) * TARGET_CHANGE).ln_1p().abs();
         let found = (0..TRIES).filter(|_| {
             let mut series = Series::new(recorded.len());
             for worse in [0.0; 50].into_iter().chain([planted; 3]) {
@@ -74,32 +75,33 @@ fn a_regression_of_a_fifth_is_found_within_three_nights_where_nights_scatter_by_
             !series.worse.is_empty()
         });
         let found = found.count();
-        println!("{metric:?}, {repeats} runs a night: found in {found} of {TRIES}");
+        println!("{metric:?}, {repeats} repeats: found in {found} of {TRIES}");
         assert!(found * 10 >= TRIES * 9, "{metric:?}: {found}");
     }
 }
 
 #[test]
-fn a_threshold_finds_what_it_says_that_it_finds() {
+fn a_threshold_has_the_sensitivity_that_it_reports() {
     let mut random = Random::new(3);
-    for (base, scatter) in [(10, 0.03), (10, 0.2), (30, 0.1), (100, 0.01), (100, 0.2)] {
+    for (base, std_dev) in [(10, 0.03), (10, 0.2), (30, 0.1), (100, 0.01), (100, 0.2)] {
         let found = (0..200).filter(|_| {
             let mut series = Series::new(6);
             series
                 .usual
-                .extend((0..base).map(|_| scatter * random.normal()));
-            let said = series.finds().unwrap();
-            (0..3).for_each(|_| series.push(said + scatter * random.normal()));
+                .extend((0..base).map(|_| std_dev * random.normal()));
+            let sensitivity = series.finds().unwrap();
+            (0..3).for_each(|_| series.push(sensitivity + std_dev * random.normal()));
             !series.worse.is_empty()
         });
         let found = found.count();
-        assert!(found >= 180, "{base} nights, {scatter}: {found} of 200");
+        assert!(found >= 180, "{base} suite runs, {std_dev}: {found} of 200");
     }
 }
 
-/// The last of the nights of January, given as stretches: how many, their throughput, their load.
-fn after(expected: &str, stretches: &[(usize, f64, &str)]) -> Summary {
-    let nights = stretches
+/// Returns the summary of the last of daily suite runs in January. Each segment is a number of days, a throughput and a
+/// load.
+fn after(expected: &str, segments: &[(usize, f64, &str)]) -> Summary {
+    let nights = segments
         .iter()
         .flat_map(|(nights, level, load)| vec![(*level, *load); *nights]);
     let runs = nights.zip(1..).map(|((level, load), day): (_, u32)| Run {
@@ -121,22 +123,22 @@ fn after(expected: &str, stretches: &[(usize, f64, &str)]) -> Summary {
 }
 
 #[test]
-fn a_regression_is_red_until_it_is_mended_or_accepted() {
-    let is_red = |stretches: &[_]| after("no regression", stretches).outcome == Outcome::Missed;
+fn a_regression_fails_until_it_is_fixed_or_accepted() {
+    let is_red = |segments: &[_]| after("no regression", segments).outcome == Outcome::Missed;
     let usual = (7, 500.0, "x");
     assert_eq!(
         after("no regression", &[usual, (3, 400.0, "x")]).reds()[0].to_string(),
-        "[store] throughput.ok regressed from 501.0/s (7 nights) to 401.0/s (3 nights, since 20260108T020000Z)"
+        "[store] throughput.ok regressed from 501.0/s (7 suite runs) to 401.0/s (3 suite runs, since 20260108T020000Z)"
     );
-    assert!(!is_red(&[usual, usual, (2, 100.0, "x")]), "two slow nights");
+    assert!(
+        !is_red(&[usual, usual, (2, 100.0, "x")]),
+        "two slow suite runs"
+    );
     assert!(
         is_red(&[usual, (20, 400.0, "x")]),
-        "it does not become usual"
+        "a regression does not become the baseline"
     );
-    assert!(
-        !is_red(&[usual, (5, 400.0, "x"), (1, 500.0, "x")]),
-        "mended"
-    );
+    assert!(!is_red(&[usual, (5, 400.0, "x"), (1, 500.0, "x")]), "fixed");
     assert!(
         is_red(&[usual, (5, 400.0, "x"), usual, (3, 400.0, "x")]),
         "again"
@@ -148,13 +150,13 @@ fn a_regression_is_red_until_it_is_mended_or_accepted() {
     assert!(!is_red(&[usual, (3, 400.0, "y")]), "another load");
     assert!(
         is_red(&[(7, 500.0, ""), (3, 400.0, "x")]),
-        "nights of an earlier version"
+        "suite runs of an earlier version"
     );
     let early = &after("no regression", &[usual, usual, (2, 100.0, "x")]).watched[0].sentence;
-    assert!(early.ends_with("only for 2 nights so far"), "{early}");
+    assert!(early.ends_with("only for 2 suite runs so far"), "{early}");
     let accepted = after("no regression since 2026-01-08", &[usual, (4, 400.0, "x")]);
     assert_eq!(
         accepted.watched[0].sentence,
-        "not judged yet: 4 of 10 nights"
+        "not evaluated yet: 4 of 10 suite runs"
     );
 }

@@ -91,24 +91,24 @@ fn reruns_state_a_rate_and_never_make_a_violation_pass() {
     assert_eq!(summary.violations.len(), 1);
     let violation = &summary.violations[0];
     assert_eq!((violation.failed_again, violation.reruns), (1, 3));
-    let said = violation.reproduction().unwrap();
-    assert!(said.starts_with("failed again in 1 of 3 reruns"), "{said}");
-    // Figures of the test are of its own runs.
+    let text = violation.reproduction().unwrap();
+    assert!(text.starts_with("failed again in 1 of 3 reruns"), "{text}");
+    // The test's statistics exclude reruns.
     assert_eq!(summary.tests[0].runs, 1);
 }
 
 #[test]
-fn a_planned_run_that_was_not_made_makes_the_night_unknown() {
+fn a_missing_planned_run_makes_the_suite_run_unknown() {
     let runs = vec![run(1, "a", 1, Ended::Valid)];
     let summary = Summary::of(&plan(&[("a", &[1, 2])]), runs, true, Vec::new());
     assert_eq!(summary.outcome, Outcome::Unknown);
     assert!(!summary.finished);
     assert_eq!(summary.missing[0].seed, 2);
-    assert_eq!(summary.sentence, "of 1 run: 1 planned run was not made");
+    assert_eq!(summary.sentence, "of 1 run: 1 planned run was not executed");
 }
 
 #[test]
-fn medians_are_over_the_runs_that_have_the_measure() {
+fn medians_are_over_the_runs_that_have_the_metric() {
     let runs = vec![
         run(1, "a", 1, Ended::Valid),
         run(2, "a", 3, Ended::Valid),
@@ -123,12 +123,12 @@ fn medians_are_over_the_runs_that_have_the_measure() {
 }
 
 #[test]
-fn a_median_that_falls_on_recoveries_cut_off_is_a_bound() {
+fn a_median_on_a_censored_value_is_a_lower_bound() {
     let steady = |seed, ms| Run {
         metrics: BTreeMap::from([("rto.steady_p95".to_owned(), ms)]),
         ..run(1, "a", seed, Ended::Valid)
     };
-    let cut_off = |seed, ms| Run {
+    let censored = |seed, ms| Run {
         metrics: BTreeMap::new(),
         at_least: BTreeMap::from([("rto.steady_p95".to_owned(), ms)]),
         ..run(1, "a", seed, Ended::Valid)
@@ -139,20 +139,20 @@ fn a_median_that_falls_on_recoveries_cut_off_is_a_bound() {
     };
     let one = of(vec![
         steady(1, 900.0),
-        cut_off(2, 500.0),
+        censored(2, 500.0),
         steady(3, 1_000.0),
     ]);
     assert_eq!(one, Some(Reading::Exactly(1_000.0)));
     let two = of(vec![
         steady(1, 900.0),
-        cut_off(2, 500.0),
-        cut_off(3, 1_400.0),
+        censored(2, 500.0),
+        censored(3, 1_400.0),
     ]);
     assert_eq!(two, Some(Reading::AtLeast(900.0)));
 }
 
 #[test]
-fn a_run_that_was_broken_and_made_later_counts_as_made() {
+fn a_broken_run_is_superseded_by_its_retry() {
     let runs = vec![
         run(1, "a", 1, Ended::Broken),
         run(2, "a", 2, Ended::Broken),

@@ -1,4 +1,4 @@
-//! What the nights of suites came to, read when it changed.
+//! A cache of the summaries of suite runs ("nights"), which reloads a summary when its file changes.
 
 use super::rows;
 use super::store::{Id, Store, changed};
@@ -10,28 +10,28 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// When a file was changed, and its length.
+/// The modification time and length of a file.
 type Stamp = (SystemTime, u64);
 
 #[derive(Default)]
-pub struct Nights(Mutex<HashMap<Id, (Stamp, Arc<Summary>)>>);
+pub struct SuiteRuns(Mutex<HashMap<Id, (Stamp, Arc<Summary>)>>);
 
-impl Nights {
+impl SuiteRuns {
     fn read(&self, store: &Store, id: &Id) -> Option<Arc<Summary>> {
         store.metadata(id, "suite.json")?;
         let file = store.metadata(id, "results.json")?;
         let stamp = (changed(&file), file.len());
-        let mut kept = self.0.lock();
-        if kept.get(id).is_none_or(|(known, _)| *known != stamp) {
+        let mut cache = self.0.lock();
+        if cache.get(id).is_none_or(|(known, _)| *known != stamp) {
             let mut summary: Summary =
                 serde_json::from_str(&rows::text(store, id, "results.json").ok()?).ok()?;
             summary.night = id.split().1.to_owned();
-            kept.insert(id.clone(), (stamp, Arc::new(summary)));
+            cache.insert(id.clone(), (stamp, Arc::new(summary)));
         }
-        kept.get(id).map(|(_, summary)| summary.clone())
+        cache.get(id).map(|(_, summary)| summary.clone())
     }
 
-    /// None: the folder is no night, or its results can't be read.
+    /// Returns the summary, or `None` if the directory is not a suite run or its results cannot be read.
     pub fn one(&self, store: &Store, id: &Id) -> Option<Summary> {
         let mut summary = Summary::clone(&*self.read(store, id)?);
         let is_gone = |run: &&String| {
@@ -49,7 +49,7 @@ impl Nights {
         Some(summary)
     }
 
-    /// Adds what its night says of a run.
+    /// Adds what the enclosing suite run has recorded about a run.
     pub fn complete(&self, store: &Store, mut row: Row) -> Row {
         if let Some(id) = row.id.rsplitn(3, '/').nth(2).and_then(Id::parse)
             && let Some(night) = self.read(store, &id)
@@ -61,13 +61,13 @@ impl Nights {
                 .find(|run| run.run == row.id[folder.len() + 1..])
             {
                 row.is_rerun = run.because == Because::Rerun;
-                let says_more = match row.state {
+                let adds_information = match row.state {
                     State::Judged(Validity::Valid) => true,
                     State::Judged(Validity::Unknown) => run.missed().next().is_some(),
                     _ => false,
                 };
-                let said = |blame: Blame| format!("[{blame}] {}", run.complaint());
-                row.missed = run.blamed().filter(|_| says_more).map(said);
+                let describe = |blame: Blame| format!("[{blame}] {}", run.complaint());
+                row.missed = run.blamed().filter(|_| adds_information).map(describe);
             }
             row.night = Some(folder);
         }

@@ -1,19 +1,19 @@
-//! Text whose pieces have a look and may lead somewhere. Words of users and of servers stay text in every form.
+//! Rich text: spans with a style and an optional link. Text from users and servers is escaped in every format.
 
 use checker::Validity;
 use std::ops::Add;
 
-/// Put together by `+`: `Text::from("see ") + code("results.json")`.
+/// A sequence of styled spans, concatenated with `+`: `Text::from("see ") + code("results.json")`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Text(pub(super) Vec<Piece>);
+pub struct Text(pub(super) Vec<Span>);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Piece {
+pub(super) struct Span {
     pub text: String,
     pub look: Look,
-    /// A place in the document, `#recovery`, or a file below its folder.
+    /// An anchor in the document, such as `#recovery`, or a file below its directory.
     pub link: Option<String>,
-    /// More of it, for who points at it.
+    /// Tooltip text.
     pub hint: Option<String>,
 }
 
@@ -24,7 +24,7 @@ pub enum Look {
     Strong,
     Good,
     Bad,
-    /// In a line of its own where there is room.
+    /// Shown on a separate line, if the format allows it.
     Below,
     Badge(Tone),
 }
@@ -38,33 +38,33 @@ pub enum Tone {
 
 impl Text {
     pub fn is_empty(&self) -> bool {
-        self.0.iter().all(|piece| piece.text.is_empty())
+        self.0.iter().all(|span| span.text.is_empty())
     }
 
-    /// In characters.
+    /// Returns the length in characters.
     pub(super) fn length(&self) -> usize {
-        self.0.iter().map(|piece| piece.text.chars().count()).sum()
+        self.0.iter().map(|span| span.text.chars().count()).sum()
     }
 
-    /// Leads to a page of ours. The caller answers for the address.
-    pub(crate) fn leading_to(mut self, address: &str) -> Self {
-        for piece in &mut self.0 {
-            piece.link = Some(address.to_owned());
+    /// Links the text to one of our own pages. The caller must ensure that the URL is safe.
+    pub(crate) fn linked_to(mut self, address: &str) -> Self {
+        for span in &mut self.0 {
+            span.link = Some(address.to_owned());
         }
         self
     }
 
-    /// With more, for who points at it.
+    /// Sets the tooltip.
     pub fn hint(mut self, hint: Option<&str>) -> Self {
-        for piece in &mut self.0 {
-            piece.hint = hint.map(str::to_owned);
+        for span in &mut self.0 {
+            span.hint = hint.map(str::to_owned);
         }
         self
     }
 }
 
-fn piece(text: impl ToString, look: Look) -> Text {
-    Text(vec![Piece {
+fn span(text: impl ToString, look: Look) -> Text {
+    Text(vec![Span {
         text: text.to_string(),
         look,
         link: None,
@@ -73,40 +73,40 @@ fn piece(text: impl ToString, look: Look) -> Text {
 }
 
 pub fn code(text: impl ToString) -> Text {
-    piece(text, Look::Code)
+    span(text, Look::Code)
 }
 
 pub fn strong(text: impl ToString) -> Text {
-    piece(text, Look::Strong)
+    span(text, Look::Strong)
 }
 
 pub fn good(text: impl ToString) -> Text {
-    piece(text, Look::Good)
+    span(text, Look::Good)
 }
 
 pub fn bad(text: impl ToString) -> Text {
-    piece(text, Look::Bad)
+    span(text, Look::Bad)
 }
 
 pub fn below(text: impl ToString) -> Text {
-    piece(text, Look::Below)
+    span(text, Look::Below)
 }
 
 pub fn badged(tone: Tone, word: impl ToString) -> Text {
-    piece(word, Look::Badge(tone))
+    span(word, Look::Badge(tone))
 }
 
-/// Only what is plainly a place in the document or a file below its folder is followed; of anything else the text stays.
+/// Returns a link to an anchor or to a file below the document's directory. Any other target yields plain text.
 pub fn link(text: impl ToString, target: impl Into<String>) -> Text {
     let target = target.into();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./#".contains(c);
     let is_below = !target.starts_with('/') && !target.contains("..") && target.chars().all(plain);
-    let mut linked = piece(text, Look::Plain);
+    let mut linked = span(text, Look::Plain);
     linked.0[0].link = Some(target).filter(|_| is_below);
     linked
 }
 
-/// A link to a source on the web, if its address is plainly one.
+/// Returns a link to an external source if `address` is a simple HTTPS URL, and plain text otherwise.
 pub fn cited(text: impl ToString, address: &str) -> Text {
     let mut cited = link(text, address.strip_prefix("https://").unwrap_or("/"));
     if let Some(target) = &mut cited.0[0].link {
@@ -115,7 +115,7 @@ pub fn cited(text: impl ToString, address: &str) -> Text {
     cited
 }
 
-/// The way to the report of a run, if there is a run: a folder below that of the document.
+/// Returns a link to the report of a run directory below the document's, or empty text if `run` is empty.
 pub fn report_of(run: &str) -> Text {
     match run {
         "" => Text::default(),
@@ -124,7 +124,7 @@ pub fn report_of(run: &str) -> Text {
 }
 
 impl Tone {
-    /// So that a verdict does not rest on colour alone.
+    /// Returns a symbol, so that a verdict does not depend on color.
     pub(super) fn sign(self) -> &'static str {
         match self {
             Tone::Good => "✓",
@@ -133,7 +133,7 @@ impl Tone {
         }
     }
 
-    /// Where letters have no colour.
+    /// Returns an emoji, for formats without colored text.
     pub(super) fn emoji(self) -> &'static str {
         match self {
             Tone::Good => "✅",
@@ -142,7 +142,7 @@ impl Tone {
         }
     }
 
-    /// The verdict whose colours it has.
+    /// Returns the CSS class, which is named after the corresponding verdict.
     pub(super) fn class(self) -> &'static str {
         match self {
             Tone::Good => "valid",
@@ -171,7 +171,7 @@ impl<T: Into<Text>> Add<T> for Text {
     }
 }
 
-/// A dash where there is nothing.
+/// Renders `None` as a dash.
 impl<T: Into<Text>> From<Option<T>> for Text {
     fn from(text: Option<T>) -> Self {
         text.map_or_else(|| "-".into(), Into::into)
@@ -182,7 +182,7 @@ macro_rules! plain {
     ($($type:ty)*) => {$(
         impl From<$type> for Text {
             fn from(text: $type) -> Self {
-                piece(text, Look::Plain)
+                span(text, Look::Plain)
             }
         }
     )*};
