@@ -1,8 +1,8 @@
 //! Counts the data that a store writes through the disk. A power loss proves nothing about a store that writes none.
 //!
-//! A store whose data lie elsewhere may still put its pid file, lock file or diagnostic log here, so those do not count. A
-//! diagnostic log is recognized by heuristics, because many stores call their data a log. A file that is synced, or that
-//! holds anything but text, is never taken for one.
+//! A store that keeps its data elsewhere may still put its pid file, lock file or diagnostic log here, so those do not
+//! count. A diagnostic log is recognized by heuristics, because many stores call their data a log. A file that is
+//! synced, or that holds anything but text, is never classified as one.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ const LOG_LEVELS: [&str; 5] = ["DEBUG", "INFO", "WARN", "WARNING", "ERROR"];
 /// Words in a path that mark a log as the store's data.
 const DATA_WORDS: [&str; 7] = ["wal", "journal", "raft", "data", "commit", "append", "txn"];
 
-/// What has been written through a disk.
+/// Statistics of the writes to a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Activity {
@@ -31,7 +31,7 @@ pub struct Activity {
     pub ignored_files: BTreeSet<PathBuf>,
 }
 
-/// What a file is used for, as far as its name, its writes and its syncs show.
+/// The purpose of a file, inferred from its name, its writes and its syncs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Data,
@@ -90,7 +90,7 @@ impl Activity {
 
     pub(crate) fn record_ignored(&mut self, path: &Path) {
         if self.ignored_files.len() < MAX_IGNORED_FILES {
-            // The name must survive JSON.
+            // JSON requires valid UTF-8.
             self.ignored_files
                 .insert(path.to_string_lossy().into_owned().into());
         }
@@ -111,7 +111,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn is_text(data: &[u8]) -> bool {
-    // Escape starts the colors of a log.
+    // ESC introduces the color codes of a log.
     let is_printable = |byte: &u8| !byte.is_ascii_control() || b"\t\n\r\x1b".contains(byte);
     sample(data).iter().all(is_printable)
 }
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pid_files_lock_files_and_diagnostic_logs_are_told_from_data() {
+    fn pid_files_lock_files_and_diagnostic_logs_are_distinguished_from_data() {
         for (path, content, expected) in [
             ("postmaster.pid", "17\n", Role::Marker),
             ("db/LOCK", "17", Role::Marker),

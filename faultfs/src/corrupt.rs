@@ -1,4 +1,4 @@
-//! Bits that a disk gives back wrong.
+//! Simulates silent data corruption by flipping bits in files.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -7,28 +7,29 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// Much of some stores' files was reserved and never written.
-const TRIES: usize = 200;
-const SAMPLE: usize = 512;
-/// Bytes on each side of a bit that tell whether its place was written anew.
-const AROUND: u64 = 16;
+/// Maximum number of attempts to find data for each flip. Some stores' files consist mostly of preallocated zeros.
+const MAX_ATTEMPTS: usize = 200;
+const SAMPLE_BYTES: usize = 512;
+/// Number of bytes on each side of a flip that are compared to detect whether it has been overwritten.
+const CONTEXT_BYTES: u64 = 16;
 
-/// One bit that was turned over.
+/// One flipped bit.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Flip {
-    /// Below the disk's folder.
+    /// Path relative to the disk's root.
     pub file: PathBuf,
     pub offset: u64,
-    /// What is to be found there before a turn, and after it.
+    /// The byte before the flip. `is` holds the byte after it.
     pub was: u8,
     pub is: u8,
 }
 
-/// Places for so many bits, in files of this folder that hold data; fewer where there is hardly any.
+/// Chooses up to `count` bits in the nonzero regions of the files under `root`. Returns fewer if there is too little
+/// data.
 pub fn choose(
     root: &Path,
     seed: u64,
-    places: usize,
+    count: usize,
     among: &dyn Fn(&Path) -> bool,
 ) -> io::Result<Vec<Flip>> {
     let mut files = Vec::new();
@@ -38,8 +39,8 @@ pub fn choose(
     let all: u64 = files.iter().map(|(_, bytes)| bytes).sum();
     let mut random = Pcg64::seed_from_u64(seed);
     let mut flips: Vec<Flip> = Vec::new();
-    for _ in 0..TRIES * places {
-        if flips.len() == places || all == 0 {
+    for _ in 0..MAX_ATTEMPTS * count {
+        if flips.len() == count || all == 0 {
             break;
         }
         let mut at = random.random_range(0..all);
@@ -49,17 +50,17 @@ pub fn choose(
             here
         });
         let Some((file, bytes)) = found else { continue };
-        let from = at - at % SAMPLE as u64;
-        let mut sample = vec![0; SAMPLE.min((bytes - from) as usize)];
+        let from = at - at % SAMPLE_BYTES as u64;
+        let mut sample = vec![0; SAMPLE_BYTES.min((bytes - from) as usize)];
         fs::File::open(root.join(file))?.read_exact_at(&mut sample, from)?;
         let written = sample.iter().position(|byte| *byte != 0);
         let Some(first) = written else { continue };
-        let place = random.random_range(first..sample.len());
+        let index = random.random_range(first..sample.len());
         let flip = Flip {
             file: file.clone(),
-            offset: from + place as u64,
-            was: sample[place],
-            is: sample[place] ^ (1 << random.random_range(0..8)),
+            offset: from + index as u64,
+            was: sample[index],
+            is: sample[index] ^ (1 << random.random_range(0..8)),
         };
         let is_near = |known: &&Flip| known.file == flip.file && known.offset == flip.offset;
         if !flips.iter().any(|known| is_near(&known)) {
@@ -82,13 +83,13 @@ fn list(root: &Path, below: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Resul
     Ok(())
 }
 
-/// The bits that are turned over, each with the bytes around it as they were left.
+/// The flipped bits, each with the surrounding bytes as they were right after the flip.
 #[derive(Default)]
-pub struct Turned(Vec<(Flip, Vec<u8>)>);
+pub struct FlippedBits(Vec<(Flip, Vec<u8>)>);
 
-impl Turned {
-    /// Turns all of them, or none.
-    pub fn turn(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
+impl FlippedBits {
+    /// Applies all flips, or none if one fails.
+    pub fn apply(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
         for (done, flip) in flips.iter().enumerate() {
             if let Err(error) = flip.write(root, flip.is) {
                 for flip in &flips[..done] {
@@ -98,9 +99,10 @@ impl Turned {
             }
         }
         for flip in flips {
-            let mut left = flip.around(root)?;
-            // Zeros behind it may be room that a log goes on into.
-            while left.len() as u64 > flip.offset.min(AROUND) + 1 && left.last() == Some(&0) {
+            let mut left = flip.context(root)?;
+            // Ignore trailing zeros: they may be preallocated space that a log will append to.
+            while left.len() as u64 > flip.offset.min(CONTEXT_BYTES) + 1 && left.last() == Some(&0)
+            {
                 left.pop();
             }
             self.0.push((flip.clone(), left));
@@ -108,11 +110,11 @@ impl Turned {
         Ok(())
     }
 
-    /// Turns those back whose place is as it was left: what a server has mended or replaced is its own.
-    pub fn turn_back(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
+    /// Reverts the flips whose surroundings are unchanged. Data that a server has repaired or replaced is left alone.
+    pub fn revert(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
         let mut untouched = Vec::new();
         for (flip, left) in &self.0 {
-            if flips.contains(flip) && flip.around(root)?.starts_with(left) {
+            if flips.contains(flip) && flip.context(root)?.starts_with(left) {
                 untouched.push(flip);
             }
         }
@@ -130,14 +132,14 @@ impl Flip {
         file.write_all_at(&[byte], self.offset)
     }
 
-    /// Nothing of a file that is gone.
-    fn around(&self, root: &Path) -> io::Result<Vec<u8>> {
+    /// Returns the bytes around the flip, or nothing if the file no longer exists.
+    fn context(&self, root: &Path) -> io::Result<Vec<u8>> {
         let file = match fs::File::open(root.join(&self.file)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             file => file?,
         };
-        let mut bytes = vec![0; 2 * AROUND as usize + 1];
-        let count = file.read_at(&mut bytes, self.offset.saturating_sub(AROUND))?;
+        let mut bytes = vec![0; 2 * CONTEXT_BYTES as usize + 1];
+        let count = file.read_at(&mut bytes, self.offset.saturating_sub(CONTEXT_BYTES))?;
         bytes.truncate(count);
         Ok(bytes)
     }
@@ -148,9 +150,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bits_are_turned_where_there_is_data_and_turned_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path();
+    fn bits_are_flipped_in_data_and_restored() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
         fs::create_dir(root.join("wal")).unwrap();
         let mut log = vec![0; 1 << 20];
         log[..5_000].fill(7);
@@ -164,25 +166,25 @@ mod tests {
         );
         assert_eq!(choose(root, 1, 3, &|_| true).unwrap(), flips);
 
-        let mut turned = Turned::default();
-        turned.turn(root, &flips).unwrap();
+        let mut flipped = FlippedBits::default();
+        flipped.apply(root, &flips).unwrap();
         let found = fs::read(root.join("wal/1.log")).unwrap();
         let wrong = found.iter().zip(&log).filter(|(a, b)| a != b);
         let bits: u32 = wrong.map(|(a, b)| (a ^ b).count_ones()).sum();
         assert_eq!(bits, 3);
-        turned.turn_back(root, &flips).unwrap();
+        flipped.revert(root, &flips).unwrap();
         assert!(fs::read(root.join("wal/1.log")).unwrap() == log);
-        // One that the server has mended, and one with other data that happen to have the wrong byte there.
+        // The server has repaired the file, or has written new data that happens to contain the corrupt byte.
         for written in [log.clone(), vec![flips[0].is; 6_000]] {
-            turned.turn(root, &flips).unwrap();
+            flipped.apply(root, &flips).unwrap();
             fs::write(root.join("wal/1.log"), &written).unwrap();
-            turned.turn_back(root, &flips).unwrap();
+            flipped.revert(root, &flips).unwrap();
             assert!(fs::read(root.join("wal/1.log")).unwrap() == written);
         }
         // A file that the server has removed since then.
-        turned.turn(root, &flips).unwrap();
+        flipped.apply(root, &flips).unwrap();
         fs::remove_file(root.join("wal/1.log")).unwrap();
-        turned.turn_back(root, &flips).unwrap();
+        flipped.revert(root, &flips).unwrap();
         assert!(choose(root, 1, 3, &|_| true).unwrap().is_empty());
     }
 }

@@ -1,25 +1,25 @@
-//! A disk for one server, over a folder of this machine: it can lose what was not synced, be full, fail, be slow, and turn
-//! bits over.
+//! A FUSE file system that simulates one server's disk. It can lose unsynced data, run out of space, fail, be slow, and
+//! flip bits.
 //!
-//! The file system is mounted over the folder that it serves, so every file is where it was before, and stays there
-//! afterwards. Writes go to the folder's files at once. What a loss of power would take is the content since the last sync
-//! or writeback of each file, and what a failed sync has dropped. Name operations (creating, renaming, removing and
-//! truncating files) are durable at once, unless [`Disk::set_filesystem`] lets a power loss undo them.
+//! The file system is mounted over its backing directory, so every file has the same path before, during and after the
+//! mount. Writes go to the backing files immediately. A power loss discards the changes since each file's last sync or
+//! writeback, and the data that a failed sync has dropped. Name operations (creating, renaming, removing and truncating
+//! files) are durable immediately, unless [`Disk::set_filesystem`] lets a power loss undo them.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | `serve` | what is done to files, and the kernel's `requests` for it |
-//! | `tree` | which file is meant |
-//! | `unsynced` | what would be lost of a file; the model of writeback and of failed syncs |
+//! | `serve` | file operations; `requests` maps the kernel's FUSE requests to them |
+//! | `tree` | the mapping between inode numbers and paths |
+//! | `unsynced` | the data of a file that a power loss would discard; the model of writeback and of failed syncs |
 //! | `names` | which name operations would be lost, and undoing them |
 //! | `points` | crash points: their names, their counts, and freezing the disk at one |
 //! | `process` | which process received an error, and whether it has exited |
 //! | `reserved` | space that `fallocate` has reserved |
 //! | `activity` | whether a store writes its data through the disk |
-//! | `corrupt` | bits turned over, and back |
+//! | `corrupt` | flipping bits and restoring them |
 //!
-//! The mount ends with the process, but a dead one stays in the mount table: mount only where that goes with the process,
-//! in a mount namespace of its own.
+//! The file system stops with the process, but a dead entry stays in the mount table. Mount it only in a private mount
+//! namespace, which is destroyed with the process.
 
 mod activity;
 mod corrupt;
@@ -39,7 +39,7 @@ pub use points::{ParsePointError, Point};
 pub use unsynced::Tear;
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
-use serve::{Served, Server};
+use serve::{DiskState, Server};
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -48,13 +48,14 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Requests that wait for the machine's own disk don't hold up others.
+/// Number of FUSE threads, so that a request that waits for the real disk does not block the others.
 const THREADS: usize = 4;
 
-/// How long a file stays dirty at most with Linux's defaults: `vm.dirty_expire_centisecs` plus `vm.dirty_writeback_centisecs`.
+/// Maximum time that a file stays dirty with Linux's defaults: `vm.dirty_expire_centisecs` plus
+/// `vm.dirty_writeback_centisecs`.
 const WRITEBACK_DELAY: Duration = Duration::from_secs(30 + 5);
 
-/// Start of the name of the file that [`Disk::probe`] writes.
+/// Name prefix of the file that [`Disk::probe`] writes.
 const PROBE_PREFIX: &str = ".probe-";
 
 #[derive(Debug, thiserror::Error)]
@@ -65,29 +66,29 @@ pub struct Error {
     pub source: io::Error,
 }
 
-/// What is wrong with a disk.
+/// A disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Trouble {
     #[default]
     None,
-    /// No file can be made, or grow beyond the space that was reserved for it.
+    /// Creating a file, or growing one beyond its reserved space, fails.
     Full,
     /// Reads and syncs fail. A failed sync drops the data that it was to write.
     Errors,
-    /// Reads and syncs take so much longer, or until the trouble is over.
+    /// Reads and syncs are delayed by this duration, or until the fault is cleared.
     Slow(Duration),
 }
 
-/// See the module. Unmounted when it is dropped.
+/// A mounted file system that can inject disk faults. Dropping it unmounts it.
 pub struct Disk {
-    folder: PathBuf,
-    served: Arc<Served>,
+    dir: PathBuf,
+    state: Arc<DiskState>,
     session: BackgroundSession,
-    turned: parking_lot::Mutex<corrupt::Turned>,
+    flipped: parking_lot::Mutex<corrupt::FlippedBits>,
     lost_operations: parking_lot::Mutex<Vec<String>>,
 }
 
-/// Why no such disk can be had here, if none can.
+/// Returns why a [`Disk`] cannot be mounted on this machine, or `None` if it can.
 pub fn unavailable() -> Option<String> {
     let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
     device
@@ -96,14 +97,14 @@ pub fn unavailable() -> Option<String> {
 }
 
 impl Disk {
-    /// Mounts one over a folder, which serves what is in it.
-    pub fn mount(folder: &Path) -> Result<Self, Error> {
-        let wrong = |source| Error {
-            folder: folder.to_owned(),
-            what: "mount a disk for faults",
+    /// Mounts a disk over a directory and serves the directory's contents.
+    pub fn mount(dir: &Path) -> Result<Self, Error> {
+        let io_error = |source| Error {
+            folder: dir.to_owned(),
+            what: "mount the fault-injecting file system",
             source,
         };
-        let served = Arc::new(Served::new(folder).map_err(wrong)?);
+        let state = Arc::new(DiskState::new(dir).map_err(io_error)?);
         let mut config = Config::default();
         config.mount_options = vec![
             MountOption::FSName("faultfs".into()),
@@ -111,47 +112,47 @@ impl Disk {
         ];
         config.acl = SessionACL::All;
         config.n_threads = Some(THREADS);
-        let session = Session::new(Server(Arc::clone(&served)), folder, &config);
-        let session = session.and_then(Session::spawn).map_err(wrong)?;
+        let session = Session::new(Server(Arc::clone(&state)), dir, &config);
+        let session = session.and_then(Session::spawn).map_err(io_error)?;
         Ok(Self {
-            folder: folder.to_owned(),
-            served,
+            dir: dir.to_owned(),
+            state,
             session,
-            turned: Default::default(),
+            flipped: Default::default(),
             lost_operations: Default::default(),
         })
     }
 
-    /// From now on until the next call.
+    /// Sets the disk fault, which lasts until the next call.
     pub fn set_trouble(&self, trouble: Trouble) {
-        self.served.set_trouble(trouble);
+        self.state.set_fault(trouble);
     }
 
-    /// How many requests have met the trouble since it was set.
+    /// Returns the number of requests that the current fault has affected.
     pub fn met(&self) -> u64 {
-        self.served.met()
+        self.state.fault_hits()
     }
 
     /// Sets how long a file may stay dirty before it is written back without a sync. The default is 35 s.
     pub fn set_writeback_delay(&self, delay: Duration) {
-        self.served.set_writeback_delay(delay);
+        self.state.set_writeback_delay(delay);
     }
 
     /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
     pub fn finish_setup(&self) {
-        // This also makes the kernel hand over changes to mapped memory.
-        self.forget_cached();
-        self.served.finish_setup();
+        // This also makes the kernel flush changes to mapped memory.
+        self.invalidate_cache();
+        self.state.finish_setup();
     }
 
     /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
     pub fn set_filesystem(&self, filesystem: Filesystem, seed: u64) {
-        self.served.set_filesystem(filesystem, seed);
+        self.state.set_filesystem(filesystem, seed);
     }
 
     /// Makes all name operations so far durable.
     pub fn write_back_names(&self) {
-        self.served.with_journal(names::Journal::write_back);
+        self.state.with_journal(names::Journal::write_back);
     }
 
     /// Returns the name operations that the last power loss has undone, oldest first.
@@ -161,40 +162,40 @@ impl Disk {
 
     /// Returns how much data has been written through the disk.
     pub fn activity(&self) -> Activity {
-        self.served.activity()
+        self.state.activity()
     }
 
     /// Returns how often the disk has passed each crash point.
     pub fn points(&self) -> BTreeMap<Point, u64> {
-        self.served.gate.with_trace(|trace| trace.points())
+        self.state.gate.with_trace(|trace| trace.points())
     }
 
     /// Makes the disk freeze at the first of these points that it reaches. Until [`Disk::act`] is called, a frozen disk
-    /// neither executes nor answers a request that changes it. The requests of a caller that is killed are dropped.
+    /// neither executes nor responds to a request that changes it. The requests of a caller that is killed are dropped.
     pub fn arm(&self, points: &[Point]) {
-        self.served.gate.arm(points, false);
+        self.state.gate.arm(points, false);
     }
 
     /// Like [`Disk::arm`] with all points but these, including those that the disk has never passed.
     pub fn arm_all_except(&self, points: &[Point]) {
-        self.served.gate.arm(points, true);
+        self.state.gate.arm(points, true);
     }
 
     /// Lets each point that is armed next be passed this many times before it freezes the disk. [`Disk::act`] ends that.
     pub fn skip(&self, passes: u64) {
-        self.served.gate.skip(passes);
+        self.state.gate.skip(passes);
     }
 
     /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
     pub fn drain_points(&self) -> Vec<(Point, u64)> {
-        self.served.gate.with_trace(|trace| trace.drain_points())
+        self.state.gate.with_trace(|trace| trace.drain_points())
     }
 
     /// Returns the files with changes that a power loss would undo, each with whether it is open for writing.
     pub fn unsynced_files(&self) -> Vec<(String, bool)> {
-        let open = self.served.files_open_for_writing();
-        let named = self.served.dirty_files().into_iter().filter_map(|number| {
-            let path = self.served.paths(&[number]).pop()?;
+        let open = self.state.files_open_for_writing();
+        let named = self.state.dirty_files().into_iter().filter_map(|number| {
+            let path = self.state.paths(&[number]).pop()?;
             Some((path.display().to_string(), open.contains(&number)))
         });
         named.collect()
@@ -203,38 +204,40 @@ impl Disk {
     /// Switches the observation of crash points off or on, so that a benchmark can measure its cost.
     #[doc(hidden)]
     pub fn set_observing(&self, is_observing: bool) {
-        self.served
+        self.state
             .is_unobserved
             .store(!is_observing, std::sync::atomic::Ordering::Relaxed);
     }
 
     /// Returns the point at which the disk is frozen, if it is.
     pub fn frozen(&self) -> Option<Freeze> {
-        self.served.gate.frozen()
+        self.state.gate.frozen()
     }
 
     /// Disarms all points. If the disk is frozen, applies the action to the operation at the point.
     pub fn act(&self, action: PointAction) {
-        self.served.act(action);
+        self.state.act(action);
     }
 
-    /// Writes a file that has no name, and syncs it: how long that took, or what went wrong.
+    /// Writes and syncs an unlinked file, and returns how long that took.
     pub fn probe(&self) -> io::Result<Duration> {
         let start = Instant::now();
         let path = self
-            .folder
+            .dir
             .join(format!("{PROBE_PREFIX}{}", std::process::id()));
-        if matches!(self.served.trouble(), Trouble::Slow(_)) {
-            // A process that waits for its own file system can't be killed: its threads that would answer end first.
+        if matches!(self.state.fault(), Trouble::Slow(_)) {
+            // Use a child process. A process that waits for its own file system cannot be killed, because the threads
+            // that would respond exit first.
             let script =
                 r#"exec >"$0" && rm "$0" && echo probe && exec dd if=/dev/null conv=fsync"#;
-            let ended = Command::new("/bin/sh")
+            let output = Command::new("/bin/sh")
                 .args(["-c", script])
                 .arg(&path)
                 .output()?;
-            return match ended.status.success() {
-                true => Ok(start.elapsed()),
-                false => Err(io::Error::other(String::from_utf8_lossy(&ended.stderr))),
+            return if output.status.success() {
+                Ok(start.elapsed())
+            } else {
+                Err(io::Error::other(String::from_utf8_lossy(&output.stderr)))
             };
         }
         let mut file = File::create_new(&path)?;
@@ -244,35 +247,36 @@ impl Disk {
         Ok(start.elapsed())
     }
 
-    /// Takes what was not synced, and returns how many bytes that were. What the kernel would still write for programs
-    /// that are gone is lost as well. Writes of programs that still run fail until this returns.
+    /// Discards all unsynced data and returns the number of bytes lost. This includes data that the kernel has cached
+    /// for processes that have exited. Writes by running processes fail until this returns.
     pub fn lose_power(&self) -> Result<u64, Error> {
         self.lose(None).map(|(lost, _)| lost)
     }
 
-    /// The same, but a part of what was not synced survives. Returns the bytes that were lost, and those that survived.
+    /// Like [`Disk::lose_power`], but part of the unsynced data survives. Returns the numbers of lost and surviving
+    /// bytes.
     pub fn tear(&self, tear: Tear) -> Result<(u64, u64), Error> {
         self.lose(Some(tear))
     }
 
     fn lose(&self, tear: Option<Tear>) -> Result<(u64, u64), Error> {
-        self.served.ignore_writes(true);
-        self.forget_cached();
-        let changed = self.served.dirty_files();
-        let lost = self.served.lose_unsynced(tear);
+        self.state.ignore_writes(true);
+        self.invalidate_cache();
+        let changed = self.state.dirty_files();
+        let lost = self.state.lose_unsynced(tear);
         let lost = lost.and_then(|bytes| self.lose_names().map(|()| bytes));
-        self.forget_cached();
-        self.refresh_lengths(&self.served.paths(&changed));
-        self.served.ignore_writes(false);
-        lost.map_err(|source| self.wrong("lose what was not synced", source))
+        self.invalidate_cache();
+        self.refresh_lengths(&self.state.paths(&changed));
+        self.state.ignore_writes(false);
+        lost.map_err(|source| self.io_error("discard unsynced data", source))
     }
 
     fn lose_names(&self) -> io::Result<()> {
-        let (operations, entries) = self.served.lose_names()?;
+        let (operations, entries) = self.state.lose_names()?;
         *self.lost_operations.lock() = operations;
         let kernel = self.session.notifier();
         for (directory, name) in entries {
-            // It may not have the entry in its cache.
+            // The kernel may not have the entry in its cache.
             let _ = kernel.inval_entry(INodeNo(directory), &name);
         }
         Ok(())
@@ -282,55 +286,55 @@ impl Disk {
     /// append at the old length, behind a hole of zeros. An invalidation leaves the kernel's length alone, but a `chmod`
     /// waits for writes in progress and then replaces it.
     fn refresh_lengths(&self, paths: &[PathBuf]) {
-        // It would also wait for a sync that hangs.
-        if matches!(self.served.trouble(), Trouble::Slow(_)) {
+        // The `chmod` would also wait for a sync that hangs.
+        if matches!(self.state.fault(), Trouble::Slow(_)) {
             return;
         }
-        for path in paths.iter().map(|path| self.folder.join(path)) {
+        for path in paths.iter().map(|path| self.dir.join(path)) {
             // The file may have been removed since.
             let _ =
                 fs::metadata(&path).and_then(|file| fs::set_permissions(&path, file.permissions()));
         }
     }
 
-    /// Turns over one bit in each of so many places that hold data. For when no program uses the disk.
-    pub fn corrupt(&self, seed: u64, places: usize) -> Result<Vec<Flip>, Error> {
-        self.corrupt_among(seed, places, &|_| true)
+    /// Flips one bit at each of `count` offsets that hold data. Call it only while no process uses the disk.
+    pub fn corrupt(&self, seed: u64, count: usize) -> Result<Vec<Flip>, Error> {
+        self.corrupt_among(seed, count, &|_| true)
     }
 
-    /// The same in some files only, which are chosen by their paths below the disk's folder.
+    /// Like [`Disk::corrupt`], but only in the files whose paths, relative to the disk's root, satisfy `among`.
     pub fn corrupt_among(
         &self,
         seed: u64,
-        places: usize,
+        count: usize,
         among: &dyn Fn(&Path) -> bool,
     ) -> Result<Vec<Flip>, Error> {
-        let root = self.served.root();
-        let flips = corrupt::choose(root, seed, places, among);
-        let flips = flips.and_then(|flips| self.turned.lock().turn(root, &flips).map(|()| flips));
-        self.forget_cached();
-        flips.map_err(|source| self.wrong("turn bits over", source))
+        let root = self.state.root();
+        let flips = corrupt::choose(root, seed, count, among);
+        let flips = flips.and_then(|flips| self.flipped.lock().apply(root, &flips).map(|()| flips));
+        self.invalidate_cache();
+        flips.map_err(|source| self.io_error("flip bits", source))
     }
 
-    /// Turns them back, where the file is still there and has not changed in that place.
+    /// Reverts the flips, except where the file has been removed or overwritten.
     pub fn repair(&self, flips: &[Flip]) -> Result<(), Error> {
-        let repaired = self.turned.lock().turn_back(self.served.root(), flips);
-        self.forget_cached();
-        repaired.map_err(|source| self.wrong("turn bits back", source))
+        let repaired = self.flipped.lock().revert(self.state.root(), flips);
+        self.invalidate_cache();
+        repaired.map_err(|source| self.io_error("restore flipped bits", source))
     }
 
-    /// Has the kernel ask anew for what is in the files.
-    fn forget_cached(&self) {
+    /// Invalidates the kernel's cache of all files.
+    fn invalidate_cache(&self) {
         let kernel = self.session.notifier();
-        for number in self.served.files() {
-            // It may know nothing of the file any more.
+        for number in self.state.files() {
+            // The kernel may have evicted the inode already.
             let _ = kernel.inval_inode(INodeNo(number), 0, 0);
         }
     }
 
-    fn wrong(&self, what: &'static str, source: io::Error) -> Error {
+    fn io_error(&self, what: &'static str, source: io::Error) -> Error {
         Error {
-            folder: self.folder.clone(),
+            folder: self.dir.clone(),
             what,
             source,
         }
@@ -338,7 +342,7 @@ impl Disk {
 }
 
 impl Drop for Disk {
-    /// Nobody is left waiting for it.
+    /// Releases all blocked requests.
     fn drop(&mut self) {
         self.set_trouble(Trouble::None);
         self.act(PointAction::Resume);

@@ -1,4 +1,4 @@
-//! The name operations that have not reached the disk, and which of them a power loss takes.
+//! Tracks the name operations that have not reached the disk, and decides which of them a power loss undoes.
 //!
 //! Name operations are create, mkdir, link, rename, unlink, rmdir and truncation. They are applied to the backing directory
 //! at once. The [`Journal`] keeps what is needed to undo each of them until a sync or its age makes it durable, and `undo`
@@ -23,7 +23,7 @@ const MAX_OPEN_FILES: usize = 64;
 /// Maximum number of truncated bytes that are kept in memory.
 pub const MAX_TAIL_BYTES: u64 = 64 << 20;
 
-/// What a file system promises about name operations at a power loss.
+/// The guarantees of a file system for name operations at a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -47,7 +47,7 @@ impl Filesystem {
     }
 }
 
-/// A name in a directory, which is given by its number.
+/// A directory entry: the directory's inode number and a name.
 pub type Entry = (u64, OsString);
 
 /// The effect of a name operation, with what is needed to undo it.
@@ -65,7 +65,7 @@ pub enum Change {
 
 /// A name operation that is not durable.
 pub struct NameOperation {
-    /// For the proof of a power loss, such as `rename a -> b`.
+    /// Text for the proof of a power loss, such as `rename a -> b`.
     pub description: String,
     /// Number of the file or directory that was named, removed or truncated.
     pub subject: u64,
@@ -183,7 +183,7 @@ impl Journal {
         changes.filter_map(Change::removed).cloned().collect()
     }
 
-    /// Empties the journal, and returns the operations that a power loss takes, oldest first.
+    /// Empties the journal, and returns the operations that a power loss undoes, oldest first.
     pub fn lose(&mut self) -> Vec<NameOperation> {
         // A file's new length reaches the disk with its data.
         let is_saved =

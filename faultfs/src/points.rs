@@ -1,7 +1,7 @@
 //! Crash points: names for the moments before and after each operation that changes a file or a directory.
 //!
-//! A name consists of the side, the operation and its masked paths, as in `after rename snap/*.tmp -> snap/*.db`. It says
-//! nothing about threads, offsets or sizes, so it is the same in every run. `mask` hides the parts of a path that vary,
+//! A name consists of the side, the operation and its masked paths, as in `after rename snap/*.tmp -> snap/*.db`. It
+//! includes no threads, offsets or sizes, so it is the same in every run. `mask` hides the parts of a path that vary,
 //! `trace` records what has happened, and `gate` freezes the disk at a point.
 
 pub(crate) mod gate;
@@ -24,7 +24,7 @@ pub struct Point {
     side: Side,
 }
 
-/// A text that is not the name of a [`Point`].
+/// The error for a string that is not the name of a [`Point`].
 #[derive(Debug, thiserror::Error)]
 #[error("`{name}` is not a crash point: {problem}")]
 pub struct ParsePointError {

@@ -1,4 +1,4 @@
-//! Identifies the process behind a request, so that a retry can be told from a restart, and a live caller from a killed one.
+//! Identifies the process behind a request, to distinguish a retry from a restart, and a live caller from a killed one.
 
 use std::{fs, io};
 
@@ -11,7 +11,7 @@ pub struct Process {
 
 impl Process {
     /// Returns the process that a thread belongs to, or `None` if `/proc` does not show it. FUSE requests name the thread.
-    pub fn of_thread(thread: u32) -> Option<Self> {
+    pub fn from_thread(thread: u32) -> Option<Self> {
         let status = fs::read(format!("/proc/{thread}/status")).ok()?;
         let status = String::from_utf8_lossy(&status);
         let pid = status.lines().find_map(|line| line.strip_prefix("Tgid:"))?;

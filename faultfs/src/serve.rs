@@ -1,4 +1,4 @@
-//! What programs do on the disk, done to the folder's own files, with the trouble that the disk has.
+//! Applies file operations to the backing directory, subject to the current disk fault.
 
 mod mutation;
 mod names;
@@ -27,21 +27,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
-/// What is known of one disk.
-pub struct Served {
-    /// Below what is mounted over it; named by the open folder, since its own path leads to the mount.
+/// The state of one mounted disk.
+pub struct DiskState {
+    /// The backing directory, reached through its open descriptor because its own path leads to the mount.
     root: PathBuf,
-    _folder: File,
-    /// Shared by all who use a path; whoever renames or removes has it alone. Taken before `tree`.
+    _dir: File,
+    /// Held shared while a path is in use, and exclusively for a rename or removal. Locked before `tree`.
     names: RwLock<()>,
     tree: Mutex<Tree>,
-    /// Files and folders, by their handles.
+    /// Open files by handle. `listings` holds the open directories.
     open: Mutex<HashMap<u64, Arc<OpenFile>>>,
     listings: Mutex<HashMap<u64, Listing>>,
     handles: AtomicU64,
-    trouble: Mutex<Trouble>,
-    trouble_changed: Condvar,
-    met: AtomicU64,
+    fault: Mutex<Trouble>,
+    fault_changed: Condvar,
+    fault_hits: AtomicU64,
     ignores_writes: AtomicBool,
     writeback_delay: Mutex<Duration>,
     activity: Mutex<Activity>,
@@ -49,13 +49,13 @@ pub struct Served {
     pub gate: Gate,
     /// Whether operations pass the gate without a name. Only a benchmark sets this.
     pub is_unobserved: AtomicBool,
-    /// Absent if names are durable at once. Only `writeback_delay` is locked while this is.
+    /// `None` if names are durable immediately. Only `writeback_delay` may be locked while this is held.
     journal: Mutex<Option<Journal>>,
     /// Sequence number of the next name operation in the journal.
     next_sequence: AtomicU64,
 }
 
-/// A path that leads to the same file for as long as this is kept.
+/// A path that refers to the same file for as long as this guard lives.
 struct Pinned<'s> {
     path: PathBuf,
     _names: RwLockReadGuard<'s, ()>,
@@ -75,27 +75,27 @@ struct OpenFile {
     reader: Mutex<Option<Process>>,
 }
 
-/// What was in a folder when it was opened.
+/// The entries of a directory at the time it was opened.
 type Listing = Vec<(u64, FileType, OsString)>;
 
 fn gone() -> io::Error {
     io::Error::from_raw_os_error(libc::ENOENT)
 }
 
-impl Served {
-    pub fn new(folder: &Path) -> io::Result<Self> {
-        let open = File::open(folder)?;
+impl DiskState {
+    pub fn new(dir: &Path) -> io::Result<Self> {
+        let open = File::open(dir)?;
         Ok(Self {
             root: format!("/proc/self/fd/{}", open.as_raw_fd()).into(),
-            _folder: open,
+            _dir: open,
             names: RwLock::default(),
             tree: Mutex::new(Tree::new()),
             open: Mutex::default(),
             listings: Mutex::default(),
             handles: AtomicU64::new(1),
-            trouble: Mutex::default(),
-            trouble_changed: Condvar::new(),
-            met: AtomicU64::new(0),
+            fault: Mutex::default(),
+            fault_changed: Condvar::new(),
+            fault_hits: AtomicU64::new(0),
             ignores_writes: AtomicBool::new(false),
             writeback_delay: Mutex::new(WRITEBACK_DELAY),
             activity: Mutex::default(),
@@ -114,27 +114,28 @@ impl Served {
         self.tree.lock().numbers()
     }
 
-    pub fn set_trouble(&self, trouble: Trouble) {
-        self.met.store(0, Ordering::Relaxed);
-        *self.trouble.lock() = trouble;
-        self.trouble_changed.notify_all();
+    pub fn set_fault(&self, fault: Trouble) {
+        self.fault_hits.store(0, Ordering::Relaxed);
+        *self.fault.lock() = fault;
+        self.fault_changed.notify_all();
     }
 
-    pub fn trouble(&self) -> Trouble {
-        *self.trouble.lock()
+    pub fn fault(&self) -> Trouble {
+        *self.fault.lock()
     }
 
-    pub fn met(&self) -> u64 {
-        self.met.load(Ordering::Relaxed)
+    pub fn fault_hits(&self) -> u64 {
+        self.fault_hits.load(Ordering::Relaxed)
     }
 
     pub fn act(&self, action: PointAction) {
         if self.gate.act(action) {
-            self.met.fetch_add(1, Ordering::Relaxed);
+            self.fault_hits.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// What comes then is what the kernel had kept for programs that are gone.
+    /// Sets whether writes are discarded. During a power loss, the kernel flushes data that it cached for dead
+    /// processes.
     pub fn ignore_writes(&self, ignores: bool) {
         self.ignores_writes.store(ignores, Ordering::Relaxed);
     }
@@ -147,8 +148,8 @@ impl Served {
         self.activity.lock().clone()
     }
 
-    /// Writes back the files that the setup has finished with, and counts later writes separately. A file that is still open
-    /// for writing, such as a journal, is the running server's to sync.
+    /// Writes back the files that the setup has finished with, and counts later writes separately. The running server
+    /// is responsible for syncing a file that is still open for writing, such as a journal.
     pub fn finish_setup(&self) {
         let open = self.files_open_for_writing();
         for number in self
@@ -194,7 +195,7 @@ impl Served {
         Vec::from_iter(numbers.iter().filter_map(|number| tree.path(*number)))
     }
 
-    /// Bytes that were lost, and that survived.
+    /// Discards unsynced data, and returns the numbers of lost and surviving bytes.
     pub fn lose_unsynced(&self, tear: Option<Tear>) -> io::Result<(u64, u64)> {
         let (mut lost, mut kept) = (0, 0);
         for number in self.files() {
@@ -219,10 +220,10 @@ impl Served {
         Ok((lost, kept))
     }
 
-    /// Where a file is now, for who holds `names`.
+    /// Returns the current path of a file. The caller must hold `names`.
     fn locate(&self, number: u64) -> io::Result<PathBuf> {
         let path = self.tree.lock().path(number).ok_or_else(gone)?;
-        // For the root itself this ends with a slash, which leads through the link.
+        // For the root itself the path ends with a slash, so that the `/proc` link is followed.
         Ok(self.root.join(path))
     }
 
@@ -235,24 +236,24 @@ impl Served {
         })
     }
 
-    fn entry(&self, folder: INodeNo, name: &OsStr) -> io::Result<Pinned<'_>> {
-        let mut entry = self.path(folder.0)?;
+    fn entry(&self, dir: INodeNo, name: &OsStr) -> io::Result<Pinned<'_>> {
+        let mut entry = self.path(dir.0)?;
         entry.path.push(name);
         Ok(entry)
     }
 
-    /// What a name stands for now.
-    fn look(&self, folder: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
-        let path = self.entry(folder, name)?;
+    /// Looks up a name in a directory and returns the attributes of its file.
+    fn lookup_entry(&self, dir: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
+        let path = self.entry(dir, name)?;
         let found = fs::symlink_metadata(&path)?;
-        let number = self.tree.lock().found(folder.0, name, found.ino());
+        let number = self.tree.lock().found(dir.0, name, found.ino());
         attributes(number, &found)
     }
 
     fn attributes(&self, number: u64) -> io::Result<FileAttr> {
         let found = match self.path(number).ok() {
             Some(path) => fs::symlink_metadata(path)?,
-            // Removed, but still open.
+            // The file has been removed but is still open.
             None => self.still_open(number)?.metadata()?,
         };
         attributes(number, &found)
@@ -286,58 +287,58 @@ impl Served {
         open.ok_or_else(|| io::Error::from_raw_os_error(libc::EBADF))
     }
 
-    /// For what makes files, or makes them longer.
-    fn room(&self) -> io::Result<()> {
-        match *self.trouble.lock() {
+    /// Fails if the disk is full. Called by operations that create or extend files.
+    fn check_space(&self) -> io::Result<()> {
+        match *self.fault.lock() {
             Trouble::Full => {
-                self.met.fetch_add(1, Ordering::Relaxed);
+                self.fault_hits.fetch_add(1, Ordering::Relaxed);
                 Err(io::Error::from_raw_os_error(libc::ENOSPC))
             }
             _ => Ok(()),
         }
     }
 
-    /// For what a program waits for the disk with: how much longer it takes, or that it fails.
+    /// Applies the disk fault to a read or a sync: returns the delay to add, or an error.
     fn access(&self) -> io::Result<Duration> {
-        let trouble = *self.trouble.lock();
-        if matches!(trouble, Trouble::Errors | Trouble::Slow(_)) {
-            self.met.fetch_add(1, Ordering::Relaxed);
+        let fault = *self.fault.lock();
+        if matches!(fault, Trouble::Errors | Trouble::Slow(_)) {
+            self.fault_hits.fetch_add(1, Ordering::Relaxed);
         }
-        match trouble {
+        match fault {
             Trouble::Errors => Err(io::Error::from_raw_os_error(libc::EIO)),
             Trouble::Slow(by) => Ok(by),
             Trouble::None | Trouble::Full => Ok(Duration::ZERO),
         }
     }
 
-    /// Has a file made, if there is room. It belongs to who made it.
+    /// Creates a file with `make` unless the disk is full, and assigns it to `owner`.
     fn make<T>(
         &self,
-        folder: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
         owner: Owner,
         make: impl FnOnce(&Path) -> io::Result<T>,
     ) -> io::Result<(FileAttr, T)> {
-        self.room()?;
-        let path = self.entry(folder, name)?;
+        self.check_space()?;
+        let path = self.entry(dir, name)?;
         let made = make(path.as_ref())?;
         let found = fs::symlink_metadata(&path)?;
         if (found.uid(), found.gid()) != (owner.uid, owner.gid) {
             lchown(&path, Some(owner.uid), Some(owner.gid))?;
         }
-        let found = self.look(folder, name)?;
-        self.record_creation((folder, name), &found);
+        let found = self.lookup_entry(dir, name)?;
+        self.record_creation((dir, name), &found);
         Ok((found, made))
     }
 
     fn create(
         &self,
-        folder: INodeNo,
+        dir: INodeNo,
         name: &OsStr,
         owner: Owner,
         options: &OpenOptions,
     ) -> io::Result<(FileAttr, FileHandle)> {
-        let (found, file) = self.make(folder, name, owner, |path| options.open(path))?;
+        let (found, file) = self.make(dir, name, owner, |path| options.open(path))?;
         Ok((
             found,
             self.keep(&self.open, self.opened(found.ino.0, file)?),
@@ -351,7 +352,7 @@ impl Served {
         };
         let open = self.opened(number, file)?;
         if flags.acc_mode() == OpenAccMode::O_RDONLY && open.content.lock().unsynced.has_failed() {
-            *open.reader.lock() = Process::of_thread(caller);
+            *open.reader.lock() = Process::from_thread(caller);
         }
         Ok(self.keep(&self.open, open))
     }
@@ -359,7 +360,7 @@ impl Served {
     /// Called while a program closes a descriptor. The handle is released later.
     fn close(&self, handle: FileHandle) -> io::Result<()> {
         let open = self.handle(handle)?;
-        // Reads from the kernel's cache are not seen here, so the descriptor stands for them.
+        // Reads from the kernel's cache are not visible here, so closing the descriptor counts as a read.
         let Some(reader) = open.reader.lock().take() else {
             return Ok(());
         };
@@ -367,9 +368,9 @@ impl Served {
         state.unsynced.forgive_reader(&open.file, reader)
     }
 
-    /// How much longer it is to take, and the bytes.
+    /// Returns the delay to add, and the data.
     fn read(&self, handle: FileHandle, offset: u64, size: u32) -> io::Result<(Duration, Vec<u8>)> {
-        let longer = self.access()?;
+        let delay = self.access()?;
         let file = &self.handle(handle)?.file;
         let mut data = vec![0; size as usize];
         let mut filled = 0;
@@ -380,10 +381,11 @@ impl Served {
             }
         }
         data.truncate(filled);
-        Ok((longer, data))
+        Ok((delay, data))
     }
 
-    /// `is_writeback`: the data come from the kernel's cache of a mapped file, and no program waits for the result.
+    /// Writes to a file. `is_writeback` means that the data comes from the kernel's cache of a mapped file, so no
+    /// program waits for the result.
     fn write(
         &self,
         handle: FileHandle,
@@ -403,7 +405,7 @@ impl Served {
         }
         let (len, bytes) = (file.metadata()?.len(), data.len() as u64);
         if !state.reserved.covers(offset.max(len)..offset + bytes) {
-            self.room()?;
+            self.check_space()?;
         }
         self.record_write(open.number, &mut state, data);
         self.note_change(&mut state);
@@ -411,7 +413,7 @@ impl Served {
         file.write_all_at(data, offset)
     }
 
-    /// Notes which name operations precede a change of a file's content or length.
+    /// Records which name operations precede a change of a file's content or length.
     fn note_change(&self, state: &mut FileState) {
         state.written_at = self.next_sequence.load(Ordering::Relaxed);
     }
@@ -428,7 +430,8 @@ impl Served {
         self.activity.lock().record_write(role, data);
     }
 
-    /// Syncs a file for the thread `caller`. What is written while this waits for the machine's disk is not synced by it.
+    /// Syncs a file for the thread `caller`. The sync does not cover data that is written while it waits for the real
+    /// disk.
     fn sync(&self, handle: FileHandle, data_only: bool, caller: u32) -> io::Result<Duration> {
         let open = self.handle(handle)?;
         open.reader.lock().take();
@@ -437,31 +440,34 @@ impl Served {
             self.activity.lock().count_as_data(role);
         }
         state.unsynced.forgive_exited(file)?;
-        let longer = self.access().inspect_err(|_| {
+        let delay = self.access().inspect_err(|_| {
             // The data stays dirty if a retry by the caller could not be recognized.
-            if let Some(caller) = Process::of_thread(caller) {
+            if let Some(caller) = Process::from_thread(caller) {
                 state.unsynced.sync_failed(caller);
             }
         })?;
-        state.unsynced.sync_succeeded(|| Process::of_thread(caller));
+        state
+            .unsynced
+            .sync_succeeded(|| Process::from_thread(caller));
         self.with_journal(|journal| journal.file_synced(open.number, state.written_at));
         drop(state);
-        match data_only {
-            true => file.sync_data()?,
-            false => file.sync_all()?,
+        if data_only {
+            file.sync_data()?
+        } else {
+            file.sync_all()?
         }
-        Ok(longer)
+        Ok(delay)
     }
 
     fn sync_directory(&self, directory: INodeNo) -> io::Result<Duration> {
-        let longer = self.access()?;
+        let delay = self.access()?;
         self.with_journal(|journal| journal.directory_synced(directory.0));
-        Ok(longer)
+        Ok(delay)
     }
 
     /// Records that a sync by the thread `caller` fails at a crash point.
     fn fail_sync(&self, handle: FileHandle, caller: u32) {
-        if let (Ok(open), Some(caller)) = (self.handle(handle), Process::of_thread(caller)) {
+        if let (Ok(open), Some(caller)) = (self.handle(handle), Process::from_thread(caller)) {
             open.reader.lock().take();
             self.state(&open.content).unsynced.sync_failed(caller);
         }
@@ -477,7 +483,7 @@ impl Served {
         if bytes <= len {
             state.reserved.truncate(bytes);
         } else if !state.reserved.covers(len..bytes) {
-            self.room()?;
+            self.check_space()?;
         }
         self.record_truncation(&open, &mut state, bytes);
         self.note_change(&mut state);
@@ -488,13 +494,13 @@ impl Served {
     fn reserve(&self, handle: FileHandle, offset: u64, bytes: u64, mode: i32) -> io::Result<()> {
         let mode = FallocateFlags::from_bits_truncate(mode);
         if !(mode - FallocateFlags::FALLOC_FL_KEEP_SIZE).is_empty() {
-            // Programs do it by hand then.
+            // Programs then fall back to ordinary writes.
             return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
         }
         let OpenFile { file, content, .. } = &*self.handle(handle)?;
         let mut state = self.state(content);
         if !state.reserved.covers(offset..offset + bytes) {
-            self.room()?;
+            self.check_space()?;
         }
         self.note_change(&mut state);
         state.unsynced.before_write(file, offset, 0)?;
@@ -503,26 +509,26 @@ impl Served {
         Ok(())
     }
 
-    fn list(&self, folder: INodeNo) -> io::Result<FileHandle> {
+    fn list(&self, dir: INodeNo) -> io::Result<FileHandle> {
         let mut entries = vec![
-            (folder.0, FileType::Directory, ".".into()),
-            (folder.0, FileType::Directory, "..".into()),
+            (dir.0, FileType::Directory, ".".into()),
+            (dir.0, FileType::Directory, "..".into()),
         ];
-        let path = self.path(folder.0)?;
+        let path = self.path(dir.0)?;
         for entry in fs::read_dir(&path)? {
             let entry = entry?;
             let name = entry.file_name();
             let kind = FileType::from_std(entry.file_type()?).unwrap_or(FileType::RegularFile);
             let found = fs::symlink_metadata(entry.path());
-            // It may be gone already.
+            // The entry may have been removed already.
             let Ok(found) = found else { continue };
-            let number = self.tree.lock().found(folder.0, &name, found.ino());
+            let number = self.tree.lock().found(dir.0, &name, found.ino());
             entries.push((number, kind, name));
         }
         Ok(self.keep(&self.listings, entries))
     }
 
-    /// All that can be changed of a file but its content.
+    /// Sets the mode, owner and timestamps of a file.
     fn change(
         &self,
         number: u64,
@@ -566,12 +572,14 @@ fn attributes(number: u64, found: &Metadata) -> io::Result<FileAttr> {
     })
 }
 
-/// As a program wants a file opened, but for what the kernel does itself. What is written has to be read first.
+/// Returns whether the file is open for writing.
 fn is_writable(file: &File) -> bool {
     let flags = nix::fcntl::fcntl(file, nix::fcntl::FcntlArg::F_GETFL);
     flags.is_ok_and(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY)
 }
 
+/// Returns the options for opening a backing file. It is always readable, because a write first saves the old bytes.
+/// The kernel handles the remaining flags.
 fn options(flags: OpenFlags) -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true);
@@ -586,30 +594,29 @@ mod tests {
     use fuser::RenameFlags;
 
     #[test]
-    fn a_file_is_found_while_its_folder_is_renamed_and_looked_up() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("a")).unwrap();
-        fs::write(folder.path().join("a/a"), "text").unwrap();
-        let served = Served::new(folder.path()).unwrap();
+    fn a_file_is_found_while_its_directory_is_renamed_and_looked_up() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("a")).unwrap();
+        fs::write(dir.path().join("a/a"), "text").unwrap();
+        let disk = DiskState::new(dir.path()).unwrap();
         let (root, [a, b]) = (INodeNo(crate::tree::ROOT), ["a", "b"].map(OsStr::new));
-        let file = served
-            .look(served.look(root, a).unwrap().ino, a)
+        let file = disk
+            .lookup_entry(disk.lookup_entry(root, a).unwrap().ino, a)
             .unwrap()
             .ino;
         std::thread::scope(|scope| {
             let renaming = scope.spawn(|| {
                 for (from, to) in [(a, b), (b, a)].repeat(2_000) {
-                    served
-                        .rename((root, from), (root, to), RenameFlags::empty())
+                    disk.rename((root, from), (root, to), RenameFlags::empty())
                         .unwrap();
-                    assert_eq!(served.tree.lock().path(file.0), Some(Path::new(to).join(a)));
+                    assert_eq!(disk.tree.lock().path(file.0), Some(Path::new(to).join(a)));
                 }
             });
             while !renaming.is_finished() {
-                let _ = served.look(root, a);
-                served.listings.lock().clear();
-                served.list(root).unwrap();
-                assert_eq!(served.attributes(file.0).unwrap().size, 4);
+                let _ = disk.lookup_entry(root, a);
+                disk.listings.lock().clear();
+                disk.list(root).unwrap();
+                assert_eq!(disk.attributes(file.0).unwrap().size, 4);
             }
         });
     }

@@ -1,4 +1,4 @@
-//! Which file the kernel means: it knows each by a number of ours, and we know where that file is now.
+//! Maps the inode numbers that faultfs reports to the kernel to the current paths and states of the files.
 
 use crate::activity::Role;
 use crate::reserved::Reserved;
@@ -9,18 +9,18 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The number of the folder itself.
+/// Inode number of the root directory.
 pub const ROOT: u64 = 1;
 
-/// What a file's writes and syncs are noted in; it stays the same when the file is renamed.
+/// The shared state of a file. It is preserved when the file is renamed.
 pub type Content = Arc<Mutex<FileState>>;
 
-/// What the simulated disk knows about a file beyond what the backing file holds.
+/// The simulated state of a file, in addition to the content of its backing file.
 #[derive(Default)]
 pub struct FileState {
     pub unsynced: Unsynced,
     pub reserved: Reserved,
-    /// Known from the first write on.
+    /// Set at the first write.
     pub role: Option<Role>,
     /// Sequence number of the first name operation after the last change of its content.
     pub written_at: u64,
@@ -28,16 +28,16 @@ pub struct FileState {
 
 pub struct Tree {
     files: HashMap<u64, File>,
-    /// By the folder they are in.
+    /// Inode numbers by parent directory and name.
     names: HashMap<(u64, OsString), u64>,
-    /// By the number that the machine's own file system knows them by.
+    /// Inode numbers by the inode number in the backing file system.
     numbers: HashMap<u64, u64>,
     next: u64,
 }
 
 #[derive(Default)]
 struct File {
-    /// A file can have several, and none when it was removed while it was open.
+    /// A file has several names if it is hard-linked, and none if it was removed while open.
     names: Vec<(u64, OsString)>,
     inode: u64,
     content: Content,
@@ -53,41 +53,41 @@ impl Tree {
         }
     }
 
-    /// The number of a file that was found under this name.
-    pub fn found(&mut self, folder: u64, name: &OsStr, inode: u64) -> u64 {
+    /// Records that a lookup found `inode` under this name, and returns the file's number.
+    pub fn found(&mut self, dir: u64, name: &OsStr, inode: u64) -> u64 {
         let number = *self.numbers.entry(inode).or_insert_with(|| {
             self.next += 1;
             self.next - 1
         });
-        if self.named((folder, name)) != Some(number) {
-            self.removed(folder, name);
+        if self.named((dir, name)) != Some(number) {
+            self.removed(dir, name);
             self.files.entry(number).or_default().inode = inode;
-            self.give_name(number, (folder, name));
+            self.give_name(number, (dir, name));
         }
         number
     }
 
-    /// The name stands for nothing any more.
-    pub fn removed(&mut self, folder: u64, name: &OsStr) {
-        if let Some(number) = self.take_name((folder, name))
+    /// Records that a name was removed.
+    pub fn removed(&mut self, dir: u64, name: &OsStr) {
+        if let Some(number) = self.take_name((dir, name))
             && let Some(file) = self.files.get(&number)
             && file.names.is_empty()
         {
-            // Another file may get the same inode.
+            // The backing file system may reuse the inode.
             self.numbers.remove(&file.inode);
         }
     }
 
-    /// What had a name has another one.
+    /// Records a rename.
     pub fn renamed(&mut self, from: (u64, &OsStr), to: (u64, &OsStr)) {
-        // Two names of one file: renaming one to the other changes nothing.
+        // A rename between two links to the same file changes nothing.
         if self.named(from) != self.named(to) {
             self.removed(to.0, to.1);
             self.exchanged(from, to);
         }
     }
 
-    /// Two names stand for what the other one stood for.
+    /// Records that two names were exchanged.
     pub fn exchanged(&mut self, one: (u64, &OsStr), other: (u64, &OsStr)) {
         for (number, name) in [(self.take_name(one), other), (self.take_name(other), one)] {
             if let Some(number) = number {
@@ -97,25 +97,25 @@ impl Tree {
     }
 
     /// Returns the number of the file with this name, if the kernel has looked it up.
-    pub fn named(&self, (folder, name): (u64, &OsStr)) -> Option<u64> {
-        self.names.get(&(folder, name.to_owned())).copied()
+    pub fn named(&self, (dir, name): (u64, &OsStr)) -> Option<u64> {
+        self.names.get(&(dir, name.to_owned())).copied()
     }
 
-    /// Returns the file that had it.
-    fn take_name(&mut self, (folder, name): (u64, &OsStr)) -> Option<u64> {
-        let (place, number) = self.names.remove_entry(&(folder, name.to_owned()))?;
+    /// Removes a name, and returns the number of the file that had it.
+    fn take_name(&mut self, (dir, name): (u64, &OsStr)) -> Option<u64> {
+        let (key, number) = self.names.remove_entry(&(dir, name.to_owned()))?;
         let file = self.files.get_mut(&number)?;
-        file.names.retain(|known| *known != place);
+        file.names.retain(|known| *known != key);
         Some(number)
     }
 
-    fn give_name(&mut self, number: u64, (folder, name): (u64, &OsStr)) {
-        self.names.insert((folder, name.to_owned()), number);
+    fn give_name(&mut self, number: u64, (dir, name): (u64, &OsStr)) {
+        self.names.insert((dir, name.to_owned()), number);
         let file = self.files.entry(number).or_default();
-        file.names.push((folder, name.to_owned()));
+        file.names.push((dir, name.to_owned()));
     }
 
-    /// The kernel won't ask for it by this number again, unless it finds its name first.
+    /// Records that the kernel has forgotten this number, and will not use it again without a new lookup.
     pub fn forgotten(&mut self, number: u64) {
         let gone = |file: &File| file.names.is_empty();
         if number != ROOT && self.files.get(&number).is_some_and(gone) {
@@ -123,14 +123,14 @@ impl Tree {
         }
     }
 
-    /// Where a file is, seen from the root; nothing if it has no name left.
+    /// Returns the path of a file relative to the root, or `None` if it has no name left.
     pub fn path(&self, number: u64) -> Option<PathBuf> {
         let mut names = Vec::new();
         let mut at = number;
         while at != ROOT {
-            let (folder, name) = self.files.get(&at)?.names.first()?;
+            let (dir, name) = self.files.get(&at)?.names.first()?;
             names.push(name.as_os_str());
-            at = *folder;
+            at = *dir;
         }
         Some(names.into_iter().rev().collect())
     }
@@ -155,22 +155,22 @@ mod tests {
     #[test]
     fn a_file_keeps_its_number_wherever_it_goes() {
         let mut tree = Tree::new();
-        let folder = tree.found(ROOT, "a".as_ref(), 100);
-        let file = tree.found(folder, "log".as_ref(), 101);
+        let dir = tree.found(ROOT, "a".as_ref(), 100);
+        let file = tree.found(dir, "log".as_ref(), 101);
         assert_eq!(path(&tree, file).unwrap(), "a/log");
         tree.renamed((ROOT, "a".as_ref()), (ROOT, "b".as_ref()));
         assert_eq!(path(&tree, file).unwrap(), "b/log");
-        assert_eq!(tree.found(folder, "log".as_ref(), 101), file);
+        assert_eq!(tree.found(dir, "log".as_ref(), 101), file);
 
-        let other = tree.found(folder, "log.new".as_ref(), 102);
-        tree.renamed((folder, "log.new".as_ref()), (folder, "log".as_ref()));
+        let other = tree.found(dir, "log.new".as_ref(), 102);
+        tree.renamed((dir, "log.new".as_ref()), (dir, "log".as_ref()));
         assert_eq!(path(&tree, other).unwrap(), "b/log");
-        // It is open somewhere, perhaps, and has no name.
+        // The replaced file has no name, but may still be open.
         assert_eq!(path(&tree, file), None);
         assert!(tree.content(file).is_some());
         tree.forgotten(file);
         assert!(tree.content(file).is_none());
-        // Its inode is used again, by another file.
+        // Another file reuses its inode.
         assert_ne!(tree.found(ROOT, "c".as_ref(), 101), file);
     }
 

@@ -1,4 +1,4 @@
-//! How one file on the disk differs from what programs read: the bytes that a power loss would take.
+//! Tracks how one file on the disk differs from what programs read: the bytes that a power loss would discard.
 //!
 //! Writes go to the backing file at once, which therefore plays the part of the page cache. Each range that differs from the
 //! disk is an [`Extent`], which keeps the bytes that the disk still holds there.
@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 pub struct Unsynced {
     /// Present if the file has changed since it was last written back.
     pending: Option<Pending>,
-    /// Disjoint, by their first offset.
+    /// Disjoint extents by start offset.
     extents: BTreeMap<u64, Extent>,
     /// The process that has read the file again after a failed sync. Its further failures drop nothing until a sync succeeds.
     recovering: Option<Process>,
@@ -98,18 +98,18 @@ impl Extent {
     }
 }
 
-/// Which part of what was not synced has reached the disk when the power fails.
+/// Parameters of a torn write, which decide what part of the unsynced data survives a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Tear {
     pub seed: u64,
-    /// Bytes that are written whole or not at all: a page, or a part that divides it.
+    /// Sector size: the number of bytes that are written atomically. It is the page size or a divisor of it.
     pub piece: u64,
-    /// Whether any pieces of a file survive, and not its first ones.
+    /// Whether an arbitrary subset of a file's changed sectors survives, instead of a prefix.
     pub reorders: bool,
 }
 
 impl Unsynced {
-    /// To be called before so many bytes are written there.
+    /// Records a write of `bytes` bytes at `offset`. Must be called before the write.
     pub fn before_write(&mut self, file: &File, offset: u64, bytes: u64) -> io::Result<()> {
         let disk_len = self.pending(file)?.disk_len;
         let (mut at, end) = (offset, offset + bytes);
@@ -136,8 +136,8 @@ impl Unsynced {
         Ok(())
     }
 
-    /// To be called before the file gets this length. Making it shorter is a name operation, which stays unless its
-    /// [`Tail`] is restored; what makes it longer does not stay.
+    /// Records a change of the file's length. Must be called before the change. Shrinking is a name operation, which
+    /// survives a power loss unless its [`Tail`] is restored. Growth does not survive.
     pub fn before_resize(&mut self, file: &File, bytes: u64) -> io::Result<()> {
         let pending = self.pending(file)?;
         pending.disk_len = pending.disk_len.min(bytes);
@@ -158,7 +158,7 @@ impl Unsynced {
         file.read_exact_at(&mut current, offset)?;
         Ok(Some(Tail {
             offset,
-            bytes: self.disk_piece(offset, &current),
+            bytes: self.disk_content(offset, &current),
             is_written_back,
         }))
     }
@@ -181,7 +181,7 @@ impl Unsynced {
         }
     }
 
-    /// Records a successful sync. `caller` is only asked for if an earlier sync has failed.
+    /// Records a successful sync. `caller` is only called if an earlier sync has failed.
     pub fn sync_succeeded(&mut self, caller: impl FnOnce() -> Option<Process>) {
         self.write_back();
         self.recovering = None;
@@ -237,7 +237,7 @@ impl Unsynced {
         self.pending.is_none() && self.extents.is_empty()
     }
 
-    /// Undoes some of the pieces that have changed. Returns the bytes of those, and of the others.
+    /// Reverts some of the changed sectors. Returns the numbers of lost and surviving bytes.
     pub fn tear(&mut self, file: &File, tear: Tear) -> io::Result<(u64, u64)> {
         let disk_len = self.pending(file)?.disk_len;
         let (mut lost, mut kept) = (0, 0);
@@ -257,7 +257,7 @@ impl Unsynced {
         for from in (0..bytes).step_by(tear.piece as usize) {
             if self.overlapping(from, from + tear.piece).next().is_some() {
                 let now = read(from)?;
-                if self.disk_piece(from, &now) != now {
+                if self.disk_content(from, &now) != now {
                     changed.push(from);
                 }
             }
@@ -265,18 +265,19 @@ impl Unsynced {
         let mut random = Pcg64::seed_from_u64(tear.seed);
         let first_lost = random.random_range(0..changed.len().max(1));
         let mut length = disk_len;
-        for (place, from) in changed.into_iter().enumerate() {
+        for (index, from) in changed.into_iter().enumerate() {
             let now = read(from)?;
-            let survives = match tear.reorders {
-                true => random.random(),
-                false => place < first_lost,
+            let survives = if tear.reorders {
+                random.random()
+            } else {
+                index < first_lost
             };
             if survives {
                 kept += now.len() as u64;
                 length = length.max(from + now.len() as u64);
             } else {
                 lost += now.len() as u64;
-                file.write_all_at(&self.disk_piece(from, &now), from)?;
+                file.write_all_at(&self.disk_content(from, &now), from)?;
             }
         }
         file.set_len(length)?;
@@ -368,7 +369,7 @@ impl Unsynced {
     }
 
     /// Returns what the disk holds where the file, from offset `from` on, holds `now`.
-    fn disk_piece(&self, from: u64, now: &[u8]) -> Vec<u8> {
+    fn disk_content(&self, from: u64, now: &[u8]) -> Vec<u8> {
         let (mut piece, to) = (now.to_vec(), from + now.len() as u64);
         for (start, extent) in self.overlapping(from, to) {
             let (first, end) = (start.max(from), (start + extent.len).min(to));
@@ -384,7 +385,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_piece_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
+    fn each_sector_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
         for (piece, reorders) in [(512, false), (512, true), (4096, false), (4096, true)] {
             let (mut gaps, mut partly) = (0, 0);
             for seed in 0..40 {
@@ -428,7 +429,7 @@ mod tests {
     /// Compares random writes, resizes, syncs and failed syncs with a model that tracks every byte.
     #[test]
     fn a_power_loss_leaves_exactly_the_bytes_that_a_sync_saved() {
-        let caller = Process::of_thread(std::process::id()).unwrap();
+        let caller = Process::from_thread(std::process::id()).unwrap();
         for seed in 0..200 {
             let mut random = Pcg64::seed_from_u64(seed);
             let file = tempfile::tempfile().unwrap();

@@ -1,4 +1,4 @@
-//! The disk as programs see it, mounted where nobody else does.
+//! Tests the disk as programs see it, in a private mount namespace.
 
 #[path = "disk/model.rs"]
 mod model;
@@ -21,12 +21,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// A disk in a mount namespace of this thread's own, over a folder that holds what `prepare` put there; nothing where
-/// this user may not mount.
+/// Mounts a disk in a new mount namespace for this thread, over a directory that `prepare` has filled. Returns `None`
+/// if this user cannot mount.
 fn disk(prepare: impl FnOnce(&Path)) -> Option<(TempDir, Disk)> {
-    let why_not = match nix::unistd::geteuid().is_root() {
-        true => faultfs::unavailable(),
-        false => Some("only root may mount".into()),
+    let why_not = if nix::unistd::geteuid().is_root() {
+        faultfs::unavailable()
+    } else {
+        Some("only root may mount".into())
     };
     if let Some(why_not) = why_not {
         tools::skip(&why_not);
@@ -36,22 +37,22 @@ fn disk(prepare: impl FnOnce(&Path)) -> Option<(TempDir, Disk)> {
     let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
     let nothing = None::<&str>;
     mount(nothing, "/", nothing, private, nothing).unwrap();
-    let folder = tempfile::tempdir().unwrap();
-    prepare(folder.path());
-    let disk = Disk::mount(folder.path()).unwrap();
-    Some((folder, disk))
+    let dir = tempfile::tempdir().unwrap();
+    prepare(dir.path());
+    let disk = Disk::mount(dir.path()).unwrap();
+    Some((dir, disk))
 }
 
 #[test]
-fn a_folder_is_what_it_was() {
+fn the_mount_behaves_like_its_backing_directory() {
     let before = |root: &Path| {
         fs::create_dir(root.join("old")).unwrap();
         fs::write(root.join("old/file"), "text").unwrap();
     };
-    let Some((folder, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(before) else {
         return;
     };
-    let root = folder.path();
+    let root = dir.path();
     let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
     assert_eq!(read("old/file"), "text");
 
@@ -70,7 +71,7 @@ fn a_folder_is_what_it_was() {
     names.sort();
     assert_eq!(names, ["a", "c", "linked", "old", "pointer"]);
 
-    // A file that is open stays readable when it has no name any more, and when another has its name.
+    // An open file stays readable after it is unlinked, and after another file takes its name.
     let mut open = OpenOptions::new()
         .read(true)
         .append(true)
@@ -95,12 +96,12 @@ fn a_folder_is_what_it_was() {
 }
 
 #[test]
-fn a_power_loss_takes_what_was_not_synced_and_nothing_else() {
+fn a_power_loss_discards_only_unsynced_data() {
     let before = |root: &Path| fs::write(root.join("old"), "as it was").unwrap();
-    let Some((folder, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(before) else {
         return;
     };
-    let root = folder.path();
+    let root = dir.path();
     let mut log = File::create(root.join("log")).unwrap();
     log.write_all(b"synced").unwrap();
     log.sync_data().unwrap();
@@ -133,19 +134,19 @@ fn a_power_loss_takes_what_was_not_synced_and_nothing_else() {
     assert_eq!(fs::metadata(root.join("log")).unwrap().len(), 6);
     assert_eq!(disk.lose_power().unwrap(), 0);
 
-    // It goes on as before.
+    // The disk still works afterwards.
     fs::write(root.join("log"), "new").unwrap();
     assert_eq!(found("log"), "new");
 }
 
-/// The kernel writes such changes when it finds the time.
+/// The kernel flushes such changes at a time of its own choosing.
 #[test]
-fn what_a_program_changed_in_mapped_memory_is_lost_too() {
+fn changes_to_mapped_memory_are_lost_too() {
     if !tools::has(&["python3"]) {
         return;
     }
     let before = |root: &Path| fs::write(root.join("mapped"), vec![b'a'; 8192]).unwrap();
-    let Some((folder, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(before) else {
         return;
     };
     let script = "
@@ -158,9 +159,9 @@ memory[5000:5004] = b'lost'
 os.kill(os.getpid(), 9)
 ";
     let mut python = Command::new("python3");
-    python.args(["-c", script]).current_dir(folder.path());
+    python.args(["-c", script]).current_dir(dir.path());
     assert!(!python.status().expect("python3 is installed").success());
-    let path = folder.path().join("mapped");
+    let path = dir.path().join("mapped");
     assert_eq!(&fs::read(&path).unwrap()[5000..5004], b"lost");
     disk.lose_power().unwrap();
     let found = fs::read(&path).unwrap();
@@ -169,12 +170,12 @@ os.kill(os.getpid(), 9)
 }
 
 #[test]
-fn each_trouble_is_met_by_what_it_concerns_and_ends() {
+fn each_fault_affects_its_operations_until_it_is_cleared() {
     let before = |root: &Path| fs::write(root.join("file"), "content").unwrap();
-    let Some((folder, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(before) else {
         return;
     };
-    let path = folder.path().join("file");
+    let path = dir.path().join("file");
     let mut file = OpenOptions::new().append(true).open(&path).unwrap();
 
     disk.set_trouble(Trouble::Full);
@@ -182,9 +183,9 @@ fn each_trouble_is_met_by_what_it_concerns_and_ends() {
         assert_eq!(result.unwrap_err().kind(), ErrorKind::StorageFull);
     };
     full(file.write_all(b"more"));
-    full(fs::write(folder.path().join("new"), ""));
-    full(fs::create_dir(folder.path().join("folder")));
-    // In place there is room.
+    full(fs::write(dir.path().join("new"), ""));
+    full(fs::create_dir(dir.path().join("folder")));
+    // Overwriting in place needs no space.
     let inside = OpenOptions::new().write(true).open(&path).unwrap();
     inside.write_all_at(b"C", 0).unwrap();
     assert_eq!(disk.met(), 3);
@@ -214,12 +215,12 @@ fn each_trouble_is_met_by_what_it_concerns_and_ends() {
 }
 
 #[test]
-fn bits_that_were_turned_over_are_read_at_once() {
+fn flipped_bits_are_visible_immediately() {
     let before = |root: &Path| fs::write(root.join("file"), vec![b'a'; 10_000]).unwrap();
-    let Some((folder, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(before) else {
         return;
     };
-    let read = || fs::read(folder.path().join("file")).unwrap();
+    let read = || fs::read(dir.path().join("file")).unwrap();
     let wrong = || read().iter().filter(|byte| **byte != b'a').count();
     assert_eq!(wrong(), 0);
     let flips = disk.corrupt(1, 2).unwrap();
@@ -229,8 +230,8 @@ fn bits_that_were_turned_over_are_read_at_once() {
 }
 
 #[test]
-fn what_waits_for_a_disk_that_hangs_goes_on_when_it_is_well() {
-    let Some((_folder, disk)) = disk(|_| ()) else {
+fn a_request_to_a_hung_disk_resumes_when_the_fault_is_cleared() {
+    let Some((_dir, disk)) = disk(|_| ()) else {
         return;
     };
     let long = Duration::from_secs(120);
@@ -255,10 +256,10 @@ fn shell(root: &Path, script: &str) -> bool {
 
 #[test]
 fn a_retried_sync_does_not_save_what_a_failed_one_dropped() {
-    let Some((folder, disk)) = disk(|root| fs::write(root.join("log"), "old.").unwrap()) else {
+    let Some((dir, disk)) = disk(|root| fs::write(root.join("log"), "old.").unwrap()) else {
         return;
     };
-    let path = folder.path().join("log");
+    let path = dir.path().join("log");
     let open = || OpenOptions::new().write(true).open(&path).unwrap();
     open().write_all_at(b"new.one.two.", 0).unwrap();
     disk.set_trouble(Trouble::Errors);
@@ -270,7 +271,7 @@ fn a_retried_sync_does_not_save_what_a_failed_one_dropped() {
     open().sync_data().unwrap();
     // Neither writeback nor a sync by another process helps.
     disk.set_writeback_delay(Duration::ZERO);
-    assert!(shell(folder.path(), "sync log"));
+    assert!(shell(dir.path(), "sync log"));
     assert_eq!(fs::read(&path).unwrap(), b"new.one.two.end.");
 
     assert_eq!(disk.lose_power().unwrap(), 8);
@@ -279,10 +280,10 @@ fn a_retried_sync_does_not_save_what_a_failed_one_dropped() {
 
 #[test]
 fn a_process_that_exits_at_a_failed_sync_leaves_dirty_data_to_its_successor() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let root = folder.path();
+    let root = dir.path();
     disk.set_trouble(Trouble::Errors);
     for file in ["synced", "unsynced"] {
         assert!(!shell(root, &format!("printf one. > {file}; sync {file}")));
@@ -299,10 +300,10 @@ fn a_process_that_exits_at_a_failed_sync_leaves_dirty_data_to_its_successor() {
 
 #[test]
 fn reading_the_file_again_after_a_failed_sync_counts_as_a_restart() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let path = folder.path().join("log");
+    let path = dir.path().join("log");
     let mut log = File::create(&path).unwrap();
     disk.set_trouble(Trouble::Errors);
     log.write_all(b"one.").unwrap();
@@ -318,10 +319,10 @@ fn reading_the_file_again_after_a_failed_sync_counts_as_a_restart() {
 
 #[test]
 fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let path = folder.path().join("log");
+    let path = dir.path().join("log");
     disk.set_trouble(Trouble::Errors);
     let mut log = File::create(&path).unwrap();
     log.write_all(&[1; 20_000]).unwrap();
@@ -338,10 +339,10 @@ fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
 
 #[test]
 fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let path = |name: &str| folder.path().join(name);
+    let path = |name: &str| dir.path().join(name);
     let mut journal = File::create(path("journal")).unwrap();
     // The kernel reports in the background that a file was closed, which may take longer than this setup.
     for attempt in 0..10 {
@@ -380,7 +381,7 @@ fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
 #[test]
 fn a_file_that_the_server_keeps_mapped_is_not_part_of_the_setup() {
     let before = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
-    let Some((folder, disk)) = disk(before).filter(|_| tools::has(&["python3"])) else {
+    let Some((dir, disk)) = disk(before).filter(|_| tools::has(&["python3"])) else {
         return;
     };
     let script = "
@@ -393,7 +394,7 @@ sys.stdin.read()
 memory[:] = b'later'
 ";
     let mut python = Command::new("python3");
-    python.args(["-c", script]).current_dir(folder.path());
+    python.args(["-c", script]).current_dir(dir.path());
     let mut python = python
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -403,17 +404,17 @@ memory[:] = b'later'
     disk.finish_setup();
     assert!(python.wait().unwrap().success());
     disk.lose_power().unwrap();
-    assert_eq!(fs::read(folder.path().join("mapped")).unwrap(), b"aaaaa");
+    assert_eq!(fs::read(dir.path().join("mapped")).unwrap(), b"aaaaa");
 }
 
 #[test]
 fn writes_into_reserved_space_succeed_on_a_full_disk() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
     for mode in [FallocateFlags::empty(), FallocateFlags::FALLOC_FL_KEEP_SIZE] {
         disk.set_trouble(Trouble::None);
-        let log = File::create(folder.path().join("log")).unwrap();
+        let log = File::create(dir.path().join("log")).unwrap();
         fallocate(&log, mode, 0, 8192).unwrap();
         fallocate(&log, mode, 8192, 8192).unwrap();
         disk.set_trouble(Trouble::Full);
@@ -433,10 +434,10 @@ fn writes_into_reserved_space_succeed_on_a_full_disk() {
 
 #[test]
 fn only_data_count_as_activity() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
     let counts = || (disk.activity().setup_bytes, disk.activity().data_bytes);
     write("myid", "1");
     disk.finish_setup();
@@ -448,19 +449,19 @@ fn only_data_count_as_activity() {
     assert_eq!(ignored, ["server.pid", "store.log"].map(Path::new));
 
     // Stores sync their data, but not their diagnostics.
-    assert!(shell(folder.path(), "sync server.pid store.log"));
+    assert!(shell(dir.path(), "sync server.pid store.log"));
     write("table", "row");
-    fs::remove_file(folder.path().join("table")).unwrap();
+    fs::remove_file(dir.path().join("table")).unwrap();
     disk.lose_power().unwrap();
     assert_eq!(counts(), (1, 7));
 }
 
 #[test]
 fn a_program_that_survives_power_losses_appends_at_the_real_end_of_its_file() {
-    let Some((folder, disk)) = disk(|_| ()) else {
+    let Some((dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let path = folder.path().join("notes");
+    let path = dir.path().join("notes");
     let mut options = OpenOptions::new();
     let mut notes = options.append(true).create(true).open(&path).unwrap();
     notes.write_all(b"synced ").unwrap();

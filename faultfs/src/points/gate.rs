@@ -4,7 +4,7 @@
 //! first, write its journal, and resume the others as if nothing had happened.
 //!
 //! A frozen disk keeps each request as a closure instead of blocking one of its few threads. A process cannot die while
-//! FUSE holds one of its requests, so a watcher thread answers the requests of callers that have been killed.
+//! FUSE holds one of its requests, so a watcher thread fails the requests of callers that have been killed.
 
 use super::trace::{Operation, Trace};
 use super::{Point, Side};
@@ -38,15 +38,15 @@ pub struct Freeze {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum PointAction {
-    /// It continues, and so do all others.
+    /// The operation continues, and so do all others.
     Resume,
-    /// It fails with `EIO`, unless it has already happened. The others continue.
+    /// The operation fails with `EIO`, unless it has already happened. The others continue.
     IoError,
-    /// It fails with `ENOSPC`, unless it has already happened. The others continue.
+    /// The operation fails with `ENOSPC`, unless it has already happened. The others continue.
     NoSpace,
-    /// It continues after this time. The others continue at once.
+    /// The operation continues after this delay. The others continue immediately.
     Delay(Duration),
-    /// Its caller is about to be killed. The disk stays frozen until the next action.
+    /// The caller is about to be killed. The disk stays frozen until the next action.
     Crash,
 }
 
@@ -60,14 +60,14 @@ pub enum Outcome {
     Abandon,
 }
 
-/// A request that has not been answered.
+/// A request that is waiting for its reply.
 pub struct Held {
     /// The thread that waits for the reply.
     pub caller: u32,
     pub finish: Box<dyn FnOnce(Outcome) + Send>,
 }
 
-/// Every operation that changes the disk passes through this twice.
+/// Every operation that changes the disk passes this gate twice: before and after it is applied.
 #[derive(Clone, Default)]
 pub struct Gate(Arc<Mutex<State>>);
 
@@ -75,13 +75,13 @@ pub struct Gate(Arc<Mutex<State>>);
 struct State {
     trace: Trace,
     listed: Vec<Point>,
-    /// Whether the listed points are those that are not armed.
+    /// Whether all points except the listed ones are armed.
     arms_others: bool,
-    /// How often each armed point may be passed, and how often those that were reached have been.
+    /// Number of passes to allow at each armed point. `skipped` counts the passes so far.
     skips: u64,
     skipped: BTreeMap<Point, u64>,
     frozen: Option<Frozen>,
-    /// A kill may stop a server's processes before it ends them, and waits until they have stopped.
+    /// Whether a kill is imminent. A kill may first suspend a server's processes, and waits until they have stopped.
     expects_crash: bool,
 }
 
@@ -103,7 +103,7 @@ struct Frozen {
     later: Vec<Held>,
 }
 
-/// The right and the duty to hold a request that may not pass.
+/// The locked gate of a frozen disk. The receiver must hand its request to [`Closed::hold`].
 pub struct Closed<'g> {
     state: MutexGuard<'g, State>,
     is_first: bool,

@@ -1,7 +1,7 @@
 //! Replaces the parts of a path that differ between runs with `*`: numbers, hashes and the random parts of temporary names.
 //!
-//! The rules look only at the shape of each word. In doubt they mask, because a name that is too coarse can still be
-//! reached, but one that changes cannot. Masking a masked path changes nothing.
+//! The rules look only at the shape of each word. When in doubt they mask, because a name that is too coarse can still
+//! be reached, but one that changes cannot. Masking is idempotent.
 
 /// Words that consist of hexadecimal digits but are far more likely to be words.
 const HEX_WORDS: [&str; 8] = ["add", "bad", "bdb", "cf", "db", "dead", "fdb", "feed"];

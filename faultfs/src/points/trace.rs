@@ -45,7 +45,7 @@ pub struct Trace {
     counts: HashMap<String, Counts>,
     passes: u64,
     recent: VecDeque<Operation>,
-    /// By file number. This saves building and masking a path for every write.
+    /// Labels by inode number. The cache avoids building and masking a path for every write.
     labels: HashMap<u64, Arc<Label>>,
 }
 
@@ -113,7 +113,7 @@ impl Trace {
         Some(label)
     }
 
-    /// Empties the cache of labels. To be called when paths have changed.
+    /// Empties the cache of labels. Must be called when paths have changed.
     pub fn forget_labels(&mut self) {
         self.labels.clear();
     }

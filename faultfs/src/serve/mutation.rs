@@ -1,6 +1,6 @@
 //! Names each request that changes the disk, and takes it through the gate of the crash points.
 
-use super::{Served, Server};
+use super::{DiskState, Server};
 use crate::PROBE_PREFIX;
 use crate::points::gate::{Held, Outcome};
 use crate::points::trace::{Label, Operation};
@@ -31,7 +31,7 @@ pub struct Mutation<'a> {
     synced: Option<FileHandle>,
 }
 
-impl Served {
+impl DiskState {
     fn relative_path(&self, subject: Subject<'_>) -> Option<PathBuf> {
         let path = match subject {
             Subject::File(file) => self.tree.lock().path(file.0)?,
@@ -89,7 +89,7 @@ impl Server {
     pub(super) fn mutate<T: Send + 'static>(
         &self,
         mutation: Mutation<'_>,
-        apply: impl FnOnce(&Served, &[u8]) -> io::Result<T> + Send + 'static,
+        apply: impl FnOnce(&DiskState, &[u8]) -> io::Result<T> + Send + 'static,
         reply: impl FnOnce(&Server, io::Result<T>) + Send + 'static,
     ) {
         let Mutation {

@@ -1,7 +1,7 @@
 //! Links, renames and removals, and the entry that each name operation gets in the journal of [`crate::names`].
 
 use super::mutation::Subject;
-use super::{OpenFile, Served};
+use super::{DiskState, OpenFile};
 use crate::names::undo::{self, Removed};
 use crate::names::{Change, Entry, Filesystem, Journal, MAX_TAIL_BYTES, NameOperation};
 use crate::points::OperationKind;
@@ -22,7 +22,7 @@ fn subject((directory, name): Name<'_>) -> Subject<'_> {
     Subject::Entry(directory, name)
 }
 
-impl Served {
+impl DiskState {
     pub fn set_filesystem(&self, filesystem: Filesystem, seed: u64) {
         *self.journal.lock() = Some(Journal::new(filesystem, seed));
     }
@@ -111,7 +111,7 @@ impl Served {
 
     pub(super) fn link(&self, file: INodeNo, to: Name<'_>) -> io::Result<FileAttr> {
         fs::hard_link(self.path(file.0)?, self.entry(to.0, to.1)?)?;
-        let found = self.look(to.0, to.1)?;
+        let found = self.lookup_entry(to.0, to.1)?;
         let description = self.describe(OperationKind::Link, &[Subject::File(file), subject(to)]);
         self.record_addition(description, to, &found);
         Ok(found)

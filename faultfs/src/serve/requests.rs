@@ -1,8 +1,8 @@
-//! The kernel's requests, as FUSE has them, and their replies.
+//! Translates the kernel's FUSE requests into file operations, and sends the replies.
 
 use super::mutation::Mutation;
 use super::mutation::Subject::{Entry, File};
-use super::{Served, options};
+use super::{DiskState, options};
 use crate::Trouble;
 use crate::points::OperationKind as Kind;
 use fuser::{
@@ -20,28 +20,28 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
 
-/// How long the kernel may go by what it was told: nobody else changes the files, and when we do, it is told.
-const VALID: Duration = Duration::from_secs(60);
-/// Numbers of files are not used again.
+/// How long the kernel may cache entries and attributes. Only this crate changes the backing files, and it invalidates
+/// the cache when it does.
+const CACHE_TTL: Duration = Duration::from_secs(60);
+/// Inode numbers are never reused, so the generation is constant.
 const GENERATION: Generation = Generation(0);
 
-/// What answers the kernel.
+/// The FUSE request handler.
 #[derive(Clone)]
-pub struct Server(pub Arc<Served>);
+pub struct Server(pub Arc<DiskState>);
 
 impl Server {
-    /// Answers after a while, or when the disk is no longer slow, without holding up others.
-    fn later(&self, longer: Duration, answer: impl FnOnce() + Send + 'static) {
-        if longer.is_zero() {
-            return answer();
+    /// Replies on another thread after `delay`, or as soon as the disk is no longer slow.
+    fn reply_after(&self, delay: Duration, send_reply: impl FnOnce() + Send + 'static) {
+        if delay.is_zero() {
+            return send_reply();
         }
-        let served = Arc::clone(&self.0);
+        let disk = Arc::clone(&self.0);
         thread::spawn(move || {
-            let is_slow = |trouble: &mut Trouble| *trouble == Trouble::Slow(longer);
-            served
-                .trouble_changed
-                .wait_while_for(&mut served.trouble.lock(), is_slow, longer);
-            answer();
+            let is_slow = |fault: &mut Trouble| *fault == Trouble::Slow(delay);
+            disk.fault_changed
+                .wait_while_for(&mut disk.fault.lock(), is_slow, delay);
+            send_reply();
         });
     }
 
@@ -57,14 +57,14 @@ impl Server {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |served, _| served.make(parent, &name, owner, make),
+            move |disk, _| disk.make(parent, &name, owner, make),
             |_, made| entry(reply, made.map(|(found, ())| found)),
         );
     }
 
     fn synced(&self, reply: ReplyEmpty, result: io::Result<Duration>) {
         match result {
-            Ok(longer) => self.later(longer, || reply.ok()),
+            Ok(delay) => self.reply_after(delay, || reply.ok()),
             Err(error) => reply.error(error.into()),
         }
     }
@@ -79,21 +79,21 @@ fn empty(reply: ReplyEmpty, done: io::Result<()>) {
 
 fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
     match found {
-        Ok(found) => reply.entry(&VALID, &found, GENERATION),
+        Ok(found) => reply.entry(&CACHE_TTL, &found, GENERATION),
         Err(error) => reply.error(error.into()),
     }
 }
 
 fn attr(reply: ReplyAttr, found: io::Result<FileAttr>) {
     match found {
-        Ok(found) => reply.attr(&VALID, &found),
+        Ok(found) => reply.attr(&CACHE_TTL, &found),
         Err(error) => reply.error(error.into()),
     }
 }
 
 impl Filesystem for Server {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.0.look(parent, name));
+        entry(reply, self.0.lookup_entry(parent, name));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, _: u64) {
@@ -123,14 +123,14 @@ impl Filesystem for Server {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let change = move |served: &Served, _: &[u8]| {
+        let change = move |disk: &DiskState, _: &[u8]| {
             if let Some(bytes) = size {
-                served.resize(ino.0, fh, bytes)?;
+                disk.resize(ino.0, fh, bytes)?;
             }
             if (mode, uid, gid).ne(&(None, None, None)) || atime.is_some() || mtime.is_some() {
-                served.change(ino.0, mode, (uid, gid), (atime, mtime))?;
+                disk.change(ino.0, mode, (uid, gid), (atime, mtime))?;
             }
-            served.attributes(ino.0)
+            disk.attributes(ino.0)
         };
         if size.is_none() {
             return attr(reply, change(&self.0, &[]));
@@ -184,7 +184,7 @@ impl Filesystem for Server {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |served, _| served.remove(Kind::Unlink, (parent, &name)),
+            move |disk, _| disk.remove(Kind::Unlink, (parent, &name)),
             |_, done| empty(reply, done),
         );
     }
@@ -194,7 +194,7 @@ impl Filesystem for Server {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |served, _| served.remove(Kind::Rmdir, (parent, &name)),
+            move |disk, _| disk.remove(Kind::Rmdir, (parent, &name)),
             |_, done| empty(reply, done),
         );
     }
@@ -230,7 +230,7 @@ impl Filesystem for Server {
         let (name, newname) = (name.to_owned(), newname.to_owned());
         self.mutate(
             mutation,
-            move |served, _| served.rename((parent, &name), (newparent, &newname), flags),
+            move |disk, _| disk.rename((parent, &name), (newparent, &newname), flags),
             |_, done| empty(reply, done),
         );
     }
@@ -246,7 +246,7 @@ impl Filesystem for Server {
         let subjects = [File(ino), Entry(newparent, newname)];
         let mutation = Mutation::new(self, request, Kind::Link, &subjects);
         let newname = newname.to_owned();
-        let link = move |served: &Served, _: &[u8]| served.link(ino, (newparent, &newname));
+        let link = move |disk: &DiskState, _: &[u8]| disk.link(ino, (newparent, &newname));
         self.mutate(mutation, link, |_, found| entry(reply, found));
     }
 
@@ -274,10 +274,10 @@ impl Filesystem for Server {
         options.create_new(flags & libc::O_EXCL != 0);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
         let name = name.to_owned();
-        let create = move |served: &Served, _: &[u8]| served.create(parent, &name, owner, &options);
+        let create = move |disk: &DiskState, _: &[u8]| disk.create(parent, &name, owner, &options);
         self.mutate(mutation, create, |_, created| match created {
             Ok((found, handle)) => reply.created(
-                &VALID,
+                &CACHE_TTL,
                 &found,
                 GENERATION,
                 handle,
@@ -299,7 +299,7 @@ impl Filesystem for Server {
         reply: ReplyData,
     ) {
         match self.0.read(fh, offset, size) {
-            Ok((longer, data)) => self.later(longer, move || reply.data(&data)),
+            Ok((delay, data)) => self.reply_after(delay, move || reply.data(&data)),
             Err(error) => reply.error(error.into()),
         }
     }
@@ -318,15 +318,15 @@ impl Filesystem for Server {
     ) {
         let (written, caller) = (data.len() as u32, request.pid());
         let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
-        let write = move |served: &Served, data: &[u8]| {
-            served.write(fh, offset, data, is_writeback)?;
+        let write = move |disk: &DiskState, data: &[u8]| {
+            disk.write(fh, offset, data, is_writeback)?;
             match flags.0 & libc::O_DSYNC {
                 0 => Ok(Duration::ZERO),
-                _ => served.sync(fh, true, caller),
+                _ => disk.sync(fh, true, caller),
             }
         };
         let respond = move |server: &Self, result: io::Result<Duration>| match result {
-            Ok(longer) => server.later(longer, move || reply.written(written)),
+            Ok(delay) => server.reply_after(delay, move || reply.written(written)),
             Err(error) => reply.error(error.into()),
         };
         // The kernel decides when it flushes mapped memory, so that is not a point. It also passes a frozen disk: such
@@ -368,7 +368,7 @@ impl Filesystem for Server {
         let mutation = Mutation::new(self, request, Kind::Sync, &[File(ino)]);
         self.mutate(
             mutation.syncing(fh),
-            move |served, _| served.sync(fh, datasync, caller),
+            move |disk, _| disk.sync(fh, datasync, caller),
             |server, result| server.synced(reply, result),
         );
     }
@@ -409,7 +409,7 @@ impl Filesystem for Server {
         let mutation = Mutation::new(self, request, Kind::SyncDir, &[File(ino)]);
         self.mutate(
             mutation,
-            move |served, _| served.sync_directory(ino),
+            move |disk, _| disk.sync_directory(ino),
             |server, result| server.synced(reply, result),
         );
     }
@@ -417,7 +417,7 @@ impl Filesystem for Server {
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         match nix::sys::statvfs::statvfs(&self.0.root) {
             Ok(found) => {
-                let is_full = *self.0.trouble.lock() == Trouble::Full;
+                let is_full = *self.0.fault.lock() == Trouble::Full;
                 let free = |blocks| if is_full { 0 } else { blocks };
                 reply.statfs(
                     found.blocks(),
@@ -447,7 +447,7 @@ impl Filesystem for Server {
         let mutation = Mutation::new(self, request, Kind::Fallocate, &[File(ino)]);
         self.mutate(
             mutation,
-            move |served, _| served.reserve(fh, offset, length, mode),
+            move |disk, _| disk.reserve(fh, offset, length, mode),
             |_, done| empty(reply, done),
         );
     }

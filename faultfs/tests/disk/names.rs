@@ -35,12 +35,12 @@ fn random_programs_lose_what_the_reference_model_allows() {
     let (mut lost_total, mut prefixes) = (0, BTreeSet::new());
     for seed in 0..60 {
         let mut backing = None;
-        let Some((folder, disk)) = disk(|root| backing = File::open(root).ok()) else {
+        let Some((dir, disk)) = disk(|root| backing = File::open(root).ok()) else {
             return;
         };
         let backing = backing.unwrap();
         let backing = PathBuf::from(format!("/proc/self/fd/{}", backing.as_raw_fd()));
-        let (root, mut random) = (folder.path(), Pcg64::seed_from_u64(seed));
+        let (root, mut random) = (dir.path(), Pcg64::seed_from_u64(seed));
         let filesystem = [Filesystem::Ordered, Filesystem::Posix][seed as usize % 2];
         disk.set_filesystem(filesystem, seed);
         disk.set_writeback_delay(Duration::MAX);
@@ -81,11 +81,11 @@ fn removed_files_return_with_their_kinds_modes_and_links() {
         symlink("file", root.join("dir/pointer")).unwrap();
         fs::write(root.join("other"), "other").unwrap();
     };
-    let Some((folder, disk)) = disk(prepare) else {
+    let Some((dir, disk)) = disk(prepare) else {
         return;
     };
-    let path = |name: &str| folder.path().join(name);
-    let before = snapshot(folder.path());
+    let path = |name: &str| dir.path().join(name);
+    let before = snapshot(dir.path());
     disk.set_filesystem(Filesystem::Posix, 0);
     fs::write(path("dir/file"), "unsynced").unwrap();
     let exchange = RenameFlags::RENAME_EXCHANGE;
@@ -93,7 +93,7 @@ fn removed_files_return_with_their_kinds_modes_and_links() {
     fs::remove_dir_all(path("other")).unwrap();
     disk.lose_power().unwrap();
 
-    assert_eq!(snapshot(folder.path()), before);
+    assert_eq!(snapshot(dir.path()), before);
     let file = fs::metadata(path("dir/file")).unwrap();
     assert_eq!((file.mode() & 0o777, file.nlink()), (0o640, 2));
     assert!(path("dir/pointer").is_symlink());
@@ -103,15 +103,15 @@ fn removed_files_return_with_their_kinds_modes_and_links() {
 
 #[test]
 fn old_operations_and_those_beyond_the_limit_are_durable() {
-    let Some((folder, disk)) = disk(|_| {}) else {
+    let Some((dir, disk)) = disk(|_| {}) else {
         return;
     };
-    let create = |name: String| drop(File::create(folder.path().join(name)).unwrap());
+    let create = |name: String| drop(File::create(dir.path().join(name)).unwrap());
     create("setup".into());
     disk.set_filesystem(Filesystem::Posix, 0);
     (0..1010).for_each(|number| create(number.to_string()));
     disk.lose_power().unwrap();
-    assert_eq!(snapshot(folder.path()).len(), 11);
+    assert_eq!(snapshot(dir.path()).len(), 11);
 
     create("written-back".into());
     disk.write_back_names();
@@ -119,5 +119,5 @@ fn old_operations_and_those_beyond_the_limit_are_durable() {
     create("old".into());
     disk.set_writeback_delay(Duration::ZERO);
     disk.lose_power().unwrap();
-    assert_eq!(snapshot(folder.path()).len(), 13);
+    assert_eq!(snapshot(dir.path()).len(), 13);
 }

@@ -45,10 +45,10 @@ fn script(root: &Path, text: &str) -> Child {
 
 #[test]
 fn every_operation_that_changes_the_disk_is_a_point() {
-    let Some((folder, disk)) = disk(|_| {}) else {
+    let Some((dir, disk)) = disk(|_| {}) else {
         return;
     };
-    let path = |name: &str| folder.path().join(name);
+    let path = |name: &str| dir.path().join(name);
     fs::create_dir(path("snap")).unwrap();
     let mut file = File::create(path("snap/17.tmp")).unwrap();
     fallocate(&file, FallocateFlags::empty(), 0, 10).unwrap();
@@ -87,10 +87,10 @@ fn every_operation_that_changes_the_disk_is_a_point() {
 fn a_caller_that_is_killed_at_a_point_dies_there_and_no_later_operation_arrives() {
     for (side, exists) in [("before", false), ("after", true)] {
         let prepare = |root: &Path| fs::create_dir(root.join("other")).unwrap();
-        let Some((folder, disk)) = disk(prepare) else {
+        let Some((dir, disk)) = disk(prepare) else {
             return;
         };
-        let root = folder.path();
+        let root = dir.path();
         // The kernel locks a directory while it creates a file there, which would block the lookup.
         assert!(root.join("other").exists());
         arm(
@@ -123,10 +123,10 @@ fn an_action_hits_only_the_operation_at_the_point() {
         (PointAction::IoError, Some(libc::EIO)),
         (PointAction::NoSpace, Some(libc::ENOSPC)),
     ] {
-        let Some((folder, disk)) = disk(|root| fs::write(root.join("old"), "text").unwrap()) else {
+        let Some((dir, disk)) = disk(|root| fs::write(root.join("old"), "text").unwrap()) else {
             return;
         };
-        let (old, log) = (folder.path().join("old"), folder.path().join("log"));
+        let (old, log) = (dir.path().join("old"), dir.path().join("log"));
         let mut file = File::create(&log).unwrap();
         arm(&disk, &["before unlink old"]);
         thread::scope(|scope| {
@@ -146,10 +146,10 @@ fn an_action_hits_only_the_operation_at_the_point() {
 
 #[test]
 fn a_sync_that_fails_at_a_point_drops_its_data() {
-    let Some((folder, disk)) = disk(|_| {}) else {
+    let Some((dir, disk)) = disk(|_| {}) else {
         return;
     };
-    let path = folder.path().join("log");
+    let path = dir.path().join("log");
     let mut file = File::create(&path).unwrap();
     file.write_all(b"text").unwrap();
     arm(&disk, &["before sync log"]);
@@ -166,14 +166,14 @@ fn a_sync_that_fails_at_a_point_drops_its_data() {
 
 #[test]
 fn a_disk_that_is_armed_with_all_but_the_known_points_freezes_at_a_new_one() {
-    let Some((folder, disk)) = disk(|_| {}) else {
+    let Some((dir, disk)) = disk(|_| {}) else {
         return;
     };
     let known = r#"cd "$0" && rm -f closed && echo text > closed"#;
-    assert!(script(folder.path(), known).wait().unwrap().success());
-    assert!(script(folder.path(), known).wait().unwrap().success());
+    assert!(script(dir.path(), known).wait().unwrap().success());
+    assert!(script(dir.path(), known).wait().unwrap().success());
     disk.arm_all_except(&Vec::from_iter(disk.points().into_keys()));
-    let mut shell = script(folder.path(), &format!("{known} && mv closed moved"));
+    let mut shell = script(dir.path(), &format!("{known} && mv closed moved"));
     assert_eq!(
         await_freeze(&disk).point.to_string(),
         "before rename closed -> moved"
@@ -186,15 +186,12 @@ fn a_disk_that_is_armed_with_all_but_the_known_points_freezes_at_a_new_one() {
 
 #[test]
 fn skipped_passes_of_a_point_are_let_through() {
-    let Some((folder, disk)) = disk(|_| {}) else {
+    let Some((dir, disk)) = disk(|_| {}) else {
         return;
     };
     disk.skip(2);
     arm(&disk, &["before create *"]);
-    let mut shell = script(
-        folder.path(),
-        r#"cd "$0" && : > 1 && : > 2 && : > 3 && : > 4"#,
-    );
+    let mut shell = script(dir.path(), r#"cd "$0" && : > 1 && : > 2 && : > 3 && : > 4"#);
     assert_eq!(await_freeze(&disk).operation, "create 3");
     disk.act(PointAction::Resume);
     assert!(shell.wait().unwrap().success());
