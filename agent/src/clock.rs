@@ -1,7 +1,7 @@
-//! This machine's wall clock, set wrong and right again.
+//! Skews this machine's wall clock and restores it.
 //!
-//! Right is what it would show without us: as far from the time since the boot as it was at first. That distance is on
-//! disk before the clock is touched, so that whoever undoes a run can set it right.
+//! The correct time is derived from the original offset between the wall clock and the boot clock. That offset is
+//! written to disk before the clock is changed, so that any process that cleans up after the run can restore it.
 
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_gettime, clock_settime};
@@ -13,17 +13,17 @@ use std::time::Duration;
 use testbed::files::{at, write_synced};
 use testbed::{Error, Result, process};
 
-/// In the folder of a run, while the clock is wrong.
+/// File in the run directory that holds the original offset while the clock is skewed.
 const FILE: &str = "clock.json";
 
-/// The kernel's number for the process namespace that a machine starts with. In any other one this is a container, whose
-/// clock is that of the machine below.
+/// The kernel's id of the initial pid namespace. Any other namespace means a container, which shares the clock of its
+/// host.
 const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
 
-/// The bit of CAP_SYS_TIME, by which a process may set the clock.
+/// The bit of `CAP_SYS_TIME`, the capability to set the clock.
 const SYS_TIME: u64 = 1 << 25;
 
-/// What sets clocks right, by the names of processes, which the kernel cuts to 15 characters.
+/// Process names of time synchronization services. The kernel truncates names to 15 characters.
 const TIME_SERVICES: [&str; 11] = [
     "chronyd",
     "ntpd",
@@ -39,22 +39,22 @@ const TIME_SERVICES: [&str; 11] = [
 ];
 
 #[derive(Serialize, Deserialize)]
-struct Right {
-    /// In another one the clock was read anew from the hardware.
+struct Baseline {
+    /// The boot id. A reboot reloads the clock from the hardware, which invalidates the offset.
     boot: String,
-    /// From the boot's beginning back to 1970.
+    /// The wall clock minus the boot clock.
     ahead_of_boot_ns: i64,
 }
 
-/// Why the clock can't be set wrong on this machine; nothing if it can.
+/// Returns why the clock cannot be skewed on this machine, or `None` if it can.
 pub fn obstacle() -> Option<String> {
     let namespace = fs::read_link("/proc/self/ns/pid").ok()?;
     if namespace != Path::new(FIRST_PID_NAMESPACE) {
-        return Some("it is a container, and its clock that of the machine below".into());
+        return Some("it is a container and shares the clock of its host".into());
     }
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     if !may_set(&status) {
-        return Some("the agent has no right to set it".into());
+        return Some("the agent lacks permission to set it (CAP_SYS_TIME)".into());
     }
     fs::read_dir("/proc")
         .ok()?
@@ -62,23 +62,23 @@ pub fn obstacle() -> Option<String> {
         .find_map(|entry| time_service(&entry.path()))
 }
 
-/// Sets the clock so far ahead of the right time, or behind it; 0 sets it right.
+/// Sets the clock `ahead_ms` ahead of the correct time, or behind it if negative. 0 restores it.
 pub fn set(dir: &Path, ahead_ms: i64) -> Result<()> {
     let path = dir.join(FILE);
-    let right = match (known(&path)?, ahead_ms) {
-        (Some(right), _) => right,
+    let baseline = match (known(&path)?, ahead_ms) {
+        (Some(baseline), _) => baseline,
         (None, 0) => return Ok(()),
         (None, _) => {
-            let right = Right {
+            let baseline = Baseline {
                 boot: process::boot(),
                 ahead_of_boot_ns: now(ClockId::CLOCK_REALTIME)? - now(ClockId::CLOCK_BOOTTIME)?,
             };
-            let text = serde_json::to_vec(&right).map_err(|error| at(&path)(error.into()))?;
+            let text = serde_json::to_vec(&baseline).map_err(|error| at(&path)(error.into()))?;
             write_synced(&path, &text)?;
-            right
+            baseline
         }
     };
-    let wanted = now(ClockId::CLOCK_BOOTTIME)? + right.ahead_of_boot_ns + ahead_ms * 1_000_000;
+    let wanted = now(ClockId::CLOCK_BOOTTIME)? + baseline.ahead_of_boot_ns + ahead_ms * 1_000_000;
     let wanted = u64::try_from(wanted)
         .map_err(|_| Error::Failed("a clock can't be set before 1970".into()))?;
     clock_settime(
@@ -92,15 +92,15 @@ pub fn set(dir: &Path, ahead_ms: i64) -> Result<()> {
     Ok(())
 }
 
-/// What was right before the clock was set wrong in this boot.
-fn known(path: &Path) -> Result<Option<Right>> {
+/// Returns the offset that was saved before the clock was skewed in this boot, if any.
+fn known(path: &Path) -> Result<Option<Baseline>> {
     let text = match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         text => text.map_err(at(path))?,
     };
-    // One that was cut off was written before the clock was touched.
-    let right: Option<Right> = serde_json::from_slice(&text).ok();
-    Ok(right.filter(|right| right.boot == process::boot()))
+    // If the file is truncated, the clock was never changed.
+    let baseline: Option<Baseline> = serde_json::from_slice(&text).ok();
+    Ok(baseline.filter(|baseline| baseline.boot == process::boot()))
 }
 
 fn now(clock: ClockId) -> Result<i64> {
@@ -108,18 +108,19 @@ fn now(clock: ClockId) -> Result<i64> {
     Ok(Duration::from(time).as_nanos() as i64)
 }
 
-/// From `/proc/<pid>/status`.
+/// Returns whether the content of `/proc/<pid>/status` includes `CAP_SYS_TIME`.
 fn may_set(status: &str) -> bool {
     let line = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let rights = line.and_then(|rights| u64::from_str_radix(rights.trim(), 16).ok());
-    rights.is_some_and(|rights| rights & SYS_TIME != 0)
+    let capabilities =
+        line.and_then(|capabilities| u64::from_str_radix(capabilities.trim(), 16).ok());
+    capabilities.is_some_and(|capabilities| capabilities & SYS_TIME != 0)
 }
 
-/// How to stop the process of this folder in `/proc`, if it sets clocks right.
+/// If this directory in `/proc` belongs to a time service, returns a message that explains how to stop it.
 fn time_service(process: &Path) -> Option<String> {
     let name = fs::read_to_string(process.join("comm")).ok()?;
     let name = TIME_SERVICES.iter().find(|known| **known == name.trim())?;
-    // Each distribution has its own names for the units.
+    // Unit names differ between distributions.
     let groups = fs::read_to_string(process.join("cgroup")).unwrap_or_default();
     let services = groups
         .lines()
@@ -132,7 +133,7 @@ fn time_service(process: &Path) -> Option<String> {
         None => format!("kill {}", process.file_name()?.to_string_lossy()),
     };
     Some(format!(
-        "{name} runs there and would set it right; as root there: {stop}"
+        "{name} is running there and would correct it; run as root on that host: {stop}"
     ))
 }
 
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_service_is_known_by_its_process() {
+    fn a_time_service_is_recognized_by_its_process_name() {
         let dir = tempfile::tempdir().unwrap();
         let process = dir.path().join("71");
         fs::create_dir(&process).unwrap();
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn the_right_to_set_the_clock_is_one_bit() {
+    fn the_capability_to_set_the_clock_is_one_bit() {
         assert!(may_set("Name:\tx\nCapEff:\t000001ffffffffff\n"));
         assert!(!may_set("CapEff:\t000001fffdffffff\n"));
         assert!(!may_set(""));
@@ -189,7 +190,7 @@ mod tests {
     fn a_clock_that_was_not_touched_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         set(dir.path(), 0).unwrap();
-        // What an earlier boot had noted says nothing of this one.
+        // An offset from an earlier boot is ignored.
         let stale = r#"{"boot": "another", "ahead_of_boot_ns": 1}"#;
         fs::write(dir.path().join(FILE), stale).unwrap();
         set(dir.path(), 0).unwrap();

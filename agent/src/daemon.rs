@@ -1,7 +1,8 @@
-//! The agent itself: a program in the background that outlives connections, but not for long.
+//! The agent daemon: a background process that outlives its connections for a limited time.
 //!
-//! Servers and cuts belong to a run, not to a connection: one that breaks for a while ends neither. A controller that
-//! does not come back within the agent's patience is dead; then everything is undone, as if it had said [`Ask::Leave`].
+//! Servers and partitions belong to a run, not to a connection, so they survive a temporary disconnect. A controller
+//! that does not reconnect within the idle timeout (`--patience`) is presumed dead, and the daemon cleans up as if it
+//! had received [`Ask::Leave`].
 
 use crate::facts;
 use crate::host::Host;
@@ -22,41 +23,41 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, timeout};
 
-/// In the folder of a run.
+/// Returns the path of the daemon's socket in a run directory.
 pub fn socket(dir: &Path) -> PathBuf {
     dir.join("agent.sock")
 }
 
 struct Daemon {
     host: Host,
-    /// When each controller was heard last, by the number of its connection. A connection may stay open for hours when
-    /// the other side is long gone.
-    heard: parking_lot::Mutex<BTreeMap<u64, Instant>>,
-    /// Told whenever any controller is heard.
-    any_heard: Notify,
-    leaving: Notify,
+    /// Time of the last request from each controller, by connection number. A connection can stay open for hours after
+    /// its peer has gone.
+    last_request: parking_lot::Mutex<BTreeMap<u64, Instant>>,
+    /// Notified on every request from a controller.
+    on_request: Notify,
+    shutdown: Notify,
 }
 
-/// Why the agent left.
+/// Why the daemon exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Left {
-    Told,
-    /// No controller was heard for as long as it had patience.
-    Alone,
+pub enum ExitReason {
+    Requested,
+    /// No controller sent a request within the idle timeout.
+    IdleTimeout,
     Terminated,
 }
 
-/// Serves until it is told to leave, or nobody has been heard for so long.
-pub async fn serve(dir: &Path, patience: Duration) -> Result<Left> {
+/// Serves requests until [`Ask::Leave`], SIGTERM or the idle timeout, and then cleans up.
+pub async fn serve(dir: &Path, idle_timeout: Duration) -> Result<ExitReason> {
     let path = socket(dir);
     let listener = UnixListener::bind(&path).map_err(at(&path))?;
-    // Whoever can connect is root.
+    // Access to the socket amounts to root access.
     std::fs::set_permissions(&path, Permissions::from_mode(0o600)).map_err(at(&path))?;
     let daemon = Arc::new(Daemon {
         host: Host::new(dir.to_owned())?,
-        heard: Default::default(),
-        any_heard: Notify::new(),
-        leaving: Notify::new(),
+        last_request: Default::default(),
+        on_request: Notify::new(),
+        shutdown: Notify::new(),
     });
     let accepting = tokio::spawn(accept(listener, daemon.clone()));
     let mut terminated = signal(SignalKind::terminate()).map_err(|source| Error::Io {
@@ -64,39 +65,44 @@ pub async fn serve(dir: &Path, patience: Duration) -> Result<Left> {
         source,
     })?;
     let why = tokio::select! {
-        () = daemon.leaving.notified() => Left::Told,
-        () = daemon.left_alone(patience) => Left::Alone,
-        _ = terminated.recv() => Left::Terminated,
+        () = daemon.shutdown.notified() => ExitReason::Requested,
+        () = daemon.await_idle(idle_timeout) => ExitReason::IdleTimeout,
+        _ = terminated.recv() => ExitReason::Terminated,
     };
-    tracing::info!(?why, "the agent leaves");
+    tracing::info!(?why, "the agent is shutting down");
     accepting.abort();
     let undone = daemon.host.undo().await;
-    // The answer to the last request may still be under way.
+    // The response to the last request may still be in flight.
     tokio::time::sleep(Duration::from_millis(50)).await;
-    // A socket without an agent would only mislead.
+    // A stale socket would suggest that the daemon is still running.
     let _ = std::fs::remove_file(&path);
     undone.map(|()| why)
 }
 
 impl Daemon {
-    /// Ends when no controller has been heard for so long.
-    async fn left_alone(&self, patience: Duration) {
-        while timeout(patience, self.any_heard.notified()).await.is_ok() {}
+    /// Completes when no controller has sent a request for `idle_timeout`.
+    async fn await_idle(&self, idle_timeout: Duration) {
+        while timeout(idle_timeout, self.on_request.notified())
+            .await
+            .is_ok()
+        {}
     }
 
-    /// Something came over a connection.
-    fn hear(&self, connection: u64, hello: bool) {
+    /// Records a request. A connection counts as a controller once it has sent [`Ask::Hello`].
+    fn record_request(&self, connection: u64, hello: bool) {
         let now = Instant::now();
-        let mut heard = self.heard.lock();
-        if hello || heard.contains_key(&connection) {
-            heard.insert(connection, now);
-            self.any_heard.notify_one();
+        let mut last_request = self.last_request.lock();
+        if hello || last_request.contains_key(&connection) {
+            last_request.insert(connection, now);
+            self.on_request.notify_one();
         }
     }
 
     fn controllers(&self) -> u64 {
-        let heard = self.heard.lock();
-        let present = heard.values().filter(|last| last.elapsed() < SILENCE_MOST);
+        let last_request = self.last_request.lock();
+        let present = last_request
+            .values()
+            .filter(|last| last.elapsed() < SILENCE_MOST);
         present.count() as u64
     }
 }
@@ -107,31 +113,35 @@ async fn accept(listener: UnixListener, daemon: Arc<Daemon>) {
             Ok((stream, _)) => {
                 let daemon = daemon.clone();
                 tokio::spawn(async move {
-                    converse(stream, connection, &daemon).await;
-                    daemon.heard.lock().remove(&connection);
+                    serve_connection(stream, connection, &daemon).await;
+                    daemon.last_request.lock().remove(&connection);
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "a connection was not accepted");
+                tracing::warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
     }
 }
 
-/// Answers until the connection ends; requests don't wait for each other.
-async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
+/// Serves the requests of one connection concurrently until it closes.
+async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
     let (from, to) = stream.into_split();
     let to = Arc::new(Mutex::new(to));
     let mut lines = BufReader::new(from);
     let mut line = Vec::new();
     loop {
         line.clear();
-        let most = LINE_MOST as u64 + 1;
-        match (&mut lines).take(most).read_until(b'\n', &mut line).await {
+        let max_bytes = LINE_MOST as u64 + 1;
+        match (&mut lines)
+            .take(max_bytes)
+            .read_until(b'\n', &mut line)
+            .await
+        {
             Ok(0) | Err(_) => return,
             Ok(_) if line.last() != Some(&b'\n') => {
-                tracing::warn!("a request was cut off or too long: the connection ends");
+                tracing::warn!("closing the connection: a request is truncated or too long");
                 return;
             }
             Ok(_) => {}
@@ -139,7 +149,7 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
         let request: AnyRequest = match serde_json::from_slice(&line) {
             Ok(request) => request,
             Err(error) => {
-                tracing::warn!(%error, "a request was not understood: the connection ends");
+                tracing::warn!(%error, "closing the connection: cannot parse a request");
                 return;
             }
         };
@@ -147,7 +157,7 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
             AnyRequest::Ask(request) => (request.id, Some(&request.ask)),
             other => (other.id(), None),
         };
-        daemon.hear(connection, matches!(ask, Some(Ask::Hello { .. })));
+        daemon.record_request(connection, matches!(ask, Some(Ask::Hello { .. })));
         let leave = matches!(ask, Some(Ask::Leave));
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
@@ -158,7 +168,7 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
                 },
                 AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
                 _ => Err(Error::Unsupported(
-                    "the agent does not know this request".into(),
+                    "the agent does not support this request".into(),
                 )),
             };
             let answer = answer.map_err(Refusal::from);
@@ -169,11 +179,11 @@ async fn converse(stream: UnixStream, connection: u64, daemon: &Arc<Daemon>) {
             };
             if let Ok(mut text) = serde_json::to_vec(&reply) {
                 text.push(b'\n');
-                // Who does not listen any more asks again, or never.
+                // If the connection is lost, it is up to the controller to retry.
                 let _ = to.lock().await.write_all(&text).await;
             }
             if leave {
-                daemon.leaving.notify_one();
+                daemon.shutdown.notify_one();
             }
         });
     }

@@ -1,4 +1,4 @@
-//! What this machine is and can do.
+//! Collects the properties and capabilities of this machine.
 
 use crate::{clock, rules, shapes, tools};
 use nix::sys::statvfs::statvfs;
@@ -10,11 +10,11 @@ use std::time::Duration;
 use testbed::remote::protocol::{Clocks, Facts, VERSION};
 use testbed::{NodeId, Result, files, process};
 
-/// `is_first`: nothing of the run was here before.
-pub fn of(dir: &Path, is_first: bool) -> Result<Facts> {
+/// Collects the facts. `is_first` means that no agent of this run has been on this host before.
+pub fn collect(dir: &Path, is_first: bool) -> Result<Facts> {
     let root = nix::unistd::geteuid().is_root();
     let space = statvfs(dir).map_err(|errno| files::at(dir)(errno.into()))?;
-    let no_rights = || Some("the agent does not run as root".to_owned());
+    let not_root = || Some("the agent does not run as root".to_owned());
     Ok(Facts {
         version: VERSION,
         pid: std::process::id() as i32,
@@ -25,12 +25,8 @@ pub fn of(dir: &Path, is_first: bool) -> Result<Facts> {
         cores: std::thread::available_parallelism().map_or(1, usize::from),
         memory_bytes: memory(&read("/proc/meminfo")),
         free_bytes: space.blocks_available() as u64 * space.fragment_size() as u64,
-        no_rules: if root { no_rules() } else { no_rights() },
-        no_shapes: if root {
-            shapes::obstacle()
-        } else {
-            no_rights()
-        },
+        no_rules: if root { no_rules() } else { not_root() },
+        no_shapes: if root { shapes::obstacle() } else { not_root() },
         no_clock: clock::obstacle(),
         is_first,
         root,
@@ -45,7 +41,7 @@ pub fn clocks() -> Clocks {
     }
 }
 
-/// Why links can't be cut on this machine; nothing if they can. Tried in a network that vanishes.
+/// Returns why this machine cannot block links, or `None` if it can. The test uses a temporary network namespace.
 fn no_rules() -> Option<String> {
     let peers = BTreeMap::from([(NodeId::numbered(1), IpAddr::from(Ipv4Addr::LOCALHOST))]);
     let script = rules::table(&peers, &[22]);
@@ -75,15 +71,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_has_a_boot_memory_and_room() {
-        let facts = of(Path::new("/"), true).unwrap();
+    fn facts_include_the_boot_id_memory_and_cores() {
+        let facts = collect(Path::new("/"), true).unwrap();
         assert!(facts.boot.len() > 30 && facts.memory_bytes > 1 << 20 && facts.cores > 0);
         assert_eq!(facts.pid, std::process::id() as i32);
-        assert!(of(Path::new("/no/such/place"), true).is_err());
+        assert!(collect(Path::new("/no/such/place"), true).is_err());
     }
 
     #[test]
-    fn the_clocks_go_on() {
+    fn the_clocks_advance() {
         let (first, second) = (clocks(), clocks());
         assert!(first.unix_ns > 1_600_000_000_000_000_000);
         assert!(second.monotonic_ns >= first.monotonic_ns && first.monotonic_ns > 0);

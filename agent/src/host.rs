@@ -1,8 +1,8 @@
-//! What an agent can do on its machine, and what it has done that must be undone.
+//! Executes the controller's requests on this machine, and tracks the changes that must be undone.
 
-use crate::rules::{self, Way};
-use crate::shapes::{self, Shapes};
-use crate::tools::{self, Waiting};
+use crate::rules::{self, Direction};
+use crate::shapes::{self, Shaper};
+use crate::tools::{self, PendingCommand};
 use crate::{clock, facts, journal::Journal};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use std::collections::BTreeMap;
@@ -16,31 +16,31 @@ use testbed::remote::protocol::{AgentAnswer, Ask, Links, Peers, READ_MOST, Start
 use testbed::{Error, Process, Program, Result, Signal, files};
 use tokio::sync::Mutex;
 
-/// For the kernel, to end what was killed.
-const END_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum time to wait for killed processes to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Host {
     dir: PathBuf,
     spawner: Spawner,
     disk: Arc<AgentDisk>,
     journal: Journal,
-    links: Mutex<Option<Joined>>,
-    /// By the keys of their starts.
+    links: Mutex<Option<Network>>,
+    /// Started processes by [`Start::key`], which makes a retried request idempotent.
     started: Mutex<BTreeMap<u64, Process>>,
 }
 
-/// Since the node has links to others.
-struct Joined {
+/// The network state that [`Ask::Join`] sets up.
+struct Network {
     links: Links,
-    shapes: Arc<Shapes>,
-    /// Gone only while new ones are made.
+    shapes: Arc<Shaper>,
+    /// `None` only while the probe socket is being replaced.
     probes: Option<Probes>,
     lock: Option<rules::Lock>,
     rules: Arc<Rules>,
 }
 
 impl Host {
-    /// In the folder of a run. Before this process has threads.
+    /// Creates a host that works in the run directory `dir`. Must be called before this process starts any thread.
     pub fn new(dir: PathBuf) -> Result<Self> {
         Ok(Self {
             disk: Arc::new(AgentDisk::prepare()),
@@ -61,9 +61,9 @@ impl Host {
         match ask {
             Ask::Hello { .. } => {
                 let (dir, is_first) = (self.dir.clone(), self.journal.is_new);
-                blocking(move || Ok(AgentAnswer::Hello(facts::of(&dir, is_first)?))).await
+                blocking(move || Ok(AgentAnswer::Hello(facts::collect(&dir, is_first)?))).await
             }
-            // The daemon's matter.
+            // The daemon handles this request itself.
             Ask::Controllers => Ok(AgentAnswer::Number(0)),
             Ask::Clock => Ok(AgentAnswer::Clock(facts::clocks())),
             Ask::SetClock { ahead_ms } => {
@@ -123,17 +123,17 @@ impl Host {
             },
             Ask::Join(links) => self.join(links).await,
             Ask::Cut(peers) => self.change(&peers, rules::cut).await,
-            Ask::Mend(peers) => self.change(&peers, rules::mend).await,
+            Ask::Mend(peers) => self.change(&peers, rules::unblock).await,
             Ask::Shape { peer, quality } => {
                 let links = self.links.lock().await;
-                let shapes = joined(&links)?.shapes.clone();
+                let shapes = network(&links)?.shapes.clone();
                 done(move || shapes.set(&peer, quality)).await
             }
             Ask::HealLinks => {
-                // Held so long, so that nothing is cut meanwhile.
+                // Hold the lock throughout, so that no link is blocked in the meantime.
                 let links = self.links.lock().await;
-                if let Some(joined) = links.as_ref() {
-                    joined.rules.change(rules::mend_all()).await?;
+                if let Some(network) = links.as_ref() {
+                    network.rules.change(rules::unblock_all()).await?;
                 }
                 done(shapes::heal).await
             }
@@ -152,13 +152,14 @@ impl Host {
             }
             Ask::Leave => {
                 self.undo().await?;
-                // Images and data take their time, and the next run may come as soon as this is answered.
+                // Delete images and data before responding: it is slow, and the next run may start right after the
+                // response.
                 let entries = std::fs::read_dir(&self.dir).map_err(files::at(&self.dir))?;
-                let mut folders = entries
+                let mut dirs = entries
                     .flatten()
                     .map(|entry| entry.path())
                     .filter(|path| path.is_dir());
-                done(move || folders.try_for_each(|folder| files::remove_folder(&folder))).await
+                done(move || dirs.try_for_each(|dir| files::remove_folder(&dir))).await
             }
         }
     }
@@ -168,16 +169,16 @@ impl Host {
         if let Some(process) = started.get(&start.key) {
             return Ok(AgentAnswer::Process(process.clone()));
         }
-        let place = Workplace::open(start.node, start.dir);
+        let workplace = Workplace::open(start.node, start.dir);
         let program = Program {
             path: start.path,
             args: start.args,
             env: start.env,
             log: start.log,
         };
-        let process = self.spawner.spawn(&place, &program).await?;
+        let process = self.spawner.spawn(&workplace, &program).await?;
         if let Err(error) = self.journal.started(&process) {
-            // What is not on the list would not be found again.
+            // A process that is missing from the journal could not be cleaned up later.
             self.spawner.signal(&process, Signal::Kill)?;
             return Err(error);
         }
@@ -185,10 +186,11 @@ impl Host {
         Ok(AgentAnswer::Process(process))
     }
 
-    /// Anew if it is told so again: a controller that comes back may know other peers.
+    /// Sets up the links to the peers. A repeated request replaces them, since a reconnecting controller may have other
+    /// peers.
     async fn join(&self, links: Links) -> Result<AgentAnswer> {
         let mut held = self.links.lock().await;
-        // The socket of the last time is closed first: its port may be wanted again.
+        // Close the previous socket first, because its port may be reused.
         if let Some(before) = held.as_mut() {
             before.probes = None;
         }
@@ -202,8 +204,8 @@ impl Host {
         rules
             .change(rules::table(&links.peers, &links.spared))
             .await?;
-        *held = Some(Joined {
-            shapes: Arc::new(Shapes::new(links.peers.clone(), links.spared.clone())),
+        *held = Some(Network {
+            shapes: Arc::new(Shaper::new(links.peers.clone(), links.spared.clone())),
             links,
             probes: Some(probes),
             lock: Some(rules_lock),
@@ -212,21 +214,21 @@ impl Host {
         Ok(AgentAnswer::Port(port))
     }
 
-    /// All in one script, which takes effect at once or not at all.
+    /// Changes the rules for all given peers in one atomic script.
     async fn change(
         &self,
         changed: &Peers,
-        script: fn(Way, &std::net::IpAddr) -> String,
+        script: fn(Direction, &std::net::IpAddr) -> String,
     ) -> Result<AgentAnswer> {
         let links = self.links.lock().await;
-        let Joined { links, rules, .. } = joined(&links)?;
+        let Network { links, rules, .. } = network(&links)?;
         let peers = &links.peers;
-        let inwards = changed.from.iter().map(|peer| (Way::In, peer));
-        let outwards = changed.to.iter().map(|peer| (Way::Out, peer));
-        let lines = inwards.chain(outwards).map(|(way, peer)| {
+        let incoming = changed.from.iter().map(|peer| (Direction::In, peer));
+        let outgoing = changed.to.iter().map(|peer| (Direction::Out, peer));
+        let lines = incoming.chain(outgoing).map(|(direction, peer)| {
             let address = peers.get(peer);
             let unknown = || Error::Failed(format!("there is no link to {peer}"));
-            Ok(script(way, address.ok_or_else(unknown)?))
+            Ok(script(direction, address.ok_or_else(unknown)?))
         });
         rules.change(lines.collect::<Result<String>>()?).await?;
         Ok(AgentAnswer::Done)
@@ -234,35 +236,35 @@ impl Host {
 
     async fn counters(&self) -> Result<AgentAnswer> {
         let links = self.links.lock().await;
-        let peers = &joined(&links)?.links.peers;
+        let peers = &network(&links)?.links.peers;
         let listed = blocking(|| {
             let args = ["-j", "list", "counters", "table", "inet", "shakedown"];
             tools::run("nft", &args, "")
         })
         .await?;
-        let counted = rules::counted(&listed, peers)
+        let counts = rules::parse_counters(&listed, peers)
             .map_err(|error| Error::Failed(format!("nft -j list counters: {error}")))?;
-        let mut from = counted.from;
+        let mut from = counts.from;
         let doubled = probes(&links).map(Probes::doubled).unwrap_or_default();
         for (peer, doubled) in doubled {
             from.entry(peer).or_default().doubled = doubled;
         }
         Ok(AgentAnswer::Counters {
             from,
-            to: counted.to,
+            to: counts.to,
         })
     }
 
-    /// Ends what was started and takes away what was put up. Idempotent.
+    /// Kills all started processes and reverts the disks, the clock and the network. Idempotent.
     pub async fn undo(&self) -> Result<()> {
         self.disk.calm();
-        let ended = self.spawner.end(END_LIMIT).await;
+        let ended = self.spawner.end(EXIT_TIMEOUT).await;
         self.disk.unmount();
         let clock = clock::set(&self.dir, 0);
         let mut links = self.links.lock().await;
         if links.is_some() {
             done(|| {
-                let rules = tools::run("nft", &["-f", "-"], &rules::no_table());
+                let rules = tools::run("nft", &["-f", "-"], &rules::delete_table());
                 shapes::heal().and(rules.map(drop))
             })
             .await?;
@@ -272,28 +274,28 @@ impl Host {
     }
 }
 
-/// Starts the machine anew, without a word to anything that runs on it. What the kernel has not written yet is lost. What is
-/// in a drive's own cache is not: the kernel flushes that on its way down.
+/// Reboots the machine without notifying any process. Data that the kernel has not written is lost. Data in a drive's
+/// own cache survives, because the kernel flushes it during the reboot.
 fn reset() {
-    // For the answer to be on its way.
+    // Allow time for the response to be sent.
     std::thread::sleep(Duration::from_millis(50));
     let error = nix::sys::reboot::reboot(nix::sys::reboot::RebootMode::RB_AUTOBOOT);
-    tracing::error!(?error, "the machine does not start anew");
+    tracing::error!(?error, "cannot reboot the machine");
 }
 
-fn joined(links: &Option<Joined>) -> Result<&Joined> {
+fn network(links: &Option<Network>) -> Result<&Network> {
     let unknown = || Error::Failed("the node has no links yet".into());
     links.as_ref().ok_or_else(unknown)
 }
 
-fn probes(links: &Option<Joined>) -> Result<&Probes> {
-    let none = || Error::Failed("the node's links are being made".into());
-    joined(links)?.probes.as_ref().ok_or_else(none)
+fn probes(links: &Option<Network>) -> Result<&Probes> {
+    let none = || Error::Failed("the node's links are still being set up".into());
+    network(links)?.probes.as_ref().ok_or_else(none)
 }
 
-/// The program that changes rules, started before it is needed: a cut takes effect at once.
+/// An `nft` process that is started ahead of time, so that a rule change takes effect immediately.
 #[derive(Default)]
-struct Rules(parking_lot::Mutex<Option<Waiting>>);
+struct Rules(parking_lot::Mutex<Option<PendingCommand>>);
 
 impl Rules {
     async fn change(self: &Arc<Self>, script: String) -> Result<()> {
@@ -303,7 +305,7 @@ impl Rules {
             ready.finish(&script).map(drop)
         })
         .await?;
-        // For the next time, which is not waited for. One that does not start says so then.
+        // Start the next process in the background. If that fails, the next change retries and reports the error.
         let rules = self.clone();
         tokio::task::spawn_blocking(move || {
             let next = Self::start().ok();
@@ -312,8 +314,8 @@ impl Rules {
         Ok(())
     }
 
-    fn start() -> Result<Waiting> {
-        Waiting::start("nft", &["-f", "-"])
+    fn start() -> Result<PendingCommand> {
+        PendingCommand::start("nft", &["-f", "-"])
     }
 }
 
@@ -321,11 +323,11 @@ async fn done(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<Agen
     blocking(work).await.map(|()| AgentAnswer::Done)
 }
 
-/// Does what blocks where it holds up nobody.
+/// Runs blocking work outside of the async runtime's thread.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     tokio::task::spawn_blocking(work)
         .await
-        .unwrap_or_else(|error| Err(Error::Failed(format!("ended abnormally: {error}"))))
+        .unwrap_or_else(|error| Err(Error::Failed(format!("a background task failed: {error}"))))
 }

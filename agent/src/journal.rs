@@ -1,4 +1,4 @@
-//! What was started, on disk, so that it can be found when the agent is gone.
+//! Records started processes on disk, so that they can be cleaned up after the agent has died.
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use testbed::{Process, Result, process};
 const FILE: &str = "processes.jsonl";
 
 pub struct Journal {
-    /// No agent of this run was here before: what its servers had stored, if any ever ran, is gone.
+    /// Whether this is the run's first agent on this host. If so, any data that its servers stored earlier is gone.
     pub is_new: bool,
     path: PathBuf,
     file: Mutex<File>,
@@ -20,7 +20,7 @@ pub struct Journal {
 
 #[derive(Serialize, Deserialize)]
 struct Line {
-    /// Process ids of another boot mean nothing.
+    /// The boot id. Process ids are only valid within one boot.
     boot: String,
     process: Process,
 }
@@ -32,7 +32,7 @@ impl Journal {
             let is_new = !path.exists();
             let file = OpenOptions::new().create(true).append(true).open(&path)?;
             if is_new {
-                // A machine that starts anew must find it.
+                // The file must survive a reboot.
                 file.sync_all()?;
                 File::open(dir)?.sync_all()?;
             }
@@ -58,26 +58,26 @@ impl Journal {
     }
 }
 
-/// Ends what is left of the processes in a folder's journal, and returns those that were. One that was started before
-/// the last boot, or whose number belongs to another by now, is none of ours.
-pub fn end_left(dir: &Path) -> Result<Vec<Process>> {
+/// Kills the journaled processes that are still running, and returns them. Skips those from an earlier boot, and those
+/// whose pid has been reused.
+pub fn kill_remaining(dir: &Path) -> Result<Vec<Process>> {
     let path = dir.join(FILE);
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
         text => text.map_err(at(&path))?,
     };
-    let here = process::boot();
-    let mut ended = Vec::new();
-    // A last line that was cut off is of a process that died with its agent.
+    let current_boot = process::boot();
+    let mut killed = Vec::new();
+    // A truncated last line belongs to a process that died with its agent.
     let lines = text
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok());
     for Line { boot, process } in lines {
-        if boot == here && process::end_foreign(&process, Duration::ZERO)? {
-            ended.push(process);
+        if boot == current_boot && process::end_foreign(&process, Duration::ZERO)? {
+            killed.push(process);
         }
     }
-    Ok(ended)
+    Ok(killed)
 }
 
 #[cfg(test)]
@@ -87,9 +87,9 @@ mod tests {
     use testbed::NodeId;
 
     #[test]
-    fn only_what_was_started_in_this_boot_is_ended() {
+    fn only_processes_from_this_boot_are_killed() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(end_left(dir.path()).unwrap().is_empty());
+        assert!(kill_remaining(dir.path()).unwrap().is_empty());
         let mut child = std::process::Command::new("sleep")
             .arg("60")
             .spawn()
@@ -106,12 +106,12 @@ mod tests {
             process: process.clone(),
         };
         fs::write(&path, serde_json::to_string(&stale).unwrap() + "\n").unwrap();
-        assert!(end_left(dir.path()).unwrap().is_empty());
+        assert!(kill_remaining(dir.path()).unwrap().is_empty());
         Journal::open(dir.path())
             .unwrap()
             .started(&process)
             .unwrap();
-        assert_eq!(end_left(dir.path()).unwrap(), [process]);
+        assert_eq!(kill_remaining(dir.path()).unwrap(), [process]);
         assert_eq!(child.wait().unwrap().signal(), Some(9));
     }
 }

@@ -1,4 +1,4 @@
-//! Runs on this host, and what they left: found by the folder that is ours, and undone.
+//! Manages the run directories under the base directory, and cleans up after runs on this host.
 
 use crate::{clock, daemon, journal, rules, shapes, tools};
 use anyhow::{Context, Result, anyhow, bail};
@@ -16,29 +16,29 @@ use testbed::process::{self, stat};
 use testbed::remote::protocol::{AgentAnswer, Ask, Reply, Request};
 use testbed::{NodeId, Process};
 
-/// In the folder of a run, from its beginning.
+/// The agent's log. It is the first file in every run directory.
 pub const LOG: &str = "agent.log";
 
-/// For an agent to end everything: longer than it takes at the most.
-const LEAVE_LIMIT: Duration = Duration::from_secs(30);
-/// For an agent that leaves to be gone.
-const HOLD_LIMIT: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(10);
+/// Maximum time to wait for an agent to shut down. This exceeds the agent's own timeouts.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum time to wait for an exiting agent to release the host lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The folder of a run below the base; its name must be a plain one.
-pub fn run_folder(base: &Path, run: &str) -> Result<PathBuf> {
+/// Returns the directory of a run under `base`. Fails unless `run` is a plain file name.
+pub fn run_dir(base: &Path, run: &str) -> Result<PathBuf> {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if run.is_empty() || run.starts_with('.') || !run.chars().all(plain) {
-        bail!("--run {run}: letters, digits, - _ and . only");
+        bail!("--run {run}: the name may contain only letters, digits, - _ and .");
     }
     Ok(base.join("runs").join(run))
 }
 
-/// One run has a host for itself: its rules and its load would meet those of another. An agent that is just leaving is
-/// waited for.
+/// Takes the host lock, waiting briefly for an agent that is shutting down. Only one run may use a host, because the
+/// firewall rules and the load of two runs would interfere.
 pub fn hold(base: &Path, run: &str) -> Result<Flock<File>> {
     let path = base.join("lock");
-    let end = Instant::now() + HOLD_LIMIT;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         let file = File::options()
             .create(true)
@@ -47,24 +47,25 @@ pub fn hold(base: &Path, run: &str) -> Result<Flock<File>> {
             .open(&path)
             .with_context(|| path.display().to_string())?;
         if let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-            // Who left may have removed the file that we opened: then the lock is of nothing.
+            // The previous holder may have removed the file after it was opened here. A lock on it would protect
+            // nothing.
             let ours = lock.metadata()?.ino();
             if fs::metadata(&path).is_ok_and(|there| there.ino() == ours) {
                 fs::write(&path, run)?;
                 return Ok(lock);
             }
-        } else if Instant::now() >= end {
+        } else if Instant::now() >= deadline {
             let other = fs::read_to_string(&path).unwrap_or_default();
-            bail!("run {other} is on this host; end it, or: shakedown heal --env ssh")
+            bail!("run {other} is using this host; stop it, or run: shakedown heal --env ssh")
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// The same, where the base may not be there yet, or go with the agent that is waited for.
-pub fn hold_or_make(base: &Path, run: &str) -> Result<Flock<File>> {
+/// Like [`hold`], but creates `base`, which may not exist yet or may be removed by the exiting agent.
+pub fn create_and_lock_host(base: &Path, run: &str) -> Result<Flock<File>> {
     loop {
-        make_private(base)?;
+        create_private_dir(base)?;
         match hold(base, run) {
             Err(error) if is_not_found(&error) => {}
             held => return held,
@@ -72,10 +73,10 @@ pub fn hold_or_make(base: &Path, run: &str) -> Result<Flock<File>> {
     }
 }
 
-/// A folder for its owner alone, with those above it.
-pub fn make_private(folder: &Path) -> Result<()> {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-    made.with_context(|| folder.display().to_string())
+/// Creates a directory and its parents, accessible only to their owner.
+pub fn create_private_dir(dir: &Path) -> Result<()> {
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    made.with_context(|| dir.display().to_string())
 }
 
 fn is_not_found(error: &anyhow::Error) -> bool {
@@ -83,14 +84,14 @@ fn is_not_found(error: &anyhow::Error) -> bool {
     io.is_some_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
-/// Removes a run's folder, and all that is left of the base, besides the programs if they are to stay. While the lock is
-/// held.
+/// Removes a run directory and the rest of `base`, except for the programs if `keep_programs` is set. The caller must
+/// hold the host lock.
 pub fn remove(base: &Path, dir: &Path, keep_programs: bool) -> Result<()> {
     fs::remove_dir_all(dir).with_context(|| dir.display().to_string())?;
     remove_base(base, keep_programs)
 }
 
-/// Removes the folders of other runs, to which nobody came back. While the lock is held.
+/// Removes the abandoned directories of other runs. The caller must hold the host lock.
 pub fn remove_others(base: &Path, dir: &Path) -> Result<()> {
     for other in entries(&base.join("runs"))? {
         if other != dir && is_ours(&other) {
@@ -100,7 +101,7 @@ pub fn remove_others(base: &Path, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// After the last run. This program may be among those that go: it runs on without its file.
+/// Removes `base` after the last run. This may delete the running executable, which is harmless.
 fn remove_base(base: &Path, keep_programs: bool) -> Result<()> {
     let programs = base.join("bin");
     if !keep_programs && programs.exists() {
@@ -110,33 +111,33 @@ fn remove_base(base: &Path, keep_programs: bool) -> Result<()> {
     Ok(())
 }
 
-/// Removes the base and its folder of runs where nothing is in them. While the lock is held.
+/// Removes the lock file, and `base` and its `runs` directory if they are empty. The caller must hold the host lock.
 pub fn remove_empty(base: &Path) {
     let _ = fs::remove_dir(base.join("runs"));
     let _ = fs::remove_file(base.join("lock"));
     let _ = fs::remove_dir(base);
 }
 
-/// What was found and undone.
+/// The result of [`heal`].
 #[derive(Default, Serialize)]
 pub struct Healed {
-    /// Runs whose agents were told to leave, or ended where they did not.
+    /// Runs whose agents were shut down or killed.
     pub agents: Vec<String>,
-    /// Runs whose controllers are connected, or whose agents are just starting: they go on, and were left alone.
+    /// Runs that were left alone because a controller is connected or their agent is starting.
     pub running: Vec<String>,
-    /// What could not be undone, one sentence each.
+    /// One error message for each cleanup step that failed.
     pub failed: Vec<String>,
-    /// Processes that had outlived theirs.
+    /// Processes that had outlived their agent and were killed.
     pub ended: Vec<Process>,
-    /// Folders of runs that were removed.
+    /// Runs whose directories were removed.
     pub removed: Vec<String>,
-    /// What lies among them and is none of ours.
+    /// Entries in the `runs` directory that no agent created.
     pub foreign: Vec<String>,
     pub rules: bool,
 }
 
-/// Undoes all that runs have left on this host. Those whose controllers are connected are left alone, with the rules,
-/// which can only be theirs.
+/// Cleans up after all runs on this host. A run with a connected controller is left alone, and so are the firewall
+/// rules, which must belong to it.
 pub fn heal(base: &Path, keep_programs: bool) -> Result<Healed> {
     let mut healed = Healed::default();
     let runs = base.join("runs");
@@ -158,7 +159,7 @@ pub fn heal(base: &Path, keep_programs: bool) -> Result<Healed> {
     if !healed.running.is_empty() {
         return Ok(healed);
     }
-    match no_rules() {
+    match remove_rules() {
         Ok(rules) => healed.rules = rules,
         Err(error) => healed.failed.push(format!("{error:#}")),
     }
@@ -169,23 +170,25 @@ pub fn heal(base: &Path, keep_programs: bool) -> Result<Healed> {
     Ok(healed)
 }
 
-/// What is in a folder; nothing if it is not there.
-fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
-    let list = match fs::read_dir(folder) {
+/// Lists a directory. Returns an empty list if it does not exist.
+fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+    let list = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        list => list.with_context(|| folder.display().to_string())?,
+        list => list.with_context(|| dir.display().to_string())?,
     };
     list.map(|entry| Ok(entry?.path())).collect()
 }
 
-/// A folder that an agent has made begins with its log. Links are never followed.
+/// Returns whether an agent created this directory, which its log shows. Symbolic links are never followed.
 fn is_ours(dir: &Path) -> bool {
-    let is_folder = fs::symlink_metadata(dir).is_ok_and(|found| found.is_dir());
-    is_folder && dir.join(LOG).exists()
+    let is_dir = fs::symlink_metadata(dir).is_ok_and(|found| found.is_dir());
+    is_dir && dir.join(LOG).exists()
 }
 
 fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<()> {
-    let left = Agent::of(dir).map(|agent| agent.leave(dir)).transpose()?;
+    let left = Agent::connect(dir)
+        .map(|agent| agent.leave(dir))
+        .transpose()?;
     match left {
         Some(true) => healed.agents.push(name.to_owned()),
         None if !is_starting(base, dir, name) => {}
@@ -194,9 +197,9 @@ fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<
             return Ok(());
         }
     }
-    healed.ended.extend(journal::end_left(dir)?);
+    healed.ended.extend(journal::kill_remaining(dir)?);
     clock::set(dir, 0)?;
-    // An agent that was told to leave has removed it itself.
+    // An agent that shut down on request has already removed it.
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(error).with_context(|| dir.display().to_string())
@@ -208,22 +211,23 @@ fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<
     }
 }
 
-/// Undoes what earlier agents have left, if they were killed: servers, rules, clocks. While the lock is
-/// held, so that none of them lives.
+/// Cleans up the servers, firewall rules and clock changes of agents that were killed. The caller must hold the host
+/// lock, which guarantees that none of them is running.
 pub fn undo(base: &Path) -> Result<()> {
     for dir in entries(&base.join("runs"))? {
         let socket = daemon::socket(&dir);
         clock::set(&dir, 0)?;
         if fs::exists(&socket)? {
-            journal::end_left(&dir)?;
+            journal::kill_remaining(&dir)?;
             fs::remove_file(&socket)?;
         }
     }
-    no_rules().map(drop)
+    remove_rules().map(drop)
 }
 
-/// Removes what slows and cuts links. Whether there were rules of ours; none are removed that an agent holds.
-fn no_rules() -> Result<bool> {
+/// Removes the firewall rules and traffic shaping, and returns whether there were rules. Fails if a running agent owns
+/// them.
+fn remove_rules() -> Result<bool> {
     if !nix::unistd::geteuid().is_root() {
         return Ok(false);
     }
@@ -232,22 +236,22 @@ fn no_rules() -> Result<bool> {
     let listed = tools::run("nft", &["list", "table", table[0], table[1]], "");
     let removed = match listed {
         Err(testbed::Error::Unsupported(_)) => Ok(false),
-        // Whatever the listing said: it may have failed for another reason than that there is none.
-        listed => tools::run("nft", &["-f", "-"], &rules::no_table()).map(|_| listed.is_ok()),
+        // Delete the table even if the listing failed, since a missing table is not the only possible cause.
+        listed => tools::run("nft", &["-f", "-"], &rules::delete_table()).map(|_| listed.is_ok()),
     };
     shapes::heal()?;
     Ok(removed?)
 }
 
-/// A conversation with the agent of a folder.
+/// A connection to the agent of a run directory.
 struct Agent {
     lines: BufReader<UnixStream>,
 }
 
 impl Agent {
-    fn of(dir: &Path) -> Option<Self> {
+    fn connect(dir: &Path) -> Option<Self> {
         let stream = UnixStream::connect(daemon::socket(dir)).ok()?;
-        stream.set_read_timeout(Some(LEAVE_LIMIT)).ok()?;
+        stream.set_read_timeout(Some(SHUTDOWN_TIMEOUT)).ok()?;
         Some(Self {
             lines: BufReader::new(stream),
         })
@@ -259,45 +263,47 @@ impl Agent {
         self.lines.get_mut().write_all(&line)?;
         let mut line = String::new();
         self.lines.read_line(&mut line)?;
-        let reply: Reply = serde_json::from_str(&line).context("the agent's answer")?;
+        let reply: Reply =
+            serde_json::from_str(&line).context("cannot parse the agent's response")?;
         reply
             .answer
-            .map_err(|refusal| anyhow!("the agent refuses: {refusal:?}"))
+            .map_err(|refusal| anyhow!("the agent refused the request: {refusal:?}"))
     }
 
-    /// Waits until it is gone; false if a controller has it. One that does not leave is ended.
+    /// Shuts the agent down and waits for it to exit, killing it if necessary. Returns false if a controller is
+    /// connected to it.
     fn leave(mut self, dir: &Path) -> Result<bool> {
         let pid = getsockopt(self.lines.get_ref(), PeerCredentials)?.pid();
-        let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has ended")?;
-        let agrees = match self.ask(Ask::Controllers) {
+        let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has exited")?;
+        let accepted = match self.ask(Ask::Controllers) {
             Ok(AgentAnswer::Number(1..)) => return Ok(false),
             Ok(_) => self.ask(Ask::Leave).is_ok(),
-            // It says nothing any more, or nothing that can be understood.
+            // It does not respond, or its response is malformed.
             Err(_) => false,
         };
         let is_gone = || UnixStream::connect(daemon::socket(dir)).is_err();
-        if !(agrees && process::within(LEAVE_LIMIT, LOOK, is_gone)) {
+        if !(accepted && process::within(SHUTDOWN_TIMEOUT, POLL_INTERVAL, is_gone)) {
             process::end_foreign(&agent, Duration::ZERO)
-                .with_context(|| format!("the agent, process {pid}"))?;
+                .with_context(|| format!("cannot kill the agent (pid {pid})"))?;
         }
         Ok(true)
     }
 }
 
-/// Whether the run has the host though no agent of it can be spoken to yet. An agent was killed, and its watcher undoes what
-/// it did, if the host becomes free soon.
+/// Returns whether the run holds the host lock although its agent was not reachable. If the lock is released soon, the
+/// holder was the watcher cleaning up after a killed agent.
 fn is_starting(base: &Path, dir: &Path, run: &str) -> bool {
-    let end = Instant::now() + HOLD_LIMIT;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     while holder(base).as_deref() == Some(run) {
-        if Agent::of(dir).is_some() || Instant::now() >= end {
+        if Agent::connect(dir).is_some() || Instant::now() >= deadline {
             return true;
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     false
 }
 
-/// The run that has the lock, if one has it.
+/// Returns the run that holds the host lock, if any.
 fn holder(base: &Path) -> Option<String> {
     let path = base.join("lock");
     let file = File::open(&path).ok()?;

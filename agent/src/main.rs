@@ -1,9 +1,9 @@
-//! What shakedown runs on the hosts of a test: it starts and signals servers, cuts and slows links, and undoes it all
-//! when it is told to, or when no controller comes back.
+//! The agent that shakedown runs on the hosts of a test. It starts and signals servers, blocks and degrades links, and
+//! undoes all of that on request or when the controller does not reconnect.
 //!
-//! [`daemon`] is the agent in the background, [`attach`] the end of a controller's connection, [`host`] what can be
-//! asked for. Links are cut by [`rules`] and slowed by [`shapes`], clocks set wrong by [`clock`]. [`watch`] waits for the
-//! agent's end, and [`leftovers`] undoes what a killed one left.
+//! [`daemon`] is the background process, [`attach`] connects a controller to it, and [`host`] executes the requests.
+//! [`rules`] blocks links, [`shapes`] degrades them, and [`clock`] skews the clock. [`watch`] waits for the daemon to
+//! exit, and [`leftovers`] cleans up after one that was killed.
 
 mod attach;
 mod clock;
@@ -19,7 +19,7 @@ mod watch;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
-use daemon::Left;
+use daemon::ExitReason;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -29,7 +29,7 @@ use std::time::Duration;
 #[command(
     name = "shakedown-agent",
     version,
-    about = "Does on a host what shakedown asks for"
+    about = "Executes shakedown's requests on a remote host"
 )]
 struct Cli {
     #[command(subcommand)]
@@ -38,36 +38,36 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Pass requests from standard input to the agent of a run, started if there is none; answers to standard output
+    /// Connect standard input and output to the agent of a run, starting it if necessary
     Attach {
         #[command(flatten)]
         place: RunArgs,
-        /// Start none
+        /// Fail instead of starting an agent
         #[arg(long)]
         only_if_there: bool,
     },
-    /// Be the agent of a run
+    /// Run the agent daemon for a run
     #[command(hide = true)]
     Serve(RunArgs),
-    /// Wait for the end of the agent of a run, and undo what it leaves
+    /// Wait for the agent of a run to exit, then clean up after it
     #[command(hide = true)]
     Watch(RunArgs),
-    /// Make a folder of the packed files on standard input
+    /// Unpack the files on standard input into a directory
     #[command(hide = true)]
     Receive { folder: PathBuf },
-    /// Become a program in an image
+    /// Execute a program inside a container image
     #[command(name = testbed::container::COMMAND, hide = true)]
     InContainer {
         container: String,
         #[arg(last = true)]
         command: Vec<String>,
     },
-    /// Undo all that runs left on this host, also those that still go on
+    /// Clean up after all runs on this host that have no connected controller
     Heal {
-        /// Folder that is shakedown's
+        /// Base directory of shakedown on this host
         #[arg(long, value_name = "DIR")]
         base: PathBuf,
-        /// Leave the programs that were brought
+        /// Keep the uploaded programs
         #[arg(long)]
         keep_programs: bool,
     },
@@ -75,22 +75,23 @@ enum Command {
 
 #[derive(Args)]
 pub struct RunArgs {
-    /// Folder that is shakedown's
+    /// Base directory of shakedown on this host
     #[arg(long, value_name = "DIR")]
     base: PathBuf,
     /// Name of the run
     #[arg(long)]
     run: String,
-    /// Everything is undone when no controller has been connected for so long
+    /// Clean up and exit when no controller has been connected for this long
     #[arg(long, default_value = "45s")]
     patience: humantime::Duration,
-    /// Leave the programs that were brought, for the next run
+    /// Keep the uploaded programs for the next run
     #[arg(long)]
     keep_programs: bool,
 }
 
 impl RunArgs {
-    /// Another process of this program for the same run. Signals to this one's terminal and group are not for it.
+    /// Returns a command that runs a subcommand of this program for the same run. It gets its own process group, so
+    /// that signals to this terminal and group do not reach it.
     fn command(&self, name: &str) -> Result<std::process::Command> {
         let mut command = std::process::Command::new(std::env::current_exe()?);
         command.args([name, "--base"]).arg(&self.base);
@@ -105,7 +106,7 @@ fn main() -> ExitCode {
     match run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // In one line, without a backtrace: the end of it is what the controller tells.
+            // Print one line without a backtrace, because the controller reports only the end of the output.
             eprintln!("{error:#}");
             ExitCode::FAILURE
         }
@@ -130,26 +131,26 @@ fn run() -> Result<()> {
             if let Err(error) = &ended {
                 eprintln!("{error:#}");
             }
-            // A read of standard input that still waits would hold up the end of the runtime.
+            // A pending read of standard input would block the shutdown of the runtime.
             std::process::exit(i32::from(ended.is_err()))
         }
-        Command::Serve(place) => {
+        Command::Serve(args) => {
             tracing_subscriber::fmt().with_ansi(false).init();
-            let _held = leftovers::hold(&place.base, &place.run)?;
-            let dir = leftovers::run_folder(&place.base, &place.run)?;
-            let patience: Duration = place.patience.into();
+            let _held = leftovers::hold(&args.base, &args.run)?;
+            let dir = leftovers::run_dir(&args.base, &args.run)?;
+            let idle_timeout: Duration = args.patience.into();
             let served = || -> Result<()> {
-                leftovers::undo(&place.base)?;
-                leftovers::remove_others(&place.base, &dir)?;
-                let watcher = watch::Watcher::start(&place)?;
-                let left = runtime()?.block_on(daemon::serve(&dir, patience))?;
-                match left {
-                    Left::Told | Left::Alone => {
-                        leftovers::remove(&place.base, &dir, place.keep_programs)?;
+                leftovers::undo(&args.base)?;
+                leftovers::remove_others(&args.base, &dir)?;
+                let watcher = watch::Watcher::start(&args)?;
+                let reason = runtime()?.block_on(daemon::serve(&dir, idle_timeout))?;
+                match reason {
+                    ExitReason::Requested | ExitReason::IdleTimeout => {
+                        leftovers::remove(&args.base, &dir, args.keep_programs)?;
                         watcher.dismiss()
                     }
-                    // The run may go on with another agent; if it does not, the watcher removes its folder.
-                    Left::Terminated => Ok(()),
+                    // The run may continue with another agent. Otherwise the watcher removes its directory.
+                    ExitReason::Terminated => Ok(()),
                 }
             };
             served().with_context(|| dir.display().to_string())
@@ -159,7 +160,7 @@ fn run() -> Result<()> {
         Command::InContainer { container, command } => {
             std::process::exit(testbed::container::run(&container, &command).into())
         }
-        Command::Watch(place) => watch::watch(&place),
+        Command::Watch(args) => watch::watch(&args),
         Command::Heal {
             base,
             keep_programs,

@@ -1,8 +1,9 @@
-//! Links cut by nftables, in a table of our own: foreign rules stay as they are, and are asked as well.
+//! Blocks links with nftables. The rules live in a table of their own, so the host's other rules are unchanged and
+//! still apply.
 //!
-//! What a peer sends is dropped where it would come in, so that one direction of a link can be cut alone. What goes
-//! to an end without an agent is dropped where it would go out. Both count what passed and what did not: the proof
-//! that a cut took effect. The ports that the controller's own connection uses are left alone.
+//! Packets from a peer are dropped on input, so that each direction of a link can be blocked separately. Packets to a
+//! peer that has no agent are dropped on output. Both chains count passed and dropped packets, which proves that a
+//! partition took effect. The ports of the controller's own connection are exempt.
 
 use serde::Deserialize;
 use std::collections::BTreeMap;
@@ -13,76 +14,80 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 use testbed::{Error, LinkCounters, NodeId};
 
-/// The one table that is ours.
+/// The only table that the agent modifies.
 pub const TABLE: &str = "inet shakedown";
 
-/// Before connection tracking and whatever else looks at packets.
+/// Chain priority that comes before connection tracking and other packet filters.
 const PRIORITY: i32 = -310;
 
-/// Held by whoever has rules in this network: the table has one owner, whatever folders agents have.
+/// Ownership of the table in this network namespace. It also excludes agents with other base directories.
 pub struct Lock(#[expect(dead_code, reason = "it is held, not used")] UnixListener);
 
-/// Takes the lock, which ends with its holder. An error if another has it.
+/// Takes the lock, which is released when its holder exits. Fails if another process holds it.
 pub fn hold() -> Result<Lock, Error> {
     let name = SocketAddr::from_abstract_name(LOCK_NAME);
     let held = name.and_then(|name| UnixListener::bind_addr(&name));
     held.map(Lock).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => Error::Failed(
-            "another run has rules on this host, from another folder of shakedown's: end it first"
+            "another run, with a different base directory, has firewall rules on this host: stop it first"
                 .into(),
         ),
-        _ => Error::Failed(format!("the lock of the rules: {error}")),
+        _ => Error::Failed(format!("cannot lock the firewall rules: {error}")),
     })
 }
 
-/// Of an abstract socket: there is one of a name in a network, as there is one table.
+/// Name of an abstract socket. Like the table, it is unique within a network namespace.
 const LOCK_NAME: &[u8] = b"shakedown-rules";
 
-/// Which way packets go, as seen from the machine with the rules.
+/// The direction of packets, as seen from this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum Direction {
     In,
     Out,
 }
 
-impl Way {
+impl Direction {
     fn name(self) -> &'static str {
         match self {
-            Way::In => "in",
-            Way::Out => "out",
+            Direction::In => "in",
+            Direction::Out => "out",
         }
     }
 }
 
-/// Replaces the table by one in which everything passes. Peers are numbered by their order, since their names may be
-/// none that nftables takes.
-pub fn table(peers: &BTreeMap<NodeId, IpAddr>, spared: &[u16]) -> String {
+/// Returns a script that replaces the table with one that passes all packets. Peers are identified by index, since
+/// their names may not be valid in nftables.
+pub fn table(peers: &BTreeMap<NodeId, IpAddr>, exempt_ports: &[u16]) -> String {
     let mut text = format!("table {TABLE}\ndelete table {TABLE}\ntable {TABLE} {{\n");
-    for way in [Way::In, Way::Out] {
+    for direction in [Direction::In, Direction::Out] {
         for (family, kind) in [("4", "ipv4_addr"), ("6", "ipv6_addr")] {
-            let _ = writeln!(text, "  set cut_{}{family} {{ type {kind}; }}", way.name());
+            let _ = writeln!(
+                text,
+                "  set cut_{}{family} {{ type {kind}; }}",
+                direction.name()
+            );
         }
         for (number, _) in peers.iter().enumerate() {
             for what in ["cut", "passed"] {
-                let _ = writeln!(text, "  counter {what}_{}_{number} {{ }}", way.name());
+                let _ = writeln!(text, "  counter {what}_{}_{number} {{ }}", direction.name());
             }
         }
     }
-    for way in [Way::In, Way::Out] {
-        let (hook, side) = match way {
-            Way::In => ("input", "saddr"),
-            Way::Out => ("output", "daddr"),
+    for direction in [Direction::In, Direction::Out] {
+        let (hook, side) = match direction {
+            Direction::In => ("input", "saddr"),
+            Direction::Out => ("output", "daddr"),
         };
-        let name = way.name();
+        let name = direction.name();
         let _ = writeln!(
             text,
             "  chain way_{name} {{\n    type filter hook {hook} priority {PRIORITY}; policy accept;"
         );
-        // The controller may run here as well, and have its connections to the others.
-        for spared in spared {
+        // The controller may also run on this host, so the ports are exempt in both directions.
+        for port in exempt_ports {
             let _ = writeln!(
                 text,
-                "    tcp dport {spared} return\n    tcp sport {spared} return"
+                "    tcp dport {port} return\n    tcp sport {port} return"
             );
         }
         for (number, address) in peers.values().enumerate() {
@@ -99,35 +104,36 @@ pub fn table(peers: &BTreeMap<NodeId, IpAddr>, spared: &[u16]) -> String {
     text
 }
 
-/// Takes the table away, if it is there.
-pub fn no_table() -> String {
+/// Returns a script that deletes the table if it exists.
+pub fn delete_table() -> String {
     format!("table {TABLE}\ndelete table {TABLE}\n")
 }
 
-pub fn cut(way: Way, address: &IpAddr) -> String {
-    element("add", way, address)
+pub fn cut(direction: Direction, address: &IpAddr) -> String {
+    element("add", direction, address)
 }
 
-/// As with all elements that are not there, an error if it is not cut: adding it first makes it none.
-pub fn mend(way: Way, address: &IpAddr) -> String {
-    element("add", way, address) + &element("delete", way, address)
+/// Returns a script that unblocks an address. It adds the element first, because deleting a missing element is an
+/// error.
+pub fn unblock(direction: Direction, address: &IpAddr) -> String {
+    element("add", direction, address) + &element("delete", direction, address)
 }
 
-pub fn mend_all() -> String {
+pub fn unblock_all() -> String {
     let mut text = String::new();
-    for way in [Way::In, Way::Out] {
+    for direction in [Direction::In, Direction::Out] {
         for family in ["4", "6"] {
-            let _ = writeln!(text, "flush set {TABLE} cut_{}{family}", way.name());
+            let _ = writeln!(text, "flush set {TABLE} cut_{}{family}", direction.name());
         }
     }
     text
 }
 
-fn element(verb: &str, way: Way, address: &IpAddr) -> String {
+fn element(verb: &str, direction: Direction, address: &IpAddr) -> String {
     let (_, family) = family(address);
     format!(
         "{verb} element {TABLE} cut_{}{family} {{ {address} }}\n",
-        way.name()
+        direction.name()
     )
 }
 
@@ -138,15 +144,18 @@ fn family(address: &IpAddr) -> (&'static str, &'static str) {
     }
 }
 
-/// What passed and what was dropped, by peer: of what came in, and of what went out.
+/// Counts of passed and dropped packets by peer, for incoming and outgoing traffic.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Counted {
+pub struct PacketCounts {
     pub from: BTreeMap<NodeId, LinkCounters>,
     pub to: BTreeMap<NodeId, LinkCounters>,
 }
 
-/// Reads the answer to `nft -j list counters table inet shakedown`.
-pub fn counted(json: &str, peers: &BTreeMap<NodeId, IpAddr>) -> Result<Counted, serde_json::Error> {
+/// Parses the output of `nft -j list counters table inet shakedown`.
+pub fn parse_counters(
+    json: &str,
+    peers: &BTreeMap<NodeId, IpAddr>,
+) -> Result<PacketCounts, serde_json::Error> {
     #[derive(Deserialize)]
     struct Listing {
         nftables: Vec<Item>,
@@ -167,26 +176,26 @@ pub fn counted(json: &str, peers: &BTreeMap<NodeId, IpAddr>) -> Result<Counted, 
         .filter_map(|item| item.counter)
         .map(|counter| (counter.name, counter.packets))
         .collect();
-    let of = |what: &str, way: Way, number: usize| {
-        let name = format!("{what}_{}_{number}", way.name());
+    let counter_value = |what: &str, direction: Direction, number: usize| {
+        let name = format!("{what}_{}_{number}", direction.name());
         packets.get(&name).copied().unwrap_or_default()
     };
-    let all = |way: Way| {
+    let all = |direction: Direction| {
         let peers = peers.keys().enumerate();
         peers
             .map(|(number, peer)| {
                 let counters = LinkCounters {
-                    passed: of("passed", way, number),
-                    cut: of("cut", way, number),
+                    passed: counter_value("passed", direction, number),
+                    cut: counter_value("cut", direction, number),
                     ..LinkCounters::default()
                 };
                 (peer.clone(), counters)
             })
             .collect()
     };
-    Ok(Counted {
-        from: all(Way::In),
-        to: all(Way::Out),
+    Ok(PacketCounts {
+        from: all(Direction::In),
+        to: all(Direction::Out),
     })
 }
 
@@ -202,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_replaced_whole_and_spares_the_way_in() {
+    fn the_table_is_replaced_and_exempts_the_controller_port() {
         let text = table(&peers(), &[22]);
         assert!(text.starts_with("table inet shakedown\ndelete table inet shakedown\n"));
         assert!(
@@ -215,23 +224,23 @@ mod tests {
     }
 
     #[test]
-    fn mending_what_is_not_cut_is_no_error() {
+    fn unblocking_an_open_link_is_not_an_error() {
         let address = "10.0.0.254".parse().unwrap();
         assert_eq!(
-            mend(Way::In, &address),
+            unblock(Direction::In, &address),
             "add element inet shakedown cut_in4 { 10.0.0.254 }\n\
              delete element inet shakedown cut_in4 { 10.0.0.254 }\n"
         );
     }
 
     #[test]
-    fn counters_belong_to_the_peers_in_their_order() {
+    fn counters_are_matched_to_peers_by_index() {
         let json = r#"{"nftables": [{"metainfo": {"version": "1.0.6"}},
             {"counter": {"family": "inet", "name": "cut_in_1", "table": "shakedown", "handle": 3, "packets": 5, "bytes": 9}},
             {"counter": {"family": "inet", "name": "passed_out_0", "table": "shakedown", "handle": 4, "packets": 8, "bytes": 9}}]}"#;
-        let counted = counted(json, &peers()).unwrap();
-        assert_eq!(counted.from[&NodeId::new("n2")].cut, 5);
-        assert_eq!(counted.to[&NodeId::controller()].passed, 8);
-        assert_eq!(counted.to[&NodeId::new("n2")], LinkCounters::default());
+        let counts = parse_counters(json, &peers()).unwrap();
+        assert_eq!(counts.from[&NodeId::new("n2")].cut, 5);
+        assert_eq!(counts.to[&NodeId::controller()].passed, 8);
+        assert_eq!(counts.to[&NodeId::new("n2")], LinkCounters::default());
     }
 }

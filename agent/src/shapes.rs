@@ -1,8 +1,8 @@
-//! Links slowed and made lossy by `tc` with netem, for what goes out to single peers.
+//! Adds delay, loss and duplication to the outgoing traffic for individual peers, using `tc` with netem.
 //!
-//! Each interface that is needed gets a queueing discipline of ours, known by its handle, with one band for all peers of
-//! one quality: newer kernels refuse a netem that duplicates beside any other. All else passes as by the kernel's default.
-//! An interface that has a discipline of somebody else's is left alone.
+//! Each affected interface gets a queueing discipline (qdisc) that is recognized by its handle. Peers with the same
+//! link quality share one band, because newer kernels reject a duplicating netem next to any other netem. All other
+//! traffic passes as it does by default. An interface that already has a custom qdisc is left alone.
 
 use crate::tools;
 use parking_lot::Mutex;
@@ -12,36 +12,36 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 use testbed::{Error, LinkQuality, NodeId, Result};
 
-/// Of the discipline that is ours.
+/// Handle of the agent's qdisc.
 const HANDLE: &str = "5d0:";
-/// A priority discipline has so many bands at the most; the first is for everything else.
-const BANDS: usize = 16;
-/// Packets that may wait in a link: at 1,000 a second for as long as a link may be slow.
-const QUEUE: u32 = 10_000;
-/// The filters of peers have priorities from here on, behind those of spared ports.
+/// Maximum number of bands of a `prio` qdisc. The first band carries the unshaped traffic.
+const MAX_BANDS: usize = 16;
+/// Maximum number of packets queued on a link: enough for 1,000 per second at the longest delay.
+const MAX_QUEUED_PACKETS: u32 = 10_000;
+/// First priority of the peers' filters. They come after the filters for exempt ports.
 const PEER_FILTERS: usize = 1_000;
 
-/// The peers whose links are shaped on one interface, by their numbers, each with its band and quality.
+/// The band and link quality of each shaped peer on one interface, by peer index.
 #[derive(Default)]
 struct Bands(BTreeMap<usize, (usize, LinkQuality)>);
 
-pub struct Shapes {
+pub struct Shaper {
     peers: BTreeMap<NodeId, IpAddr>,
-    spared: Vec<u16>,
-    /// By interface. Held throughout a change.
+    exempt_ports: Vec<u16>,
+    /// The bands by interface name. The lock is held for the duration of a change.
     bands: Mutex<BTreeMap<String, Bands>>,
 }
 
-impl Shapes {
-    pub fn new(peers: BTreeMap<NodeId, IpAddr>, spared: Vec<u16>) -> Self {
+impl Shaper {
+    pub fn new(peers: BTreeMap<NodeId, IpAddr>, exempt_ports: Vec<u16>) -> Self {
         Self {
             peers,
-            spared,
+            exempt_ports,
             bands: Mutex::default(),
         }
     }
 
-    /// How well what goes out to this peer travels from now on.
+    /// Sets the quality of the outgoing link to `peer`.
     pub fn set(&self, peer: &NodeId, quality: LinkQuality) -> Result<()> {
         let number = self.peers.keys().position(|known| known == peer);
         let (number, address) = number
@@ -52,7 +52,7 @@ impl Shapes {
         let bands = all.entry(interface.clone()).or_default();
         let root = root(&disciplines(&interface)?);
         if root != Root::Ours {
-            // It was healed meanwhile.
+            // The qdisc has been removed since the last change.
             bands.0.clear();
         }
         if let Some(script) = bands.leave(&interface, number) {
@@ -63,7 +63,7 @@ impl Shapes {
         }
         if let Root::Foreign(kind) = root {
             return Err(Error::Unsupported(format!(
-                "the interface {interface} has a queueing discipline of its own ({kind}), which is left alone"
+                "the interface {interface} already has a queueing discipline ({kind}), which shakedown does not replace"
             )));
         }
         if root != Root::Ours {
@@ -74,31 +74,31 @@ impl Shapes {
             }
         }
         batch(&bands.join(&interface, number, address, quality)?).inspect_err(|_| {
-            // What is not there needs no removal.
+            // Roll back line by line, ignoring errors for the parts that were never created.
             for line in bands.leave(&interface, number).unwrap_or_default().lines() {
                 let _ = batch(line);
             }
         })
     }
 
-    /// What puts our discipline on an interface.
+    /// Returns a script that installs the agent's qdisc on an interface.
     fn discipline(&self, interface: &str) -> String {
         let mut script = format!(
-            "qdisc replace dev {interface} root handle {HANDLE} prio bands {BANDS} priomap{}\n",
+            "qdisc replace dev {interface} root handle {HANDLE} prio bands {MAX_BANDS} priomap{}\n",
             " 0".repeat(16)
         );
         let mut priority = 0;
         let mut filter = |protocol: &str, rest: String| {
-            // Filters of one priority are of one protocol.
+            // All filters with one priority must have the same protocol.
             priority += 1;
             let _ = writeln!(
                 script,
                 "filter add dev {interface} parent {HANDLE} protocol {protocol} prio {priority} u32 {rest}"
             );
         };
-        // The controller's own connection goes first, into the band of everything else: as a host's own, and as the
-        // controller's, which may run here as well.
-        for port in &self.spared {
+        // The first filters send the controller's connection to the unshaped band. They match both source and
+        // destination ports, because the controller may also run on this host.
+        for port in &self.exempt_ports {
             for (protocol, field) in [("ip", "ip"), ("ipv6", "ip6")] {
                 for end in ["sport", "dport"] {
                     let tcp = format!("match {field} protocol 6 0xff");
@@ -112,7 +112,8 @@ impl Shapes {
 }
 
 impl Bands {
-    /// What takes a peer out of its band, if it is in one. The last one takes the netem along.
+    /// Returns a script that removes a peer from its band, if it has one. Removing the last peer also removes the
+    /// netem.
     fn leave(&mut self, interface: &str, peer: usize) -> Option<String> {
         let (band, _) = self.0.remove(&peer)?;
         let mut script = format!(
@@ -125,7 +126,7 @@ impl Bands {
         Some(script)
     }
 
-    /// What puts a peer into the band of a quality. The first one brings the netem.
+    /// Returns a script that adds a peer to the band for `quality`. Adding the first peer also creates the netem.
     fn join(
         &mut self,
         interface: &str,
@@ -139,11 +140,11 @@ impl Bands {
             .find(|(_, other)| *other == quality)
             .map(|(band, _)| *band);
         let band = shared
-            .or_else(|| (2..=BANDS).find(|band| self.is_free(*band)))
+            .or_else(|| (2..=MAX_BANDS).find(|band| self.is_free(*band)))
             .ok_or_else(|| {
                 Error::Unsupported(format!(
-                    "the links of one machine can have {} qualities at a time",
-                    BANDS - 1
+                    "the links of one machine can have at most {} different qualities at a time",
+                    MAX_BANDS - 1
                 ))
             })?;
         self.0.insert(peer, (band, quality));
@@ -151,16 +152,16 @@ impl Bands {
             Some(_) => String::new(),
             None => format!(
                 "qdisc replace dev {interface} parent {HANDLE}{band:x} netem {}\n",
-                words(&quality).join(" ")
+                netem_args(&quality).join(" ")
             ),
         };
-        let (protocol, field, whole) = match address {
+        let (protocol, field, prefix_len) = match address {
             IpAddr::V4(_) => ("ip", "ip", 32),
             IpAddr::V6(_) => ("ipv6", "ip6", 128),
         };
         Ok(format!(
             "{netem}filter add dev {interface} parent {HANDLE} protocol {protocol} prio {} u32 \
-             match {field} dst {address}/{whole} flowid {HANDLE}{band:x}\n",
+             match {field} dst {address}/{prefix_len} flowid {HANDLE}{band:x}\n",
             PEER_FILTERS + peer
         ))
     }
@@ -170,27 +171,28 @@ impl Bands {
     }
 }
 
-/// Takes our disciplines off all interfaces. Idempotent.
+/// Removes the agent's qdiscs from all interfaces. Idempotent.
 pub fn heal() -> Result<()> {
     let all: Vec<Discipline> = match tc(&["-j", "qdisc", "show"]) {
         Ok(listed) => parse(&listed)?,
-        // Where there is no tc, none of ours can be.
+        // Without `tc`, the agent cannot have installed any.
         Err(Error::Unsupported(_)) => return Ok(()),
         Err(error) => return Err(error),
     };
     let ours = all.iter().filter(|discipline| discipline.is_ours());
-    // One that stays is no reason to leave the others.
+    // Try all interfaces even if one fails.
     let failed: Vec<String> = ours
         .filter_map(|discipline| tc(&["qdisc", "del", "dev", &discipline.dev, "root"]).err())
         .map(|error| error.to_string())
         .collect();
-    match failed.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Failed(failed.join("; "))),
+    if failed.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::Failed(failed.join("; ")))
     }
 }
 
-/// Why links can't be shaped on this machine; nothing if they can. Tried in a network that vanishes.
+/// Returns why this machine cannot shape links, or `None` if it can. The test uses a temporary network namespace.
 pub fn obstacle() -> Option<String> {
     let attempt = [
         "-n", "tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms",
@@ -207,36 +209,36 @@ fn tc(args: &[&str]) -> Result<String> {
     tools::run("tc", args, "")
 }
 
-/// One process for all lines.
+/// Runs all lines of a script in one `tc` process.
 fn batch(script: &str) -> Result<()> {
     tools::run("tc", &["-batch", "-"], script).map(drop)
 }
 
-/// What netem is told.
-fn words(quality: &LinkQuality) -> Vec<String> {
-    let mut words = vec!["limit".to_owned(), QUEUE.to_string()];
+/// Returns the netem arguments for a link quality.
+fn netem_args(quality: &LinkQuality) -> Vec<String> {
+    let mut netem_args = vec!["limit".to_owned(), MAX_QUEUED_PACKETS.to_string()];
     let us = |time: std::time::Duration| format!("{}us", time.as_micros());
     if !quality.delay.is_zero() || !quality.jitter.is_zero() {
-        // netem draws evenly from the delay less the jitter to the delay more it; ours is added to the delay.
+        // netem draws uniformly from delay ± jitter, whereas `LinkQuality` only adds jitter to the delay.
         let half = quality.jitter / 2;
-        words.extend(["delay".into(), us(quality.delay + half)]);
+        netem_args.extend(["delay".into(), us(quality.delay + half)]);
         if !half.is_zero() {
-            words.push(us(half));
+            netem_args.push(us(half));
         }
     }
     for (name, share) in [("loss", quality.loss), ("duplicate", quality.duplicate)] {
         if share > 0.0 {
-            words.extend([name.to_owned(), format!("{}%", share * 100.0)]);
+            netem_args.extend([name.to_owned(), format!("{}%", share * 100.0)]);
         }
     }
-    words
+    netem_args
 }
 
 #[derive(Debug, Deserialize)]
 struct Discipline {
     kind: String,
     handle: String,
-    /// Not said where one device was asked for.
+    /// Absent if the query named one device.
     #[serde(default)]
     dev: String,
     #[serde(default)]
@@ -256,7 +258,7 @@ enum Root {
     Foreign(String),
 }
 
-/// One that the kernel put there by itself has no handle.
+/// Classifies the root qdisc. The kernel's default has no handle.
 fn root(disciplines: &[Discipline]) -> Root {
     match disciplines.iter().find(|discipline| discipline.root) {
         None => Root::Default,
@@ -275,7 +277,7 @@ fn parse(listed: &str) -> Result<Vec<Discipline>> {
         .map_err(|error| Error::Failed(format!("tc -j qdisc show: {error}")))
 }
 
-/// The interface by which packets to this address leave.
+/// Returns the outgoing interface for packets to `address`.
 fn interface(address: &IpAddr) -> Result<String> {
     #[derive(Deserialize)]
     struct Route {
@@ -304,22 +306,22 @@ mod tests {
             jitter: Duration::from_millis(4),
         };
         assert_eq!(
-            words(&quality).join(" "),
+            netem_args(&quality).join(" "),
             "limit 10000 delay 12000us 2000us loss 1.5%"
         );
-        assert_eq!(words(&LinkQuality::default()).join(" "), "limit 10000");
+        assert_eq!(netem_args(&LinkQuality::default()).join(" "), "limit 10000");
     }
 
     #[test]
-    fn a_discipline_of_somebody_else_is_told_from_ours_and_the_kernel_s() {
-        let of = |text: &str| root(&parse(text).unwrap());
+    fn foreign_own_and_default_qdiscs_are_distinguished() {
+        let classify = |text: &str| root(&parse(text).unwrap());
         let listed = |kind: &str, handle: &str| {
             format!(r#"[{{"kind":"{kind}","handle":"{handle}","root":true,"refcnt":2}}]"#)
         };
-        assert_eq!(of("[]"), Root::Default);
-        assert_eq!(of(&listed("noqueue", "0:")), Root::Default);
-        assert_eq!(of(&listed("prio", "5d0:")), Root::Ours);
-        assert_eq!(of(&listed("htb", "1:")), Root::Foreign("htb".into()));
+        assert_eq!(classify("[]"), Root::Default);
+        assert_eq!(classify(&listed("noqueue", "0:")), Root::Default);
+        assert_eq!(classify(&listed("prio", "5d0:")), Root::Ours);
+        assert_eq!(classify(&listed("htb", "1:")), Root::Foreign("htb".into()));
     }
 
     #[test]

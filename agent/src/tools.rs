@@ -1,4 +1,4 @@
-//! Programs of the host that the agent calls: `nft`, `tc`, `ip`, `unshare`.
+//! Runs the host's external programs: `nft`, `tc`, `ip` and `unshare`.
 
 use std::io::{ErrorKind, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -7,27 +7,27 @@ use std::time::{Duration, Instant};
 use testbed::remote::protocol::TOOL;
 use testbed::{Error, Result};
 
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Runs a program with this text as its input and returns what it prints. An error has what it said. Blocks.
+/// Runs a program with `input` on its standard input, and returns its standard output. An error includes its standard
+/// error. Blocks.
 pub fn run(program: &str, args: &[&str], input: &str) -> Result<String> {
-    Waiting::start(program, args)?.finish(input)
+    PendingCommand::start(program, args)?.finish(input)
 }
 
-/// A program that has started and waits for its input, without which it does nothing: should its starter end, it ends
-/// too.
-pub struct Waiting {
-    /// As one would type it.
+/// A started program that is waiting for its input. It does nothing without input, and exits if its parent does.
+pub struct PendingCommand {
+    /// The command line, for error messages.
     command: String,
     child: Child,
 }
 
-impl Waiting {
+impl PendingCommand {
     pub fn start(program: &str, args: &[&str]) -> Result<Self> {
         let command = format!("{program} {}", args.join(" "));
         let started = Command::new(program)
             .args(args)
-            // Where root's tools are: a login that is none may lack it.
+            // The `PATH` of a non-login shell may lack the system directories.
             .env(
                 "PATH",
                 "/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin",
@@ -44,42 +44,43 @@ impl Waiting {
         Ok(Self { command, child })
     }
 
-    /// Gives it its input and waits for its end, as [`run`] does.
+    /// Sends the input and waits for the program to exit, like [`run`].
     pub fn finish(mut self, input: &str) -> Result<String> {
         let command = std::mem::take(&mut self.command);
         let failed = |what: &str| failed(&command, what);
-        // Both are read while it runs: a pipe that is full would stop it.
-        let printed = reader(self.child.stdout.take());
-        let said = reader(self.child.stderr.take());
+        // Read both pipes concurrently, because a full pipe would block the program.
+        let stdout_reader = reader(self.child.stdout.take());
+        let stderr_reader = reader(self.child.stderr.take());
         if let Some(mut stdin) = self.child.stdin.take() {
             match stdin.write_all(input.as_bytes()) {
-                // It ended before it read all; what it says tells why.
+                // It exited before reading all input. Its standard error explains why.
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
                 written => written.map_err(|error| failed(&error.to_string()))?,
             }
         }
-        let end = Instant::now() + TOOL;
+        let deadline = Instant::now() + TOOL;
         let status = loop {
-            let ended = self.child.try_wait();
-            match ended.map_err(|error| failed(&error.to_string()))? {
+            let exited = self.child.try_wait();
+            match exited.map_err(|error| failed(&error.to_string()))? {
                 Some(status) => break status,
-                None if Instant::now() >= end => {
-                    return Err(failed(&format!("no end after {TOOL:?}")));
+                None if Instant::now() >= deadline => {
+                    return Err(failed(&format!("timed out after {TOOL:?}")));
                 }
-                None => std::thread::sleep(LOOK),
+                None => std::thread::sleep(POLL_INTERVAL),
             }
         };
         let text = |reader: JoinHandle<String>| reader.join().unwrap_or_default();
-        match status.success() {
-            true => Ok(text(printed)),
-            false => Err(failed(text(said).trim())),
+        if status.success() {
+            Ok(text(stdout_reader))
+        } else {
+            Err(failed(text(stderr_reader).trim()))
         }
     }
 }
 
-impl Drop for Waiting {
+impl Drop for PendingCommand {
     fn drop(&mut self) {
-        // One that has ended was reaped, and is not signalled.
+        // A child that has already been reaped is not signalled.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -93,7 +94,7 @@ fn reader(pipe: Option<impl Read + Send + 'static>) -> JoinHandle<String> {
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
         if let Some(mut pipe) = pipe {
-            // What could be read is worth having.
+            // Keep partial output after a read error.
             let _ = pipe.read_to_end(&mut bytes);
         }
         String::from_utf8_lossy(&bytes).into_owned()
@@ -105,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_program_says_is_told() {
+    fn output_and_errors_of_a_program_are_returned() {
         assert_eq!(run("cat", &[], "abc").unwrap(), "abc");
         let long = "x".repeat(1 << 20);
         assert_eq!(run("cat", &[], "").unwrap(), "");

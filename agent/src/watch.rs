@@ -1,6 +1,6 @@
-//! A second process that waits for the agent's end, and undoes what it did if it was killed.
+//! A watchdog process that waits for the agent to exit, and cleans up if it was killed.
 //!
-//! The two hold the ends of a pipe: the kernel closes the agent's, whatever ends it.
+//! The two processes share a pipe. The kernel closes the agent's end however the agent exits.
 
 use crate::{RunArgs, leftovers};
 use anyhow::{Context, Result};
@@ -8,13 +8,13 @@ use std::io::{Read, Write};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-/// How often the folder is looked for that `heal` may remove.
-const LOOK: Duration = Duration::from_secs(1);
+/// Interval between checks for the run directory, which `heal` may remove.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What the agent says when it has undone everything by itself.
+/// The message that the agent sends when it has cleaned up by itself.
 const DONE: &str = "done";
 
-/// The agent's side.
+/// The agent's handle to the watcher process.
 pub struct Watcher(Child);
 
 impl Watcher {
@@ -23,7 +23,7 @@ impl Watcher {
         Ok(Self(watcher.context("start the watcher")?))
     }
 
-    /// There is nothing left to undo.
+    /// Notifies the watcher that no cleanup is needed, and waits for it to exit.
     pub fn dismiss(mut self) -> Result<()> {
         if let Some(mut pipe) = self.0.stdin.take() {
             pipe.write_all(DONE.as_bytes())?;
@@ -33,33 +33,34 @@ impl Watcher {
     }
 }
 
-/// Be the watcher: returns when there is nothing left to watch or undo.
+/// Runs the watcher. Returns when the agent has exited and cleanup is complete.
 pub fn watch(args: &RunArgs) -> Result<()> {
-    let mut said = String::new();
-    std::io::stdin().read_to_string(&mut said)?;
-    if said == DONE {
+    let mut message = String::new();
+    std::io::stdin().read_to_string(&mut message)?;
+    if message == DONE {
         return Ok(());
     }
-    // Another agent that has the host by now has done the same at its start.
+    // If another agent holds the host lock by now, it did the same cleanup at startup.
     let Ok(mut held) = leftovers::hold(&args.base, &args.run) else {
         return Ok(());
     };
     leftovers::undo(&args.base)?;
-    let dir = leftovers::run_folder(&args.base, &args.run)?;
+    let dir = leftovers::run_dir(&args.base, &args.run)?;
     if dir.exists() {
         drop(held);
-        // The controller may go on with another agent, which needs the data of its servers.
-        testbed::process::within(args.patience.into(), LOOK, || !dir.exists());
+        // The controller may continue with another agent, which needs the servers' data.
+        testbed::process::within(args.patience.into(), POLL_INTERVAL, || !dir.exists());
         held = match leftovers::hold(&args.base, &args.run) {
             Ok(held) => held,
-            // Another agent has the host, or nothing is left of the base.
+            // Another agent holds the lock, or the base directory is gone.
             Err(_) => return Ok(()),
         };
     }
-    match dir.exists() {
-        true => leftovers::remove(&args.base, &dir, args.keep_programs)?,
-        // `heal` was faster, but for the lock, which was ours.
-        false => leftovers::remove_empty(&args.base),
+    if dir.exists() {
+        leftovers::remove(&args.base, &dir, args.keep_programs)?
+    } else {
+        // `heal` has removed everything except the lock, which this process held.
+        leftovers::remove_empty(&args.base)
     }
     drop(held);
     Ok(())

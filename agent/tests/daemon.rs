@@ -1,4 +1,4 @@
-//! The agent as a controller meets it: over pipes to `attach`, which are cut and joined again.
+//! Tests the agent as a controller uses it: through pipes to `attach`, with disconnects and reconnects.
 
 #[path = "../../harness/tests/tools/mod.rs"]
 mod tools;
@@ -14,7 +14,7 @@ use testbed::remote::protocol::{
 };
 use testbed::{NodeId, Process, ProcessState, Signal};
 
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Connection {
     attach: Child,
@@ -23,19 +23,19 @@ struct Connection {
     next: u64,
 }
 
-/// A host is for one run at a time, and here all tests have the same.
-fn alone() -> MutexGuard<'static, ()> {
+/// Serializes the tests, because a host serves only one run at a time.
+fn lock_host() -> MutexGuard<'static, ()> {
     static HOST: Mutex<()> = Mutex::new(());
     HOST.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
 impl Connection {
-    fn open(base: &Path, patience: &str) -> Self {
+    fn open(base: &Path, idle_timeout: &str) -> Self {
         let mut attach = Command::new(env!("CARGO_BIN_EXE_shakedown-agent"))
             .arg("attach")
             .arg("--base")
             .arg(base)
-            .args(["--run", "a-run", "--patience", patience])
+            .args(["--run", "a-run", "--patience", idle_timeout])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -69,7 +69,7 @@ impl Connection {
         reply.answer
     }
 
-    /// The agent's own process.
+    /// Returns the daemon's process.
     fn agent(&mut self) -> Process {
         let AgentAnswer::Hello(facts) = self.ask(Ask::Hello { version: VERSION }).unwrap() else {
             panic!("no facts")
@@ -97,7 +97,7 @@ impl Connection {
         }
     }
 
-    /// As a broken line does: nobody says goodbye.
+    /// Drops the connection abruptly, as a network failure does.
     fn cut(mut self) {
         self.attach.kill().unwrap();
         self.attach.wait().unwrap();
@@ -109,9 +109,9 @@ fn gone_within(process: &Process, limit: Duration) -> bool {
 }
 
 fn within(limit: Duration, holds: impl Fn() -> bool) -> bool {
-    let end = Instant::now() + limit;
+    let deadline = Instant::now() + limit;
     while !holds() {
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             return false;
         }
         std::thread::sleep(Duration::from_millis(10));
@@ -120,8 +120,8 @@ fn within(limit: Duration, holds: impl Fn() -> bool) -> bool {
 }
 
 #[test]
-fn servers_outlive_a_connection_and_end_when_they_are_told_to() {
-    let _host = alone();
+fn servers_outlive_a_connection_and_are_killed_on_request() {
+    let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut first = Connection::open(base.path(), "60s");
     let process = first.sleeper(base.path());
@@ -138,17 +138,17 @@ fn servers_outlive_a_connection_and_end_when_they_are_told_to() {
     let stopped = Ask::AwaitState {
         process: process.clone(),
         state: ProcessState::Stopped,
-        limit: LIMIT,
+        limit: TIMEOUT,
     };
     second.ask(stopped).unwrap();
     second.ask(Ask::Leave).unwrap();
-    assert!(gone_within(&process, LIMIT));
+    assert!(gone_within(&process, TIMEOUT));
     let socket = base.path().join("runs/a-run/agent.sock");
     assert!(
-        within(LIMIT, || !socket.exists()),
-        "the agent did not leave"
+        within(TIMEOUT, || !socket.exists()),
+        "the agent did not exit"
     );
-    // A new one begins as if nothing had been.
+    // A new agent starts with no state.
     let mut third = Connection::open(base.path(), "60s");
     let refused = third.ask(signal(Signal::Kill));
     assert!(matches!(refused, Err(Refusal::Gone(_))), "{refused:?}");
@@ -156,25 +156,25 @@ fn servers_outlive_a_connection_and_end_when_they_are_told_to() {
 }
 
 #[test]
-fn an_agent_that_nobody_comes_back_to_undoes_everything() {
-    let _host = alone();
+fn an_agent_cleans_up_when_no_controller_reconnects() {
+    let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "1s");
     let (process, agent) = (connection.sleeper(base.path()), connection.agent());
     connection.cut();
-    assert!(gone_within(&process, LIMIT));
-    assert!(gone_within(&agent, LIMIT));
+    assert!(gone_within(&process, TIMEOUT));
+    assert!(gone_within(&agent, TIMEOUT));
 }
 
 #[test]
-fn a_killed_agent_takes_its_servers_along_and_heal_removes_the_rest() {
-    let _host = alone();
+fn servers_die_with_a_killed_agent_and_heal_removes_the_rest() {
+    let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "60s");
     let process = connection.sleeper(&base.path().join("runs/a-run/n1"));
     let agent = connection.agent();
     testbed::process::end_foreign(&agent, Duration::ZERO).unwrap();
-    assert!(gone_within(&process, LIMIT));
+    assert!(gone_within(&process, TIMEOUT));
     if !nix::unistd::geteuid().is_root() {
         tools::skip_unavailable("`heal` looks for firewall rules, which takes root");
         return;
@@ -190,13 +190,13 @@ fn a_killed_agent_takes_its_servers_along_and_heal_removes_the_rest() {
         healed.status.success() && text.contains("\"removed\":[\"a-run\"]"),
         "{text}"
     );
-    // What watched the agent may just have looked for something to undo.
-    assert!(within(LIMIT, || !base.path().exists()));
+    // The watcher may still be cleaning up.
+    assert!(within(TIMEOUT, || !base.path().exists()));
 }
 
 #[test]
-fn one_run_has_a_host_for_itself() {
-    let _host = alone();
+fn a_host_serves_only_one_run() {
+    let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "60s");
     let other = Command::new(env!("CARGO_BIN_EXE_shakedown-agent"))
@@ -207,15 +207,15 @@ fn one_run_has_a_host_for_itself() {
         .stdin(Stdio::null())
         .output()
         .unwrap();
-    let said = String::from_utf8(other.stderr).unwrap();
+    let stderr = String::from_utf8(other.stderr).unwrap();
     assert!(!other.status.success());
-    assert!(said.contains("run a-run is on this host"), "{said}");
+    assert!(stderr.contains("run a-run is using this host"), "{stderr}");
     connection.ask(Ask::Leave).unwrap();
 }
 
 #[test]
-fn files_are_read_in_pieces_that_fit_into_a_line() {
-    let _host = alone();
+fn files_are_read_in_chunks_that_fit_into_a_line() {
+    let _host = lock_host();
     assert!((READ_MOST as usize).div_ceil(3) * 4 + 100 < LINE_MOST);
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "60s");

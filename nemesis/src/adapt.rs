@@ -1,15 +1,16 @@
-//! Fits a plan that was drawn from a seed to what one system can do. Plans for strata are left as they are.
+//! Adapts a generated plan to the capabilities of one system. Plans for strata are left unchanged.
 
 use crate::members::Change;
 use crate::{Kind, Plan, Stream};
 use systems::{RemovedMember, System};
 use testbed::NodeId;
 
-/// Minimum number of backup intervals between two losses of everything. A random part of another varies the backups' ages.
+/// Minimum number of backup intervals between two `lose-everything` faults. A random fraction of an interval is added
+/// to vary the age of the backups.
 const BACKUPS_BETWEEN_LOSSES: u64 = 2;
 
 impl Plan {
-    /// Replaces or drops the faults that would not work on this system as they were drawn.
+    /// Replaces or drops the generated faults that would not work on this system.
     pub fn adapt(&mut self, system: &dyn System) {
         if system
             .admin()
@@ -45,7 +46,7 @@ impl Plan {
         }
     }
 
-    /// Returns the node that the cluster is to form without.
+    /// Returns the node that joins late, and so must be left out when the cluster forms.
     pub fn late_node(&self) -> Option<NodeId> {
         (self.count(Kind::Join) > 0).then(|| NodeId::numbered(self.nodes))
     }

@@ -1,12 +1,15 @@
-//! Archive: what a system keeps outside of its servers can't be reached, is full or slow; and in some of these troubles,
-//! everything else is lost.
+//! The `archive` fault: makes the system's external archive unreachable, full or slow. Some variants also destroy the
+//! data of all servers during the outage.
 //!
-//! Proof: a file that is written and synced there meets the same. Servers must go on as if nothing had happened. Afterwards it
-//! works again, and the leader says that the archive is near. What is lost besides is proved as of `lose-everything`.
+//! Proof: a test file written and synced in the archive is affected in the same way. The servers must keep running
+//! normally. After healing, the archive works again and the leader reports a small archive lag. The loss of data is
+//! proved as for `lose-everything`.
 
 use crate::deck::{self, Deck};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end, servers_live};
-use crate::disks::{order, prove};
+use crate::definition::{
+    Definition, Lasts, Need, Rhythm, Targets, servers_may_exit, servers_survive,
+};
+use crate::disks::{prove, run_blocking};
 use crate::lose_everything::LoseEverything;
 use crate::names::named;
 use crate::{
@@ -19,19 +22,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::disk::{Disk, Trouble};
 
-/// What each read and sync of a slow archive takes more.
-const LONGER: Duration = Duration::from_millis(50);
-/// From the trouble with the archive to the loss of everything: so far behind is it then.
-const BEHIND: Duration = Duration::from_secs(2);
-/// An archive is near if it lacks no more than this.
-const NEAR_MS: u64 = 5_000;
-/// At the start there is none, and after long troubles servers try again only now and then.
-pub(crate) const COMES_WITHIN: Duration = Duration::from_secs(30);
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Delay added to each read and sync of a slow archive.
+const DELAY: Duration = Duration::from_millis(50);
+/// Time from the archive fault to the loss of all data, and thus how far the archive lags at that point.
+const LAG_BEFORE_LOSS: Duration = Duration::from_secs(2);
+/// Maximum lag at which the archive counts as caught up.
+const MAX_LAG_MS: u64 = 5_000;
+/// Maximum time to wait for the archive to catch up. It is initially empty, and servers back off after a long outage.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub static DEFINITION: Definition = Definition {
     name: "archive",
-    description: "the archive can't be reached, is full or slow; servers go on, or are all lost meanwhile",
+    description: "the archive is unreachable, full or slow; some variants also destroy all servers' data",
     least_nodes: 1,
     needs: &[Need::ArchiveDisk],
     rhythm: Rhythm::Rounds(1),
@@ -40,32 +43,40 @@ pub static DEFINITION: Definition = Definition {
     // All servers use one archive.
     targets: Targets::Own(|_, seed| {
         let mut mishaps = Deck::new(seed, "archive", Mishap::ALL.to_vec());
-        deck::by(move |_| (mishaps.draw().map(Into::into), Target::All))
+        deck::from_fn(move |_| (mishaps.draw().map(Into::into), Target::All))
     }),
-    traits: |fault| match fault.way::<Mishap>().unwrap_or_default().loses_everything() {
-        true => FaultTraits {
-            takes_back: true,
-            ..servers_end(FaultColor::Ink)
-        },
-        false => servers_live(FaultColor::Amber),
+    traits: |fault| {
+        if fault
+            .variant_as::<Mishap>()
+            .unwrap_or_default()
+            .loses_everything()
+        {
+            FaultTraits {
+                takes_back: true,
+                ..servers_may_exit(FaultColor::Ink)
+            }
+        } else {
+            servers_survive(FaultColor::Amber)
+        }
     },
-    create: |fault| Box::new(Archive::new(fault.way().unwrap_or_default())),
+    create: |fault| Box::new(Archive::new(fault.variant_as().unwrap_or_default())),
 };
 
 named! {
-    /// What becomes of the archive, and of everything else.
+    /// The variants of the `archive` fault.
     #[derive(Default)]
     pub enum Mishap {
-        /// What is read there or written fails.
+        /// Reads and writes fail.
         #[default]
         Unreachable = "unreachable",
-        /// It takes nothing more.
+        /// The archive has no space left.
         Full = "full",
-        /// It takes its time.
+        /// Reads and syncs are delayed.
         Slow = "slow",
-        /// It can't be reached for two seconds when everything is lost, and can again afterwards.
+        /// All servers lose their data after the archive has been unreachable for two seconds. It is reachable again
+        /// for the restore.
         LostWhileUnreachable = "lost-while-unreachable",
-        /// It is slow when everything is lost, and stays so while that comes back.
+        /// All servers lose their data while the archive is slow. It stays slow during the restore.
         LostWhileSlow = "lost-while-slow",
     }
 }
@@ -75,7 +86,7 @@ impl Mishap {
         match self {
             Mishap::Unreachable | Mishap::LostWhileUnreachable => Trouble::Errors,
             Mishap::Full => Trouble::Full,
-            Mishap::Slow | Mishap::LostWhileSlow => Trouble::Slow(LONGER),
+            Mishap::Slow | Mishap::LostWhileSlow => Trouble::Slow(DELAY),
         }
     }
 
@@ -86,9 +97,9 @@ impl Mishap {
 
 pub struct Archive {
     mishap: Mishap,
-    /// Noted before its disk is touched.
+    /// Set before the disk fault is applied.
     hit: bool,
-    /// Requests that met the trouble, as the first try to heal found them.
+    /// Number of requests that the fault affected, as of the first attempt to heal.
     met: Option<u64>,
     loss: LoseEverything,
 }
@@ -104,10 +115,12 @@ impl Archive {
     }
 }
 
-/// What the archive is on.
+/// Returns the disk that holds the archive.
 fn disk(ctx: &Context) -> Result<Arc<dyn Disk>> {
     let disk = ctx.env.shared_disk();
-    disk.ok_or_else(|| Error::Failed("the archive is on no disk that can be made to fail".into()))
+    disk.ok_or_else(|| {
+        Error::Failed("the archive is not on a disk that supports fault injection".into())
+    })
 }
 
 #[async_trait]
@@ -117,27 +130,30 @@ impl Nemesis for Archive {
     }
 
     fn limit(&self) -> Duration {
-        self.loss.limit() + BEHIND + COMES_WITHIN
+        self.loss.limit() + LAG_BEFORE_LOSS + CATCH_UP_TIMEOUT
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         if self.mishap.loses_everything() {
             return self.loss.aim(fault, view, stream);
         }
-        // Whoever leads goes on.
-        Ok(Aim::at_serving(Target::All.resolve(view, stream)?, view))
+        // The leader is not affected.
+        Ok(Aim::for_serving_nodes(
+            Target::All.resolve(view, stream)?,
+            view,
+        ))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let disk = disk(ctx)?;
         let trouble = self.mishap.trouble();
-        comes_near(ctx, NEAR_MS).await?;
+        await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.hit = true;
         disk.set_trouble(trouble);
         let mut effect = Effect::nothing(ctx);
         let met = prove(&disk, "the archive", trouble).await?;
         if self.mishap.loses_everything() {
-            tokio::time::sleep(BEHIND).await;
+            tokio::time::sleep(LAG_BEFORE_LOSS).await;
             effect = self.loss.inject(ctx, aim).await?;
         }
         effect.proof.insert("archive".into(), json!(met));
@@ -160,33 +176,35 @@ impl Nemesis for Archive {
                 effect = self.loss.heal(ctx).await?;
             }
         }
-        if let Err(error) = order(&disk, |disk| disk.probe()).await? {
-            return Err(Error::Failed(format!("the archive fails still: {error}")));
+        if let Err(error) = run_blocking(&disk, |disk| disk.probe()).await? {
+            return Err(Error::Failed(format!(
+                "the archive is still failing: {error}"
+            )));
         }
-        let lag_ms = comes_near(ctx, NEAR_MS).await?;
+        let lag_ms = await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.hit = false;
-        let text = format!("{met} requests of servers had met it; {lag_ms} ms behind by now");
+        let text = format!("server requests affected: {met}; the archive now lags by {lag_ms} ms");
         effect.proof.insert("archive".into(), json!(text));
         Ok(effect)
     }
 }
 
-/// Waits until a server says that there is an archive, which lacks no more than this; how much it is.
-pub(crate) async fn comes_near(ctx: &Context, most_ms: u64) -> Result<u64> {
-    let look = || async {
-        let mut least = None;
+/// Waits until a server reports a non-empty archive that lags by at most `max_lag_ms`, and returns the lag.
+pub(crate) async fn await_archive_lag(ctx: &Context, max_lag_ms: u64) -> Result<u64> {
+    let query = || async {
+        let mut min_lag_ms = None;
         for node in ctx.env.nodes() {
-            // Others may be up.
+            // Ignore a server that is down, since others may respond.
             let status = ctx.status(node.id(), Duration::from_secs(1)).await;
             let status = status.ok().filter(|status| status.archive_index > Some(0));
             let lag = status.and_then(|status| status.archive_lag_ms);
-            least = lag.into_iter().chain(least).min();
+            min_lag_ms = lag.into_iter().chain(min_lag_ms).min();
         }
-        Err(Error::Failed(match least {
-            Some(lag_ms) if lag_ms <= most_ms => return Ok(lag_ms),
-            Some(lag_ms) => format!("the archive stays {lag_ms} ms behind"),
-            None => "no server says that anything was archived".into(),
+        Err(Error::Failed(match min_lag_ms {
+            Some(lag_ms) if lag_ms <= max_lag_ms => return Ok(lag_ms),
+            Some(lag_ms) => format!("the archive still lags by {lag_ms} ms"),
+            None => "no server reports any archived data".into(),
         }))
     };
-    crate::until(COMES_WITHIN, LOOK_EVERY, look).await
+    crate::until(CATCH_UP_TIMEOUT, POLL_INTERVAL, query).await
 }

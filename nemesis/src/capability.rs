@@ -1,6 +1,8 @@
-//! Whether the faults that were asked for can be had here. One that can't is refused by name before the
-//! run, never left out in silence: first of what is known of the place before it is made, so that a plan is refused
-//! for the same reasons as a run, and then of the place itself.
+//! Checks that the environment and the system support the requested faults.
+//!
+//! An unsupported fault is rejected by name before the run, never skipped silently. The check first uses what is known
+//! about the environment before it is created, so that a plan is rejected for the same reasons as a run, and is then
+//! repeated on the real environment.
 
 use crate::definition::Need;
 use crate::members::Change;
@@ -8,21 +10,21 @@ use crate::{Error, Kind, PlannedFault, Result};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
-/// What matters to faults of the place where they are to happen.
+/// The capabilities of an environment that faults depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surroundings {
     /// The environment's name.
     pub name: String,
     pub nodes: usize,
-    /// Whether links can be cut.
+    /// Whether links can be blocked.
     pub cuts: bool,
-    /// Why links can't be slowed or made lossy, if they can't.
+    /// Why links cannot be delayed or made lossy, or `None` if they can.
     pub no_shapes: Option<String>,
-    /// Whether its nodes are machines that can be started anew.
+    /// Whether the nodes are machines that can be rebooted.
     pub reboots: bool,
-    /// Why their clocks can't be set wrong, if they can't.
+    /// Why the nodes' clocks cannot be skewed, or `None` if they can.
     pub no_clocks: Option<String>,
-    /// Why nodes can't have disks on which things can go wrong, if they can't.
+    /// Why the nodes cannot have fault-injecting disks, or `None` if they can.
     pub no_disks: Option<String>,
 }
 
@@ -43,7 +45,7 @@ impl Surroundings {
     }
 }
 
-/// Whether these faults need disks on which things can go wrong, to be mounted before there is any data.
+/// Returns whether these faults need fault-injecting disks, which must be mounted before any data is written.
 pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
     needs.any(|need| match need {
@@ -53,48 +55,49 @@ pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
     })
 }
 
-/// Whether these faults need a system that keeps an archive.
+/// Returns whether these faults need a system that keeps an archive.
 pub fn need_archive(kinds: &[Kind]) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
     needs.any(|need| [Need::Archive, Need::ArchiveDisk].contains(need))
 }
 
-/// Whether these faults need that archive on a disk on which things can go wrong, to be mounted before there is any.
+/// Returns whether these faults need the archive on a fault-injecting disk, which must be mounted before the archive is
+/// created.
 pub fn need_archive_disk(kinds: &[Kind]) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
     needs.any(|need| *need == Need::ArchiveDisk)
 }
 
-/// An error that names every fault that this environment or system lacks, and why.
+/// Fails with a list of every fault that this environment or system does not support, and why.
 pub fn check(kinds: &[Kind], env: &dyn Environment, system: &dyn System) -> Result<()> {
     check_at(kinds, &Surroundings::of(env), system)
 }
 
-/// Of these faults, those that can be had there, and why not the others.
+/// Returns the supported faults among `kinds`, and the reason why each of the others is unsupported.
 pub fn available(
     kinds: &[Kind],
-    place: &Surroundings,
+    surroundings: &Surroundings,
     system: &dyn System,
 ) -> (Vec<Kind>, Vec<String>) {
-    let (mut had, mut missing) = (Vec::new(), Vec::new());
+    let (mut supported, mut missing) = (Vec::new(), Vec::new());
     for kind in kinds {
-        match why_not(*kind, place, system) {
-            None => had.push(*kind),
+        match why_not(*kind, surroundings, system) {
+            None => supported.push(*kind),
             Some(reason) => missing.push(format!("{kind}: {reason}")),
         }
     }
-    (had, missing)
+    (supported, missing)
 }
 
-/// The same of a place that need not exist yet.
-pub fn check_at(kinds: &[Kind], place: &Surroundings, system: &dyn System) -> Result<()> {
+/// Like [`check`], for an environment that may not exist yet.
+pub fn check_at(kinds: &[Kind], surroundings: &Surroundings, system: &dyn System) -> Result<()> {
     Error::refuse_all(kinds.iter().filter_map(|kind| {
-        let reason = why_not(*kind, place, system)?;
-        Some(format!("fault `{kind}` can't be had: {reason}"))
+        let reason = why_not(*kind, surroundings, system)?;
+        Some(format!("cannot inject `{kind}`: {reason}"))
     }))
 }
 
-/// An error if a fault of a schedule asks for more of the system than its kind does, and can't have it.
+/// Fails if a scheduled fault has a variant or a task that the system does not support.
 pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()> {
     let (name, tasks) = (system.name(), system.maintenance());
     let loses_data = system
@@ -107,7 +110,7 @@ pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()
                 format!("{name} has no task `{task}` (known: {})", tasks.join(", "))
             }
             _ if fault.kind == Kind::Members
-                && fault.way() != Some(Change::Replace)
+                && fault.variant_as() != Some(Change::Replace)
                 && loses_data =>
             {
                 format!(
@@ -115,7 +118,7 @@ pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()
                 )
             }
             _ if tears && system.guarantees().kill_loses_unsynced => {
-                format!("{name} is set to lose all that it has not synced, so nothing can be torn")
+                format!("{name} is configured to lose all unsynced data, so writes cannot be torn")
             }
             _ => continue,
         };
@@ -127,49 +130,51 @@ pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()
     Ok(())
 }
 
-fn why_not(kind: Kind, place: &Surroundings, system: &dyn System) -> Option<String> {
-    let (nodes, name) = (place.nodes, system.name());
+fn why_not(kind: Kind, surroundings: &Surroundings, system: &dyn System) -> Option<String> {
+    let (nodes, name) = (surroundings.nodes, system.name());
     if system.servers().is_none() {
         return Some(format!("system {name} runs no servers"));
     }
-    let least = kind.definition().least_nodes;
-    if nodes < least {
+    let min_nodes = kind.definition().least_nodes;
+    if nodes < min_nodes {
         return Some(format!(
-            "it needs {least} nodes, there are {nodes}; use --nodes {least}"
+            "it needs {min_nodes} nodes, but the cluster has {nodes}; use --nodes {min_nodes}"
         ));
     }
-    let missed = |need: &Need| missing(*need, place, system);
+    let missed = |need: &Need| missing(*need, surroundings, system);
     kind.definition().needs.iter().find_map(missed)
 }
 
-fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<String> {
-    let (env, name) = (&place.name, system.name());
+fn missing(need: Need, surroundings: &Surroundings, system: &dyn System) -> Option<String> {
+    let (env, name) = (&surroundings.name, system.name());
     let is_netns = environments::by_name(env).is_none_or(|known| known.name == "netns");
-    let (there, otherwise) = match need {
+    let (is_supported, reason) = match need {
         Need::Links if env == "loopback" && system.shares_addresses() => (
             false,
             format!(
-                "all servers of {name} must know a server by one address, so no proxy can cut them off; --env netns can"
+                "all servers of {name} must reach a server at the same address, so proxies cannot partition them; \
+                 use --env netns"
             ),
         ),
         Need::Links => (
-            place.cuts,
-            format!("environment {env} has no links that can be cut; use --env netns"),
+            surroundings.cuts,
+            format!("environment {env} cannot partition the network; use --env netns"),
         ),
-        Need::ShapedLinks => return place.no_shapes.clone(),
+        Need::ShapedLinks => return surroundings.no_shapes.clone(),
         Need::HeldLinks => (
             is_netns,
-            format!("links of environment {env} can't hold packets back; those of netns can"),
+            format!("environment {env} cannot hold packets back; use --env netns"),
         ),
         Need::Maintenance => (
             !system.maintenance().is_empty(),
             format!(
-                "system {name} names no tasks under `upkeep`; add one to its description (docs/your-store.md)"
+                "system {name} defines no maintenance tasks; add one under `upkeep` in its description \
+                 (docs/your-store.md)"
             ),
         ),
         Need::OwnClocks => {
-            let preloaded = system.program().filter(|_| !place.reboots);
-            return place
+            let preloaded = system.program().filter(|_| !surroundings.reboots);
+            return surroundings
                 .no_clocks
                 .clone()
                 .or_else(|| testbed::netns::clock::unfit(preloaded?));
@@ -177,32 +182,33 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         Need::ClientClocks => (
             system.client_clocks().is_some(),
             format!(
-                "clients of {name} don't stamp their writes (`client.stamps` of a description)"
+                "clients of {name} do not timestamp their writes; add `client.stamps` to its description"
             ),
         ),
         Need::Machines => (
-            place.reboots,
+            surroundings.reboots,
             format!(
-                "nodes of environment {env} are no machines of their own; those of ssh and vagrant are"
+                "nodes of environment {env} are not separate machines; use --env ssh or --env vagrant"
             ),
         ),
         Need::CompactedLog => return missing_snapshot_proof(system, is_netns),
         Need::Rejoin => (
             system.servers().is_some_and(Servers::rejoins_empty) || system.admin().is_some_and(Admin::changes_members),
             format!(
-                "the description of {name} does not say how a server without data returns; add the section `wipe` or \
-                 `members` (docs/membership.md)"
+                "the description of {name} does not define how a server without data rejoins; add the section `wipe` \
+                 or `members` (docs/membership.md)"
             ),
         ),
         Need::LateJoin if name == systems::strata::NAME => (
             false,
-            "strata forms with all of its nodes; `members` with the variant `replace` adds an empty server".into(),
+            "strata always starts with all of its nodes; to add an empty server, use `members` with the variant \
+             `replace`".into(),
         ),
         Need::LateJoin => (
             system.servers().is_some_and(Servers::can_join_late),
             format!(
-                "the description of {name} does not say how a new server joins; that takes the section `members`, or `wipe` without `joins: false` \
-                 (docs/membership.md)"
+                "the description of {name} does not define how a new server joins; add the section `members`, or \
+                 `wipe` without `joins: false` (docs/membership.md)"
             ),
         ),
         Need::Admin => (
@@ -215,15 +221,15 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
         Need::Members => (
             system.admin().is_some_and(Admin::changes_members),
             format!(
-                "the description of {name} does not say how servers are removed and added; add the section `members` \
-                 (docs/membership.md)"
+                "the description of {name} does not define how servers are removed and added; add the section \
+                 `members` (docs/membership.md)"
             ),
         ),
         Need::UnsyncedLoss => (
-            system.guarantees().kill_loses_unsynced || place.no_disks.is_none(),
+            system.guarantees().kill_loses_unsynced || surroundings.no_disks.is_none(),
             format!(
-                "a kill of {name} loses nothing that it wrote, and {}{}",
-                place.no_disks.as_deref().unwrap_or_default(),
+                "killing {name} does not lose unsynced data, and {}{}",
+                surroundings.no_disks.as_deref().unwrap_or_default(),
                 if name == systems::strata::NAME {
                     "; or use --set disk=power-loss"
                 } else {
@@ -231,7 +237,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
                 }
             ),
         ),
-        Need::Disks => return place.no_disks.clone(),
+        Need::Disks => return surroundings.no_disks.clone(),
         Need::Release if system.servers().and_then(Servers::releases).is_none() => (
             false,
             format!(
@@ -244,7 +250,7 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
                 .servers()
                 .and_then(|servers| servers.releases()?.new_program())
                 .is_some(),
-            "name the other release with --upgrade-to".into(),
+            "specify the other release with --upgrade-to".into(),
         ),
         Need::Archive => (
             system.archive().is_some() || system.backups().is_some(),
@@ -261,17 +267,17 @@ fn missing(need: Need, place: &Surroundings, system: &dyn System) -> Option<Stri
             Some(archive) if !archive.is_in_run() => (
                 false,
                 format!(
-                    "the archive of {name} is outside of the run, where nothing can be made to go wrong with it; it can \
-                     without the setting `archive`"
+                    "the archive of {name} is outside of the run, where faults cannot be injected; remove the \
+                     setting `archive`"
                 ),
             ),
-            Some(_) => return place.no_disks.clone(),
+            Some(_) => return surroundings.no_disks.clone(),
         },
     };
-    (!there).then_some(otherwise)
+    (!is_supported).then_some(reason)
 }
 
-/// Explains what `lag` needs to prove a snapshot transfer, if the system offers nothing for that.
+/// Explains what `lag` needs to prove a snapshot transfer, if the system provides no such evidence.
 fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<String> {
     if crate::lag::can_prove(system, counts_bytes) {
         return None;
@@ -313,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_can_do_all_is_refused_nothing() {
+    fn a_fully_capable_cluster_supports_all_faults() {
         let cluster = FakeCluster::new(5);
         assert_eq!(refusal(&Kind::DEFAULT, &cluster), "");
         assert_eq!(
@@ -327,38 +333,38 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_that_can_t_be_had_is_named_with_what_it_lacks() {
+    fn each_unsupported_fault_is_named_with_what_it_needs() {
         let cluster = FakeCluster::new(2);
-        cluster.break_with(Fault::NoNetwork);
-        cluster.break_with(Fault::NoMachines);
-        cluster.break_with(Fault::NoShapes);
-        cluster.break_with(Fault::NoClocks);
-        cluster.break_with(Fault::NoDisks);
+        cluster.enable_flaw(Fault::NoNetwork);
+        cluster.enable_flaw(Fault::NoMachines);
+        cluster.enable_flaw(Fault::NoShapes);
+        cluster.enable_flaw(Fault::NoClocks);
+        cluster.enable_flaw(Fault::NoDisks);
         assert_eq!(
             refusal(&[Kind::PowerLoss, Kind::DiskFull], &cluster),
             format!(
-                "fault `power-loss` can't be had: a kill of fake loses nothing that it wrote, and {NO_DISKS}\n\
-                 fault `disk-full` can't be had: {NO_DISKS}"
+                "cannot inject `power-loss`: killing fake does not lose unsynced data, and {NO_DISKS}\n\
+                 cannot inject `disk-full`: {NO_DISKS}"
             )
         );
         assert_eq!(
             refusal(&[Kind::Clock], &cluster),
-            "fault `clock` can't be had: nodes there share this machine's clock; those of netns, ssh and vagrant can have their own"
+            "cannot inject `clock`: the nodes share this machine's clock; use --env netns, ssh or vagrant"
         );
         assert_eq!(
             refusal(&[Kind::SlowLink], &cluster),
-            "fault `slow-link` can't be had: links there can only be cut; those of netns can be slowed, and of ssh and \
-             vagrant where `tc` has netem"
+            "cannot inject `slow-link`: this environment can only block links; use --env netns, or ssh or vagrant on \
+             hosts where `tc` has netem"
         );
         assert_eq!(
             refusal(&[Kind::Reboot], &cluster),
-            "fault `reboot` can't be had: nodes of environment fake are no machines of their own; those of ssh and \
-             vagrant are"
+            "cannot inject `reboot`: nodes of environment fake are not separate machines; use --env ssh or --env \
+             vagrant"
         );
         assert_eq!(
             refusal(&Kind::DEFAULT, &cluster),
-            "fault `partition` can't be had: environment fake has no links that can be cut; use --env netns\n\
-             fault `lag` can't be had: it needs 3 nodes, there are 2; use --nodes 3"
+            "cannot inject `partition`: environment fake cannot partition the network; use --env netns\n\
+             cannot inject `lag`: it needs 3 nodes, but the cluster has 2; use --nodes 3"
         );
     }
 
@@ -366,51 +372,51 @@ mod tests {
     fn a_refusal_names_the_ability_that_is_missing_and_no_other() {
         let cluster = FakeCluster::new(3);
         assert_eq!(refusal(&[Kind::Transfer, Kind::Members], &cluster), "");
-        cluster.break_with(Fault::FixedMembers);
+        cluster.enable_flaw(Fault::FixedMembers);
         assert_eq!(
             refusal(&[Kind::Transfer, Kind::Members], &cluster),
-            "fault `members` can't be had: the description of fake does not say how servers are removed and added; add \
+            "cannot inject `members`: the description of fake does not define how servers are removed and added; add \
              the section `members` (docs/membership.md)"
         );
-        cluster.break_with(Fault::NoAdmin);
+        cluster.enable_flaw(Fault::NoAdmin);
         assert_eq!(
             refusal(&[Kind::Transfer], &cluster),
-            "fault `transfer` can't be had: system fake has no request that transfers leadership; add \
+            "cannot inject `transfer`: system fake has no request that transfers leadership; add \
              `server.transfer` to its description (docs/your-store.md)"
         );
         assert!(refusal(&[Kind::Upgrade], &cluster).contains("cannot be replaced during a run"));
     }
 
     #[test]
-    fn what_can_t_come_back_does_not_lose_everything() {
+    fn lose_everything_and_archive_need_an_archive() {
         let cluster = FakeCluster::new(3);
         assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
         assert!(need_archive(&[Kind::Kill, Kind::LoseEverything]) && !need_archive(&Kind::DEFAULT));
         assert!(need_archive(&[Kind::Archive]) && need_archive_disk(&[Kind::Archive]));
         assert!(!need_archive_disk(&[Kind::LoseEverything]));
-        cluster.break_with(Fault::RemoteArchive);
+        cluster.enable_flaw(Fault::RemoteArchive);
         assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
         assert_eq!(
             refusal(&[Kind::Archive], &cluster),
-            "fault `archive` can't be had: the archive of fake is outside of the run, where nothing can be made to go \
-             wrong with it; it can without the setting `archive`"
+            "cannot inject `archive`: the archive of fake is outside of the run, where faults cannot be injected; \
+             remove the setting `archive`"
         );
-        cluster.break_with(Fault::NoArchive);
+        cluster.enable_flaw(Fault::NoArchive);
         assert_eq!(
             refusal(&[Kind::LoseEverything], &cluster),
-            "fault `lose-everything` can't be had: system fake keeps no archive, and has no way to be backed up; \
+            "cannot inject `lose-everything`: system fake keeps no archive, and has no way to be backed up; \
              add the section `backup` to its description (docs/backups.md)"
         );
     }
 
     #[test]
-    fn a_system_without_servers_has_nothing_to_break() {
+    fn a_system_without_servers_supports_no_faults() {
         let cluster = FakeCluster::new(3);
         let null = systems::Null::new();
         let error = check(&[Kind::Kill], cluster.env().as_ref(), &null).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "fault `kill` can't be had: system null runs no servers"
+            "cannot inject `kill`: system null runs no servers"
         );
     }
 }

@@ -1,8 +1,8 @@
-//! Waits until a server that was away has everything that the cluster had when it returned.
+//! Waits until a returning server has all the data that the cluster had when it returned.
 //!
 //! Stores report their progress in different ways, or not at all. The best available [`Goal`] is used.
 
-use crate::servers::STATUS_LIMIT;
+use crate::servers::STATUS_TIMEOUT;
 use crate::{Context, Error, Result, View};
 use checker::store::BLOCK;
 use checker::{Key, Op, Outcome, Ret, Value};
@@ -10,26 +10,27 @@ use std::time::Duration;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 
-/// The first of the keys that faults write. They are in no history; `workloads::keys` lists the other blocks.
+/// The first key of the block that faults write to. These keys appear in no history; `workloads::keys` lists the other
+/// blocks.
 pub(crate) const FIRST_KEY: i64 = 1_027 * BLOCK;
-/// The read of the marker.
+/// The operation that reads the marker.
 pub(crate) const MARKER: Op = Op::Read {
     key: Key::Int(FIRST_KEY),
 };
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval between two checks of whether the server has exited.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Time for which the marker is offered to the other servers.
+/// Maximum time to retry writing the marker to the other servers.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a server has to reach.
+/// The condition under which a server counts as caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Goal {
-    /// It has applied this log index.
+    /// The server has applied this log index.
     Index(u64),
-    /// Its own copy holds this value, which was written while it was away.
+    /// The server's local copy holds this value, which was written while it was absent.
     Marker(i64),
-    /// It reports that it is ready, which says nothing about its data.
+    /// The server reports that it is ready, which proves nothing about its data.
     Ready,
 }
 
@@ -51,7 +52,7 @@ impl Goal {
         }
     }
 
-    /// Returns how it stands in a proof.
+    /// Returns the goal as it appears in a proof.
     pub fn to_json(self) -> serde_json::Value {
         match self {
             Self::Index(index) => index.into(),
@@ -60,7 +61,8 @@ impl Goal {
         }
     }
 
-    /// Waits until the server has reached it, and returns the time at which that was seen. `on_status` sees each status.
+    /// Waits until the server has reached the goal, and returns the time at which that was observed. Calls `on_status`
+    /// with each status.
     pub async fn await_reached(
         self,
         ctx: &Context,
@@ -68,12 +70,12 @@ impl Goal {
         timeout: Duration,
         on_status: impl Fn(&systems::ServerStatus) + Sync,
     ) -> Result<u64> {
-        let look = || async {
+        let query = || async {
             let status = ctx
-                .status(node, STATUS_LIMIT.max(ctx.system.late_after()))
+                .status(node, STATUS_TIMEOUT.max(ctx.system.late_after()))
                 .await;
             let status = status
-                .map_err(|_| Error::Failed(format!("{node} does not answer after its return")))?;
+                .map_err(|_| Error::Failed(format!("{node} does not respond after its return")))?;
             on_status(&status);
             match self.missing(ctx, node, status.applied).await {
                 None => Ok(ctx.clock.now()),
@@ -82,7 +84,7 @@ impl Goal {
                 ))),
             }
         };
-        unless_exited(ctx, node, crate::until(timeout, POLL_INTERVAL, look)).await
+        unless_exited(ctx, node, crate::until(timeout, POLL_INTERVAL, query)).await
     }
 
     async fn missing(self, ctx: &Context, node: &NodeId, applied: Option<u64>) -> Option<String> {
@@ -94,7 +96,7 @@ impl Goal {
                 )
             }),
             Self::Marker(marker) => (read_marker(ctx, node).await < Some(marker))
-                .then(|| "lacks a write from its absence in its own copy".into()),
+                .then(|| "does not have the marker that was written in its absence".into()),
             Self::Ready => {
                 let ready = ctx
                     .system
@@ -113,7 +115,7 @@ pub(crate) fn highest_index(view: &View) -> u64 {
     applied.fold(view.committed(), u64::max)
 }
 
-/// Returns the time that a server gets to catch up: `usual`, or more for a slow store.
+/// Returns the timeout for catching up: `usual`, extended for a store that is slow to start.
 pub(crate) fn timeout(ctx: &Context, usual: Duration) -> Duration {
     let start = ctx
         .servers()
@@ -125,8 +127,8 @@ pub(crate) fn request_timeout(ctx: &Context) -> Duration {
     Duration::from_secs(2).max(2 * ctx.system.late_after())
 }
 
-/// Fails if the server exits before `work` is done. A fault that kills a server forgets its process soon afterwards, so that
-/// is no such exit.
+/// Fails if the server exits before `work` is done. A kill by another fault does not count, because that fault
+/// unregisters the process soon afterwards.
 pub(crate) async fn unless_exited<T>(
     ctx: &Context,
     node: &NodeId,
@@ -151,7 +153,8 @@ pub(crate) async fn unless_exited<T>(
     }
 }
 
-/// Writes a marker that is higher than all earlier ones. Returns `None` if the store cannot take one, or does not.
+/// Writes a marker that is greater than all earlier ones. Returns `None` if the store does not support that, or the
+/// write fails.
 async fn write_marker(ctx: &Context, absent: &NodeId) -> Option<i64> {
     let marker = (ctx.clock.now() / 1_000_000) as i64 + 1;
     let write = Op::Write {

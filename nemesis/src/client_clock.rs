@@ -1,11 +1,11 @@
-//! Client clock: the clients of some nodes stamp their writes with a wrong time. Where the latest stamp wins, a later write
-//! then loses against an earlier one.
+//! The `client-clock` fault: the clients of some nodes timestamp their writes with a skewed clock. In a last-write-wins
+//! store, a later write can then lose to an earlier one.
 //!
-//! Proof: requests were given the wrong time.
+//! Proof: at least one request on each node carried the skewed time.
 
-use crate::clock::{Jump, TURN};
+use crate::clock::{JUMP_INTERVAL, Jump};
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -13,22 +13,24 @@ use std::time::Duration;
 use systems::client_clocks::{ClientClocks, Skew};
 use testbed::NodeId;
 
-const ASKED_WITHIN: Duration = Duration::from_secs(15);
-const LOOK_PAUSE: Duration = Duration::from_millis(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub static DEFINITION: Definition = Definition {
     name: "client-clock",
-    description: "clients of some nodes stamp their writes with a wrong time",
+    description: "clients of some nodes timestamp their writes with a skewed clock",
     least_nodes: 1,
     needs: &[Need::ClientClocks],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
-    targets: Targets::Own(|_, seed| deck::of_ways(seed, "client-clock", Jump::ALL, &[Target::One])),
-    traits: |_| servers_live(FaultColor::Blue),
+    targets: Targets::Own(|_, seed| {
+        deck::for_variants(seed, "client-clock", Jump::ALL, &[Target::One])
+    }),
+    traits: |_| servers_survive(FaultColor::Blue),
     create: |fault| {
         Box::new(ClientClock {
-            jump: fault.way().unwrap_or_default(),
+            jump: fault.variant_as().unwrap_or_default(),
             set: Vec::new(),
         })
     },
@@ -42,18 +44,18 @@ pub struct ClientClock {
 fn clocks(ctx: &Context) -> Result<&ClientClocks> {
     ctx.system
         .client_clocks()
-        .ok_or_else(|| Error::Refused("clients don't stamp their writes".into()))
+        .ok_or_else(|| Error::Refused("clients do not timestamp their writes".into()))
 }
 
 impl ClientClock {
     fn effect(&self, at: u64, clocks: &ClientClocks) -> Effect {
         let proof = self.set.iter().map(|node| {
-            let told = format!(
-                "requests whose time was {:+} ms off: {}",
+            let text = format!(
+                "requests with a clock skew of {:+} ms: {}",
                 self.jump.ahead_ms(),
                 clocks.wrong_readings(node)
             );
-            (node.to_string(), told.into())
+            (node.to_string(), text.into())
         });
         Effect {
             at,
@@ -72,7 +74,7 @@ impl Nemesis for ClientClock {
         let clocks = clocks(ctx)?;
         let skew = Skew {
             ahead_ms: self.jump.ahead_ms(),
-            turn: (self.jump == Jump::BackAndForth).then_some(TURN),
+            turn: (self.jump == Jump::BackAndForth).then_some(JUMP_INTERVAL),
         };
         self.set.clone_from(&aim.nodes);
         self.set
@@ -80,15 +82,15 @@ impl Nemesis for ClientClock {
             .for_each(|node| clocks.set_wrong(node, skew));
         let at = ctx.clock.now();
         let is_idle = |node: &&NodeId| clocks.wrong_readings(node) == 0;
-        let all_asked = || async {
+        let all_active = || async {
             match aim.nodes.iter().find(is_idle) {
                 None => Ok(()),
                 Some(idle) => Err(Error::NoEffect(format!(
-                    "no client of {idle} sent a request in {ASKED_WITHIN:?}"
+                    "no client of {idle} sent a request in {REQUEST_TIMEOUT:?}"
                 ))),
             }
         };
-        crate::until(ASKED_WITHIN, LOOK_PAUSE, all_asked).await?;
+        crate::until(REQUEST_TIMEOUT, POLL_INTERVAL, all_active).await?;
         Ok(self.effect(at, clocks))
     }
 

@@ -1,11 +1,11 @@
-//! Clock: the wall clocks of machines are set wrong, and right again when healed. Leases, time limits and timestamps
-//! that trust them then lie.
+//! The `clock` fault: skews the wall clocks of nodes, and restores them when healed. This breaks leases, timeouts and
+//! timestamps that rely on the wall clock.
 //!
-//! Proof: the clock's offset to the controller's has changed by as much as it was to; afterwards it is what it was. Where a
-//! time service would set it right meanwhile, the fault is refused.
+//! Proof: the clock's offset from the controller's clock has changed by the requested amount, and returns to its old
+//! value after healing. The fault is refused where a time service would correct the clock.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::names::named;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
@@ -19,14 +19,14 @@ use testbed::{ClockOffset, Node, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How long a clock that goes back and forth stays where it is.
-pub(crate) const TURN: Duration = Duration::from_millis(200);
-/// By how much clocks part by themselves during a fault, at the most.
-const DRIFT_MS: f64 = 50.0;
+/// Time between two jumps of a clock in the `back-and-forth` variant.
+pub(crate) const JUMP_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum natural drift between two clocks during a fault.
+const MAX_DRIFT_MS: f64 = 50.0;
 
 pub static DEFINITION: Definition = Definition {
     name: "clock",
-    description: "clocks of nodes are set wrong by half a second or a minute (netns, ssh and vagrant)",
+    description: "clocks of nodes are skewed by half a second or a minute (netns, ssh and vagrant)",
     least_nodes: 1,
     needs: &[Need::OwnClocks],
     rhythm: Rhythm::Rounds(1),
@@ -34,14 +34,14 @@ pub static DEFINITION: Definition = Definition {
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Follower, Target::Minority];
-        deck::of_ways(seed, "clock", Jump::ALL, &targets)
+        deck::for_variants(seed, "clock", Jump::ALL, &targets)
     }),
-    traits: |_| servers_live(FaultColor::Blue),
-    create: |fault| Box::new(Clocks::new(fault.way().unwrap_or_default())),
+    traits: |_| servers_survive(FaultColor::Blue),
+    create: |fault| Box::new(Clocks::new(fault.variant_as().unwrap_or_default())),
 };
 
 named! {
-    /// How wrong a clock is.
+    /// The size and direction of a clock skew.
     #[derive(Default)]
     pub enum Jump {
         #[default]
@@ -49,7 +49,7 @@ named! {
         MinuteBehind = "minute-behind",
         HalfSecondAhead = "half-second-ahead",
         HalfSecondBehind = "half-second-behind",
-        /// Two seconds ahead and right again, in turns.
+        /// Alternates between two seconds ahead and the correct time.
         BackAndForth = "back-and-forth",
     }
 }
@@ -68,10 +68,10 @@ impl Jump {
 
 pub struct Clocks {
     jump: Jump,
-    /// Noted before anything is done to them, with how their clocks went.
+    /// The affected nodes with their original offsets. Recorded before any clock is changed.
     set: Vec<(NodeId, ClockOffset)>,
-    /// Those of clocks that go back and forth; they end with the fault, however that ends.
-    turns: JoinSet<()>,
+    /// The tasks that move clocks back and forth. They are aborted when the fault is dropped.
+    tasks: JoinSet<()>,
     over: Arc<AtomicBool>,
 }
 
@@ -80,7 +80,7 @@ impl Clocks {
         Self {
             jump,
             set: Vec::new(),
-            turns: JoinSet::new(),
+            tasks: JoinSet::new(),
             over: Arc::default(),
         }
     }
@@ -89,7 +89,7 @@ impl Clocks {
         let setting = self.set.iter().map(|(id, before)| async move {
             let node = ctx.node(id)?;
             node.set_clock(ahead_ms).await?;
-            shown(node.as_ref(), before, ahead_ms).await
+            verify_offset(node.as_ref(), before, ahead_ms).await
         });
         let proof = try_join_all(setting).await?.into_iter().collect();
         Ok(Effect::now(ctx, proof))
@@ -103,39 +103,39 @@ impl Nemesis for Clocks {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        let asking = aim.nodes.iter().map(|id| async move {
+        let queries = aim.nodes.iter().map(|id| async move {
             if let Some(server) = ctx.process(id) {
                 ctx.node(id)?.check_clock_of(&server)?;
             }
             let offset = ctx.node(id)?.clock_offset().await?;
             Ok::<_, Error>((id.clone(), offset))
         });
-        self.set = try_join_all(asking).await?;
+        self.set = try_join_all(queries).await?;
         let ahead_ms = self.jump.ahead_ms();
         let effect = self.set_all(ctx, ahead_ms).await?;
         if self.jump == Jump::BackAndForth {
             for (id, _) in &self.set {
-                self.turns
-                    .spawn(turns(ctx.node(id)?, ahead_ms, self.over.clone()));
+                self.tasks
+                    .spawn(oscillate(ctx.node(id)?, ahead_ms, self.over.clone()));
             }
         }
         Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        // To its end, so that no clock is set wrong after it was set right.
+        // Wait for the tasks to finish, so that none skews a clock after it has been restored.
         self.over.store(true, Relaxed);
-        while self.turns.join_next().await.is_some() {}
+        while self.tasks.join_next().await.is_some() {}
         let effect = self.set_all(ctx, 0).await?;
         self.set.clear();
         Ok(effect)
     }
 }
 
-/// Sets a clock right and wrong until that is over, or the node can't be told.
-async fn turns(node: Arc<dyn Node>, ahead_ms: i64, over: Arc<AtomicBool>) {
+/// Alternates a clock between the correct and the skewed time, until `over` is set or a request to the node fails.
+async fn oscillate(node: Arc<dyn Node>, ahead_ms: i64, over: Arc<AtomicBool>) {
     for turn in 0_u64.. {
-        sleep(TURN).await;
+        sleep(JUMP_INTERVAL).await;
         let ahead_ms = if turn % 2 == 0 { 0 } else { ahead_ms };
         if over.load(Relaxed) || node.set_clock(ahead_ms).await.is_err() {
             return;
@@ -143,8 +143,8 @@ async fn turns(node: Arc<dyn Node>, ahead_ms: i64, over: Arc<AtomicBool>) {
     }
 }
 
-/// That a clock is as far from where it was as it is to be.
-async fn shown(
+/// Verifies that a clock has moved by `ahead_ms` from its original offset, and returns the proof.
+async fn verify_offset(
     node: &dyn Node,
     before: &ClockOffset,
     ahead_ms: i64,
@@ -153,13 +153,12 @@ async fn shown(
     let ms = |ns: f64| ns / 1e6;
     let moved = ms((now.offset_ns - before.offset_ns) as f64);
     let uncertain = ms((now.uncertainty_ns + before.uncertainty_ns) as f64);
-    let told =
-        format!("its clock is {moved:+.0} ms from where it was, give or take {uncertain:.0} ms");
-    if (moved - ahead_ms as f64).abs() > uncertain + DRIFT_MS {
+    let text = format!("its clock has moved by {moved:+.0} ms (± {uncertain:.0} ms)");
+    if (moved - ahead_ms as f64).abs() > uncertain + MAX_DRIFT_MS {
         return Err(Error::NoEffect(format!(
-            "{}: {told}, and was set to {ahead_ms:+} ms: does a time service set it?",
+            "{}: {text} instead of {ahead_ms:+} ms; check whether a time service corrects it",
             node.id()
         )));
     }
-    Ok((node.id().to_string(), json!(told)))
+    Ok((node.id().to_string(), json!(text)))
 }

@@ -1,4 +1,5 @@
-//! What a fault may touch: the environment, the system on it, the run's clock and the process journal.
+//! The resources that a fault works with: the environment, the system under test, the run's clock and the process
+//! journal.
 
 use crate::{Impairments, ProcessJournal, Result};
 use std::sync::Arc;
@@ -7,26 +8,26 @@ use systems::{Admin, Archive, Backups, ServerStatus, Servers, System};
 use testbed::{Environment, Node, NodeId, Process, ProcessState};
 use tokio::time::Instant;
 
-/// Counts nanoseconds since the start of the run, the zero of every time in its files.
+/// Counts nanoseconds since the start of the run. All times in the run's files use this origin.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     start: Instant,
 }
 
-/// See the module. Cheap to clone.
+/// The environment, system and shared state that are passed to every fault. Cheap to clone.
 #[derive(Clone)]
 pub struct Context {
     pub env: Arc<dyn Environment>,
     pub system: Arc<dyn System>,
     pub clock: Clock,
-    /// Told of every server that a fault starts again.
+    /// Records every server that a fault restarts.
     pub processes: Arc<ProcessJournal>,
-    /// What faults have done to links.
+    /// The link impairments that faults have applied.
     pub impairments: Arc<Impairments>,
 }
 
 impl Clock {
-    /// Begins now.
+    /// Creates a clock that starts now.
     pub fn start() -> Self {
         Self::new(Instant::now())
     }
@@ -39,18 +40,18 @@ impl Clock {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// A moment as a time of the run; 0 if it was before that.
+    /// Converts an instant to nanoseconds since the start of the run. Returns 0 for earlier instants.
     pub fn time_of(&self, moment: std::time::Instant) -> u64 {
         let since = moment.saturating_duration_since(self.start.into_std());
         since.as_nanos() as u64
     }
 
-    /// The instant of a time in the run's files.
+    /// Converts nanoseconds since the start of the run to an instant.
     pub fn instant(&self, time: u64) -> Instant {
         self.at(Duration::from_nanos(time))
     }
 
-    /// The instant that lies so far after the start.
+    /// Returns the instant `offset` after the start of the run.
     pub fn at(&self, offset: Duration) -> Instant {
         self.start + offset
     }
@@ -63,7 +64,8 @@ impl Context {
             .ok_or_else(|| crate::Error::Failed(format!("there is no node {id}")))
     }
 
-    /// What not every system has; [`crate::capability`] refuses faults that need what is missing.
+    /// Unwraps an optional capability of the system. [`crate::capability`] rejects faults that need a missing one
+    /// before the run.
     fn has<T>(&self, part: Option<T>, what: &str) -> Result<T> {
         let name = self.system.name();
         part.ok_or_else(|| crate::Error::Refused(format!("system {name} {what}")))
@@ -74,7 +76,10 @@ impl Context {
     }
 
     pub fn admin(&self) -> Result<&dyn Admin> {
-        self.has(self.system.admin(), "can't be told to change")
+        self.has(
+            self.system.admin(),
+            "does not support administrative requests",
+        )
     }
 
     pub fn archive(&self) -> Result<&dyn Archive> {
@@ -85,18 +90,21 @@ impl Context {
         self.has(self.system.backups(), "cannot be backed up")
     }
 
-    /// What the server of a node says of itself.
+    /// Queries the status of a node's server.
     pub async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        let monitor = self.has(self.system.monitor(), "says nothing of its servers")?;
+        let monitor = self.has(
+            self.system.monitor(),
+            "does not report the status of its servers",
+        )?;
         Ok(monitor.status(id, limit).await?)
     }
 
-    /// The server process of a node, if one was started and has not been seen to end.
+    /// Returns the server process of a node, if one was started and its exit has not been observed.
     pub fn process(&self, id: &NodeId) -> Option<Process> {
         self.system.servers()?.processes().get(id)
     }
 
-    /// The server of a node, if it was started and has not ended.
+    /// Returns the server process of a node, if it was started and is still alive.
     pub(crate) async fn running(&self, id: &NodeId) -> Result<Option<Process>> {
         let Some(process) = self.process(id) else {
             return Ok(None);
@@ -105,7 +113,7 @@ impl Context {
         Ok((state != ProcessState::Gone).then_some(process))
     }
 
-    /// The same, or else one that is started now.
+    /// Returns the live server process of a node, starting one if necessary.
     pub(crate) async fn running_or_started(&self, id: &NodeId) -> Result<Process> {
         if let Some(process) = self.running(id).await? {
             return Ok(process);
@@ -118,20 +126,20 @@ impl Context {
         Vec::from_iter(self.env.nodes().iter().map(|node| node.id().clone()))
     }
 
-    /// To be told when a server was ended.
+    /// Unregisters a node's server process. Must be called after killing it.
     pub fn forget(&self, id: &NodeId) {
         if let Some(servers) = self.system.servers() {
             servers.processes().forget(id);
         }
     }
 
-    /// The server process of a node; an error when none was started.
+    /// Returns the server process of a node, or an error if none was started.
     pub fn server(&self, id: &NodeId) -> Result<Process> {
         let process = self.process(id);
-        process.ok_or_else(|| crate::Error::Failed(format!("{id}: no server runs")))
+        process.ok_or_else(|| crate::Error::Failed(format!("{id}: no server is running")))
     }
 
-    /// Starts the server of a node and notes it down as ours.
+    /// Starts the server of a node and records it in the process journal.
     pub async fn start_server(&self, id: &NodeId) -> Result<Process> {
         let process = self.servers()?.start(id).await?;
         self.processes.started(&process)?;

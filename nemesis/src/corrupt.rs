@@ -1,15 +1,17 @@
-//! Corrupt: bits on the disks of killed servers are turned over, and the servers are started again when healed.
+//! The `corrupt` fault: kills servers and flips bits on their disks. Healing restarts the servers.
 //!
-//! A good server finds that and refuses to start, or gets the data from others. One that refuses is started once more when
-//! its disk is right again. One that serves goes on with what it has read: whether that is right is the checkers' to say.
-//! Proof: the files and places, and that the process is gone.
+//! A correct server detects the corruption and either refuses to start or fetches the data from its peers. A server
+//! that refuses is started again after its disk has been repaired. A server that starts keeps the data that it has
+//! read, and the checkers decide whether that is correct.
+//!
+//! Proof: the process has exited, and the files and offsets of the flipped bits.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
-    proof_of, servers,
+    proof_from, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -21,24 +23,24 @@ use testbed::NodeId;
 use testbed::disk::Flip;
 use wildmatch::WildMatch;
 
-/// Bits of each server.
-const PLACES: u64 = 5;
-/// How long a server may take to find them after its first answer.
-const READING: Duration = Duration::from_secs(1);
+/// Default number of bits to flip on each server.
+const DEFAULT_BITS: u64 = 5;
+/// Time that a server gets to detect the corruption after it first responds.
+const DETECTION_TIME: Duration = Duration::from_secs(1);
 
 pub static DEFINITION: Definition = Definition {
     name: "corrupt",
-    description: "servers are killed and some bits on their disks turned over",
+    description: "servers are killed and some bits on their disks are flipped",
     least_nodes: 1,
     needs: &[Need::Disks],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Any(disks::TARGETS),
-    traits: |_| servers_end(FaultColor::Ink),
+    traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(Corrupt {
-            stay: fault.way() == Some(Bits::Stay),
+            stay: fault.variant_as() == Some(Bits::Stay),
             files: fault.details.files.clone(),
             bits: fault.details.bits,
             ..Corrupt::default()
@@ -47,7 +49,7 @@ pub static DEFINITION: Definition = Definition {
 };
 
 named! {
-    /// What becomes of the wrong bits of a server that runs with them.
+    /// Whether the flipped bits are restored if the server starts despite them.
     pub enum Bits {
         TurnBack = "turn-back",
         Stay = "stay",
@@ -61,10 +63,10 @@ pub struct Corrupt {
     bits: Option<u64>,
     kill: Kill,
     hit: Vec<NodeId>,
-    turned: Vec<(NodeId, Vec<Flip>)>,
-    /// Whether bits were turned on all that were hit.
+    flipped: Vec<(NodeId, Vec<Flip>)>,
+    /// Whether bits were flipped on all target nodes.
     effective: bool,
-    /// Why a server did not run with its wrong bits.
+    /// Why a server did not run with the corrupted data.
     refusal: Option<String>,
 }
 
@@ -75,7 +77,7 @@ impl Nemesis for Corrupt {
     }
 
     fn limit(&self) -> Duration {
-        // Those that refuse to start are waited for twice.
+        // A server that refuses to start is awaited twice.
         systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
     }
 
@@ -91,13 +93,14 @@ impl Nemesis for Corrupt {
         self.hit.clone_from(&aim.nodes);
         let mut effect = self.kill.inject(ctx, aim).await?;
         for (i, node) in aim.nodes.iter().enumerate() {
-            let disk = disks::of(ctx, node)?;
+            let disk = disks::for_node(ctx, node)?;
             let seed = aim.seed() + i as u64;
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
             let among = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
-            let bits = self.bits.unwrap_or(PLACES) as usize;
+            let bits = self.bits.unwrap_or(DEFAULT_BITS) as usize;
             let flips =
-                disks::order(&disk, move |disk| disk.corrupt_among(seed, bits, &among)).await??;
+                disks::run_blocking(&disk, move |disk| disk.corrupt_among(seed, bits, &among))
+                    .await??;
             if flips.is_empty() {
                 let text = match &self.files {
                     Some(files) => format!("{node}: no file `{files}` on its disk holds data"),
@@ -105,14 +108,14 @@ impl Nemesis for Corrupt {
                 };
                 return Err(Error::NoEffect(text));
             }
-            let places = flips
+            let offsets = flips
                 .iter()
                 .map(|flip| format!("{} at {}", flip.file.display(), flip.offset));
-            let places = places.collect::<Vec<_>>().join(", ");
-            effect.reword(node.as_str(), |gone| {
-                format!("{gone}; bits turned over: {places}")
+            let offsets = offsets.collect::<Vec<_>>().join(", ");
+            effect.update_text(node.as_str(), |gone| {
+                format!("{gone}; bits flipped: {offsets}")
             });
-            self.turned.push((node.clone(), flips));
+            self.flipped.push((node.clone(), flips));
         }
         self.effective = true;
         Ok(effect)
@@ -120,39 +123,39 @@ impl Nemesis for Corrupt {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         if !self.effective {
-            // No server is to meet a fault of which the records say that it failed.
+            // The fault is recorded as failed, so repair the disks before any server starts.
             let repaired = self.repair(ctx).await;
             return repaired.and(self.kill.heal(ctx).await);
         }
         if self.refusal.is_none() {
             self.refusal = Some(match self.kill.heal(ctx).await {
-                Ok(effect) => match self.one_that_ended(ctx).await? {
+                Ok(effect) => match self.find_exited(ctx).await? {
                     None if self.stay => {
-                        self.turned.clear();
+                        self.flipped.clear();
                         return Ok(effect);
                     }
                     None => return self.repair(ctx).await.map(|()| effect),
-                    Some(node) => format!("{node} ended soon after its start"),
+                    Some(node) => format!("{node} exited soon after it started"),
                 },
                 Err(error) => error.to_string(),
             });
         }
-        for (node, _) in self.turned.clone() {
-            if ctx.status(&node, servers::STATUS_LIMIT).await.is_ok() {
-                self.turned
+        for (node, _) in self.flipped.clone() {
+            if ctx.status(&node, servers::STATUS_TIMEOUT).await.is_ok() {
+                self.flipped
                     .retain(|(other, _)| !self.stay || *other != node);
             } else if let Some(server) = ctx.process(&node) {
-                kill::end(ctx, &server).await?;
+                kill::ensure_dead(ctx, &server).await?;
             }
         }
-        let right = Vec::from_iter(self.turned.iter().map(|(node, _)| node.to_string()));
+        let repaired_nodes = Vec::from_iter(self.flipped.iter().map(|(node, _)| node.to_string()));
         let repaired = self.repair(ctx).await;
         let at = ctx.clock.now();
         let back = join_all(self.hit.iter().map(|node| bring_back(ctx, node))).await;
         repaired?;
-        let mut proof = proof_of([
+        let mut proof = proof_from([
             ("refused", json!(self.refusal)),
-            ("bits_turned_back_on", json!(right.join(" "))),
+            ("bits_turned_back_on", json!(repaired_nodes.join(" "))),
         ]);
         for (node, how) in self.hit.iter().zip(back) {
             proof.insert(node.to_string(), json!(how?));
@@ -162,20 +165,23 @@ impl Nemesis for Corrupt {
     }
 }
 
-/// Sees to it that the server of a repaired disk runs and answers. How that went, in words.
+/// Ensures that the server of a repaired disk runs and responds. Returns a description for the proof.
 async fn bring_back(ctx: &Context, node: &NodeId) -> Result<String> {
     let server = ctx.running_or_started(node).await?;
-    let waited = servers::answer(ctx, node).await?.as_millis();
-    Ok(format!("process {} answered after {waited} ms", server.pid))
+    let waited = servers::await_response(ctx, node).await?.as_millis();
+    Ok(format!(
+        "process {} responded after {waited} ms",
+        server.pid
+    ))
 }
 
 impl Corrupt {
-    /// A server that began with its wrong bits and found them a little later.
-    async fn one_that_ended(&self, ctx: &Context) -> Result<Option<NodeId>> {
-        if !self.turned.is_empty() {
-            tokio::time::sleep(READING).await;
+    /// Returns a node whose server started with corrupted data and exited shortly afterwards.
+    async fn find_exited(&self, ctx: &Context) -> Result<Option<NodeId>> {
+        if !self.flipped.is_empty() {
+            tokio::time::sleep(DETECTION_TIME).await;
         }
-        for (node, _) in &self.turned {
+        for (node, _) in &self.flipped {
             if ctx.running(node).await?.is_none() {
                 return Ok(Some(node.clone()));
             }
@@ -183,14 +189,14 @@ impl Corrupt {
         Ok(None)
     }
 
-    /// Gives the disks their bits back, also where a server has begun to work with wrong ones.
-    /// A disk on which that fails is left for the next try.
+    /// Restores the flipped bits, even where a server is already running with them. A disk whose repair fails is kept
+    /// for the next attempt.
     async fn repair(&mut self, ctx: &Context) -> Result<()> {
         let mut all = Ok(());
-        for (node, flips) in self.turned.clone() {
-            let disk = disks::of(ctx, &node)?;
-            match disks::order(&disk, move |disk| disk.repair(&flips)).await? {
-                Ok(()) => self.turned.retain(|(other, _)| *other != node),
+        for (node, flips) in self.flipped.clone() {
+            let disk = disks::for_node(ctx, &node)?;
+            match disks::run_blocking(&disk, move |disk| disk.repair(&flips)).await? {
+                Ok(()) => self.flipped.retain(|(other, _)| *other != node),
                 Err(error) => all = all.and(Err(error.into())),
             }
         }

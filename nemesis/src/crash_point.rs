@@ -1,11 +1,12 @@
-//! Faults that hit at a file operation: `when: {file: ...}` in a schedule.
+//! Faults that are injected at a file operation: `when: {file: ...}` in a schedule.
 //!
 //! The runner arms the point with a [`trap::Trap`] and waits until a disk freezes there. The fault is then injected as
-//! usual, and the runner resumes the disk. Proof: that of the fault's kind, the point, and the last file operations.
+//! usual, and the runner resumes the disk. Proof: the usual proof for the fault's kind, the point, and the last file
+//! operations.
 
 pub(crate) mod trap;
 
-use crate::disks::{self, DiskTrouble};
+use crate::disks::{self, DiskFault};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, When,
     disk_slow,
@@ -31,12 +32,12 @@ impl Aim {
 }
 
 impl PlannedFault {
-    /// Returns the crash point at which the fault hits, if it names a valid one.
+    /// Returns the crash point at which the fault is injected, if it names a valid one.
     pub(crate) fn crash_point(&self) -> Option<Point> {
         self.details.when_file()?.parse().ok()
     }
 
-    /// Returns the same fault at whatever moment it is due, or `None` if it needs an operation to hit.
+    /// Returns the same fault without a crash point, or `None` if it acts on the operation at that point.
     pub fn without_crash_point(&self) -> Option<Self> {
         let mut fault = self.clone();
         if self.details.when_file().is_none() {
@@ -50,7 +51,8 @@ impl PlannedFault {
         (!self.hits_operation()).then_some(fault)
     }
 
-    /// Returns what the fault does to the operation at a crash point, or `None` if its kind cannot hit at one.
+    /// Returns what the fault does to the operation at a crash point, or `None` if its kind does not support crash
+    /// points.
     pub(crate) fn point_action(&self) -> Option<PointAction> {
         match self.kind {
             Kind::Kill | Kind::PowerLoss => Some(PointAction::Crash),
@@ -62,7 +64,8 @@ impl PlannedFault {
         }
     }
 
-    /// Returns whether the fault fails or delays the operation at its crash point, and so hits just the node that is there.
+    /// Returns whether the fault fails or delays the operation at its crash point, and so affects only the node that
+    /// reached it.
     pub(crate) fn hits_operation(&self) -> bool {
         !matches!(
             self.point_action(),
@@ -70,7 +73,7 @@ impl PlannedFault {
         )
     }
 
-    /// Returns why the fault cannot hit at the crash point with this name.
+    /// Returns why the fault cannot be injected at the crash point with this name, or `None` if it can.
     pub(crate) fn why_not_at(&self, name: &str, when: &When) -> Option<String> {
         let point: Point = match name.parse() {
             Ok(point) => point,
@@ -96,7 +99,7 @@ impl PlannedFault {
             {
                 "with `on` needs `target: matched`, because a disk fault hits the node that reaches the point"
             }
-            _ => return when.wrong_timeout(),
+            _ => return when.validate_timeout(),
         };
         Some(format!("`when.file` {problem}"))
     }
@@ -113,7 +116,7 @@ impl AtPoint {
     pub fn create(fault: &PlannedFault) -> Option<Box<dyn Nemesis>> {
         let action = fault.crash_point().and(fault.point_action())?;
         let fault = if fault.hits_operation() {
-            DiskTrouble::at_point(fault.kind, action)
+            DiskFault::at_point(fault.kind, action)
         } else {
             (fault.kind.definition().create)(fault)
         };
@@ -142,7 +145,8 @@ impl Nemesis for AtPoint {
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
         let node = aim.reached_by().ok_or_else(not_frozen)?;
-        let freeze = disks::order(&disks::of(ctx, &node)?, |disk| disk.frozen()).await??;
+        let freeze =
+            disks::run_blocking(&disks::for_node(ctx, &node)?, |disk| disk.frozen()).await??;
         let freeze = freeze.ok_or_else(not_frozen)?;
         let mut unsynced = Vec::new();
         if self.kind() == Kind::PowerLoss {
@@ -155,7 +159,7 @@ impl Nemesis for AtPoint {
             }
         }
         let mut effect = self.fault.inject(ctx, aim).await?;
-        effect.proof.extend(crate::proof_of([
+        effect.proof.extend(crate::proof_from([
             ("point", json!(freeze.point)),
             (REACHED_BY, json!(node)),
             ("operation", json!(freeze.operation)),
@@ -178,7 +182,8 @@ impl Nemesis for AtPoint {
 async fn unsynced_files(ctx: &Context, nodes: &[NodeId]) -> Result<Vec<Value>> {
     let mut listed = Vec::new();
     for node in nodes {
-        let files = disks::order(&disks::of(ctx, node)?, |disk| disk.unsynced_files()).await??;
+        let files = disks::run_blocking(&disks::for_node(ctx, node)?, |disk| disk.unsynced_files())
+            .await??;
         for (path, is_open) in files.into_iter().take(MAX_LISTED_FILES) {
             let state = if is_open { "open" } else { "closed" };
             listed.push(format!("{node}: {path} ({state})").into());

@@ -1,5 +1,4 @@
-//! Decks of cards: what is drawn in turn, in an order from the seed, so that everything comes before anything comes
-//! again.
+//! Seeded sampling without replacement. As in a deck of cards, every item is drawn once before any is repeated.
 
 use crate::definition::{Definition, Targets};
 use crate::plan::Variant;
@@ -9,11 +8,12 @@ use crate::{Kind, Target};
 
 /// Chooses the variant and the target of each fault of one kind.
 pub trait Draw: Send {
-    /// `asked`: the target that was asked for, if any, for faults that leave a choice.
+    /// Draws the next variant and target. `asked` is the user's target, if any, which applies to faults that allow a
+    /// choice.
     fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target);
 }
 
-/// A shuffled deck that is shuffled again when it is used up.
+/// A shuffled deck that is reshuffled when it runs out.
 pub struct Deck<T> {
     cards: Vec<T>,
     left: Vec<T>,
@@ -21,7 +21,7 @@ pub struct Deck<T> {
 }
 
 impl<T: Clone> Deck<T> {
-    /// Each name has a stream of its own: what is drawn here does not depend on other decks.
+    /// Creates a deck. Each name has its own random stream, so its draws do not depend on other decks.
     pub fn new(seed: u64, name: &str, cards: Vec<T>) -> Self {
         Self {
             cards,
@@ -46,8 +46,8 @@ impl Draw for Deck<Target> {
     }
 }
 
-/// Draws by a function of the target that was asked for.
-pub(crate) fn by(
+/// Wraps a function of the requested target as a [`Draw`].
+pub(crate) fn from_fn(
     draw: impl FnMut(Option<&Target>) -> (Option<Variant>, Target) + Send + 'static,
 ) -> Box<dyn Draw> {
     Box::new(draw)
@@ -59,23 +59,23 @@ impl<F: FnMut(Option<&Target>) -> (Option<Variant>, Target) + Send> Draw for F {
     }
 }
 
-/// Every way of a kind of fault in turn, and whom it hits, from decks that are shuffled under this name.
-pub(crate) fn of_ways(
+/// Draws variants and targets from two independent decks, whose random streams are derived from `name`.
+pub(crate) fn for_variants(
     seed: u64,
     name: &str,
-    ways: impl IntoIterator<Item: Into<Variant>>,
+    variants: impl IntoIterator<Item: Into<Variant>>,
     targets: &[Target],
 ) -> Box<dyn Draw> {
-    let mut ways = Deck::new(seed, name, ways.into_iter().map(Into::into).collect());
+    let mut variants = Deck::new(seed, name, variants.into_iter().map(Into::into).collect());
     let mut targets = Deck::new(seed, &format!("{name}/targets"), targets.to_vec());
-    by(move |asked| (ways.draw(), Draw::draw(&mut targets, asked).1))
+    from_fn(move |asked| (variants.draw(), Draw::draw(&mut targets, asked).1))
 }
 
-/// What the faults of this kind are drawn from.
-pub(crate) fn of(kind: Kind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+/// Returns the source of variants and targets for faults of this kind.
+pub(crate) fn for_kind(kind: Kind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let Definition { name, targets, .. } = kind.definition();
     match targets {
-        Targets::Always(target) => by(|_| (None, target.clone())),
+        Targets::Always(target) => from_fn(|_| (None, target.clone())),
         Targets::Any(roles) => {
             let possible = roles
                 .iter()

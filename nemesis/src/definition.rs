@@ -1,5 +1,5 @@
-//! What is to be known of a kind of fault before one happens. Each fault's own file says it in one constant, and every
-//! list of faults is made from these: help, plans, refusals, records.
+//! The static description of a kind of fault. Each fault's module defines one [`Definition`], from which the help text,
+//! plans, capability checks and records are derived.
 
 use crate::deck::Draw;
 use crate::schedule::Schedule;
@@ -7,102 +7,102 @@ use crate::{Nemesis, PlannedFault, Target};
 use checker::history::faults::{FaultColor, FaultTraits};
 
 pub struct Definition {
-    /// On the command line, in files and in reports.
+    /// The name on the command line, in files and in reports.
     pub name: &'static str,
     /// One line for `shakedown list`.
     pub description: &'static str,
     pub least_nodes: usize,
-    /// What it can't do without, in the order in which it is missed.
+    /// The required capabilities, in the order in which they are checked.
     pub needs: &'static [Need],
     pub rhythm: Rhythm,
     pub lasts: Lasts,
-    /// Milliseconds for aiming, verifying and healing, on the average.
+    /// Average time for selecting targets, verifying the effect and healing, in milliseconds.
     pub overhead_ms: u64,
     pub targets: Targets,
-    /// For those who judge and draw the run.
+    /// Returns the fault's properties for checkers and reports.
     pub traits: fn(&PlannedFault) -> FaultTraits,
     pub create: fn(&PlannedFault) -> Box<dyn Nemesis>,
 }
 
-/// Something that not every environment or system has. [`crate::capability`] says how it is missed.
+/// A capability that not every environment or system has. [`crate::capability`] checks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// Links between nodes that can be cut.
+    /// Links between nodes can be blocked.
     Links,
-    /// Links that can be made to carry less well.
+    /// Links can be delayed or made lossy.
     ShapedLinks,
-    /// Links that can keep packets and deliver them later.
+    /// Links can hold packets and deliver them later.
     HeldLinks,
-    /// A system that names tasks of its operators.
+    /// The system defines maintenance tasks.
     Maintenance,
-    /// Nodes that are machines of their own.
+    /// Nodes are separate machines.
     Machines,
-    /// Nodes whose clocks can be set wrong, with no harm to others.
+    /// A node's clock can be skewed without affecting other clocks.
     OwnClocks,
-    /// Clients that stamp their writes with the time that they are told.
+    /// Clients timestamp their writes with a clock that the harness controls.
     ClientClocks,
-    /// A log that is compacted, and a way to prove that a follower has received a snapshot.
+    /// The log is compacted, and there is a way to prove that a follower has received a snapshot.
     CompactedLog,
-    /// A system whose leader can be told to hand over.
+    /// The system can transfer leadership on request.
     Admin,
-    /// One that can be told to change its members, too.
+    /// The system can change its membership on request.
     Members,
-    /// Servers that can be made to lose what they had not synced.
+    /// Servers can be made to lose unsynced data.
     UnsyncedLoss,
-    /// Disks on which things can go wrong.
+    /// Nodes have fault-injecting disks.
     Disks,
-    /// A system that keeps an archive outside of its servers, or that can be backed up.
+    /// The system keeps an archive outside of its servers, or can be backed up.
     Archive,
-    /// One that keeps it on a disk on which things can go wrong.
+    /// The archive is on a fault-injecting disk.
     ArchiveDisk,
-    /// A second release of the server program.
+    /// A second release of the server program is available.
     Release,
-    /// A way back into the cluster for a server without data.
+    /// A server without data can rejoin the cluster.
     Rejoin,
-    /// A cluster that can form without one of its nodes.
+    /// The cluster can form without one of its nodes.
     LateJoin,
 }
 
-/// How often a kind comes in a plan.
+/// How often a kind of fault occurs in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rhythm {
-    /// So many times in each round of all kinds.
+    /// This many times in each round of all kinds.
     Rounds(usize),
-    /// Once in so many milliseconds, spread evenly; but twice at least where there is room.
+    /// Once per this many milliseconds, spread evenly, and at least twice if time permits.
     Every(u64),
 }
 
-/// How long a fault goes on once it has taken effect.
+/// How long a fault lasts once it has taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lasts {
-    /// As the plan has drawn it.
+    /// For the duration in the plan.
     AsDrawn,
-    /// It has done its work when it is effective, which takes about so many milliseconds.
+    /// The fault is healed as soon as it is effective, which takes about this many milliseconds.
     UntilEffective(u64),
 }
 
-/// Whom a plan has it hit.
+/// How a plan selects the targets of a kind of fault.
 pub enum Targets {
-    /// Always these.
+    /// Always this target.
     Always(Target),
-    /// Any of these, in turn, without the roles that so few nodes can't have.
+    /// Each of these targets in turn, except for roles that the cluster is too small to have.
     Any(&'static [Target]),
-    /// Its own way of drawing them, with the variant.
+    /// A custom function draws the target together with the variant.
     Own(fn(&Schedule, u64) -> Box<dyn Draw>),
 }
 
-/// The traits of faults that servers live through.
-pub(crate) fn servers_live(color: FaultColor) -> FaultTraits {
+/// Returns the traits of a fault that servers survive.
+pub(crate) fn servers_survive(color: FaultColor) -> FaultTraits {
     FaultTraits {
         color,
         ..FaultTraits::default()
     }
 }
 
-/// The traits of faults that end servers, or may.
-pub(crate) fn servers_end(color: FaultColor) -> FaultTraits {
+/// Returns the traits of a fault that may kill servers.
+pub(crate) fn servers_may_exit(color: FaultColor) -> FaultTraits {
     FaultTraits {
         ends_servers: true,
-        ..servers_live(color)
+        ..servers_survive(color)
     }
 }

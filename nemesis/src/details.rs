@@ -1,4 +1,4 @@
-//! What only a schedule says of a fault: in which state it hits, and how hard.
+//! The fault parameters that only a schedule can set: the condition that triggers a fault, and its intensity.
 
 mod written;
 
@@ -25,29 +25,30 @@ const FILLER: &str = "filler";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenDetails", into = "WrittenDetails")]
 pub struct Details {
-    /// The state that it waits for.
+    /// The condition that the fault waits for.
     pub when: Option<When>,
-    /// What the schedule calls the leader: if another node leads, the two exchange their names from here on.
+    /// The schedule's name for the leader. If another node is the leader, the two nodes swap names from this fault on.
     pub led_by: Option<NodeId>,
-    /// For faults of links: only those between the target and these nodes. For `transfer`: who is to lead.
+    /// For link faults: restricts the fault to links between the target and these nodes. For `transfer`: the new
+    /// leader.
     pub peers: Option<Target>,
-    /// Of `corrupt`: a pattern for the end of the paths of files.
+    /// For `corrupt`: a pattern that the end of a file's path must match.
     pub files: Option<String>,
-    /// Of `corrupt`: how many on each disk.
+    /// For `corrupt`: the number of bits to flip on each disk.
     pub bits: Option<u64>,
-    /// Of `disk-slow`: what each read and sync takes more.
+    /// For `disk-slow`: the delay added to each read and sync.
     pub delay_ms: Option<u64>,
-    /// Of a `power-loss` that tears: bytes that are written whole or not at all.
+    /// For a `power-loss` with torn writes: the sector size in bytes.
     pub piece: Option<u64>,
-    /// Of `maintenance`: its name in the description.
+    /// For `maintenance`: the name of the task in the system's description.
     pub task: Option<String>,
 
-    /// Fields that this struct lacks: those of a crash point in `when`, and those that mean nothing, which the run reports.
+    /// Additional fields: the crash point fields of `when`, and unknown fields, which the run reports as ignored.
     pub unknown: BTreeMap<String, Value>,
 }
 
 impl Details {
-    /// Returns `when.file`: the name of the crash point at which the fault hits.
+    /// Returns `when.file`: the name of the crash point at which the fault is injected.
     pub fn when_file(&self) -> Option<&str> {
         self.when.as_ref()?;
         self.unknown.get(WHEN_FILE)?.as_str()
@@ -59,7 +60,7 @@ impl Details {
         Target::deserialize(self.unknown.get(WHEN_ON)?).ok()
     }
 
-    /// Returns `when.skip`: how often a node passes the crash point before the fault hits there.
+    /// Returns `when.skip`: how often a node passes the crash point before the fault is injected there.
     pub fn when_skip(&self) -> Option<u64> {
         self.when.as_ref()?;
         self.unknown.get(WHEN_SKIP)?.as_u64()
@@ -69,7 +70,7 @@ impl Details {
         (self.unknown).extend((passes > 0).then(|| (WHEN_SKIP.into(), passes.into())));
     }
 
-    /// Returns `filler`: what the other servers take before the fault is healed.
+    /// Returns `filler`: the amount written to the other servers before the fault is healed.
     pub(crate) fn filler(&self) -> Option<FillerAmount> {
         FillerAmount::deserialize(self.unknown.get(FILLER)?).ok()
     }
@@ -78,7 +79,7 @@ impl Details {
         (self.unknown).extend(amount.map(|amount| (FILLER.into(), serde_json::json!(amount))));
     }
 
-    /// Makes the fault wait until one of the nodes `on` reaches the point. It is left out if none does in time.
+    /// Makes the fault wait until one of the nodes `on` reaches the point. The fault is skipped if none does in time.
     pub(crate) fn wait_for(&mut self, point: &Point, on: &Target, within: Duration) {
         self.when = Some(When {
             within_ms: Some(within.as_millis() as u64),
@@ -89,7 +90,7 @@ impl Details {
         self.unknown.insert(WHEN_ON.into(), serde_json::json!(on));
     }
 
-    /// Returns the names of the fields that mean nothing.
+    /// Returns the names of the fields that are ignored.
     pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
         let is_used = |field: &str| {
             field == FILLER
@@ -100,10 +101,11 @@ impl Details {
 }
 
 impl PlannedFault {
-    /// A field that its kind does not have, or a value that the field can't have.
-    pub(crate) fn wrong_detail(&self) -> Option<String> {
+    /// Returns an error message if a field does not apply to the fault's kind or has an invalid value.
+    pub(crate) fn validate_details(&self) -> Option<String> {
         let (details, kind) = (&self.details, self.kind);
-        let isolates = kind == Kind::Partition && matches!(self.way(), None | Some(Shape::One));
+        let isolates =
+            kind == Kind::Partition && matches!(self.variant_as(), None | Some(Shape::One));
         let has_peers = isolates || matches!(kind, Kind::Hold | Kind::SlowLink | Kind::Transfer);
         let tears = kind == Kind::PowerLoss && self.variant.is_some();
         let fields = serde_json::json!(details);
@@ -151,13 +153,13 @@ impl PlannedFault {
     }
 }
 
-/// That the value of a field is out of its bounds, if it is.
-pub(crate) fn outside(field: &str, value: Option<u64>, least: u64, most: u64) -> Option<String> {
-    let value = value.filter(|value| !(least..=most).contains(value))?;
-    Some(format!("{field}: {value} is outside {least} to {most}"))
+/// Returns an error message if the value of a field is out of range.
+pub(crate) fn outside(field: &str, value: Option<u64>, min: u64, max: u64) -> Option<String> {
+    let value = value.filter(|value| !(min..=max).contains(value))?;
+    Some(format!("{field}: {value} is outside {min} to {max}"))
 }
 
-/// `, bits 3, files *.blk`; nothing of none.
+/// Formats the fields that are set, as in `, bits 3, files *.blk`.
 impl fmt::Display for Details {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let fields = serde_json::json!(self);

@@ -1,14 +1,14 @@
-//! Disk full: servers can't make files or write more into them, as when logs were not removed in time.
+//! The `disk-full` fault: servers cannot create or extend files, as when old logs were not removed in time.
 
 use crate::Kind;
-use crate::definition::{Definition, servers_end};
-use crate::disks::{DiskTrouble, definition};
+use crate::definition::{Definition, servers_may_exit};
+use crate::disks::{DiskFault, definition};
 use checker::history::faults::FaultColor;
 use testbed::disk::Trouble;
 
 pub static DEFINITION: Definition = definition(
     "disk-full",
-    "disks of servers are full: no file can be made or grow beyond the space reserved for it",
-    |_| servers_end(FaultColor::Amber),
-    |_| DiskTrouble::create(Kind::DiskFull, Trouble::Full),
+    "disks of servers are full: no file can be created, or grow beyond the space reserved for it",
+    |_| servers_may_exit(FaultColor::Amber),
+    |_| DiskFault::create(Kind::DiskFull, Trouble::Full),
 );

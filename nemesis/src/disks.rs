@@ -1,14 +1,15 @@
-//! Disks of servers that are full, fail, are slow or hang: what these have in common.
+//! The shared implementation of the disk faults `disk-full`, `disk-error`, `disk-slow` and `disk-hang`.
 //!
-//! Proof: a file that is written and synced there meets the same. Afterwards that works again. Servers may end of it, or
-//! never answer again; they are started anew when the disk is well, unless a power loss keeps them down (`holds`).
+//! Proof: a test file written and synced on the disk is affected by the fault, and works again after healing. Servers
+//! may exit or stop responding because of the fault. They are restarted when the disk is healed, unless a power loss
+//! keeps them down (see `holds`).
 
 pub(crate) mod holds;
 pub(crate) mod usage;
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::kill::restart;
-use crate::servers::{Servers, answer};
+use crate::servers::{Servers, await_response};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
@@ -21,10 +22,10 @@ use std::time::Duration;
 use testbed::disk::{Disk, PointAction, Trouble};
 use testbed::{NodeId, Process, ProcessState};
 
-/// A file is not waited for any longer on a disk that is slower than this.
-const WAITED: Duration = Duration::from_millis(300);
+/// Maximum time to wait for the test file on a slow disk.
+const MAX_PROBE_WAIT: Duration = Duration::from_millis(300);
 
-/// What is to be known of each. Whether servers may end of it is in its traits.
+/// Returns the definition of a disk fault. Its traits determine whether servers may exit because of it.
 pub(crate) const fn definition(
     name: &'static str,
     description: &'static str,
@@ -45,23 +46,24 @@ pub(crate) const fn definition(
     }
 }
 
-/// Who is hit: never so many that the others can't go on.
+/// The targets of disk faults. They always leave a majority unaffected.
 pub(crate) const TARGETS: &[Target] = &[Target::Leader, Target::Follower, Target::Minority];
 
-pub(crate) struct DiskTrouble {
+pub(crate) struct DiskFault {
     kind: Kind,
     trouble: Trouble,
-    /// Present if only the operation at a crash point is hit, and not the whole disk.
+    /// Set if the fault affects only the operation at a crash point, and not the whole disk.
     at_point: Option<PointAction>,
-    /// Noted before their disks are touched.
+    /// The affected servers. Recorded before their disks are changed.
     hit: Servers,
-    /// Requests that met the trouble. A disk forgets them when it is well, and healing may take several tries.
+    /// Number of affected requests by node. Saved here because healing resets the disk's counter and may take several
+    /// attempts.
     met: BTreeMap<NodeId, u64>,
     /// Nodes whose servers the power loss on them will restart.
     left_down: Vec<NodeId>,
 }
 
-impl DiskTrouble {
+impl DiskFault {
     pub(crate) fn create(kind: Kind, trouble: Trouble) -> Box<dyn Nemesis> {
         Self::boxed(kind, trouble, None)
     }
@@ -83,34 +85,35 @@ impl DiskTrouble {
     }
 }
 
-/// Sees that a file which is written and synced meets the trouble of a disk: what it met, in words.
-pub(crate) async fn prove(disk: &Arc<dyn Disk>, of: &str, trouble: Trouble) -> Result<String> {
+/// Verifies that the fault affects a test file, and returns a description for the proof. `owner` names the disk in
+/// errors.
+pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: Trouble) -> Result<String> {
     let stalled = async {
-        if !matches!(trouble, Trouble::Slow(by) if by > WAITED) {
+        if !matches!(trouble, Trouble::Slow(by) if by > MAX_PROBE_WAIT) {
             std::future::pending::<()>().await;
         }
         while disk.met() == 0 {
-            tokio::time::sleep(WAITED / 30).await;
+            tokio::time::sleep(MAX_PROBE_WAIT / 30).await;
         }
-        tokio::time::sleep(WAITED).await;
+        tokio::time::sleep(MAX_PROBE_WAIT).await;
     };
     let probe = tokio::select! {
-        probe = order(disk, |disk| disk.probe()) => probe?,
-        () = stalled => return Ok(format!("a file was still not synced after {WAITED:?}")),
+        probe = run_blocking(disk, |disk| disk.probe()) => probe?,
+        () = stalled => return Ok(format!("a file was still not synced after {MAX_PROBE_WAIT:?}")),
     };
-    met(trouble, &probe)
+    describe_probe(trouble, &probe)
         .filter(|_| disk.met() > 0)
-        .ok_or_else(|| Error::NoEffect(format!("{of}: a file was written and synced: {probe:?}")))
+        .ok_or_else(|| Error::NoEffect(format!("{owner}: a test file was not affected: {probe:?}")))
 }
 
-/// What a file met, in words; nothing if it is not what it should be.
-fn met(trouble: Trouble, probe: &io::Result<Duration>) -> Option<String> {
+/// Describes the result of a probe, or returns `None` if it does not match the fault.
+fn describe_probe(trouble: Trouble, probe: &io::Result<Duration>) -> Option<String> {
     match (trouble, probe) {
-        // The disk's machine was not reached.
+        // The disk's machine is unreachable.
         (_, Err(error)) if error.kind() == ErrorKind::NotConnected => None,
         (Trouble::None, Ok(_)) => Some("a file can be written and synced".into()),
         (Trouble::Full, Err(error)) if error.kind() == ErrorKind::StorageFull => {
-            Some(format!("no file can be made: {error}"))
+            Some(format!("no file can be created: {error}"))
         }
         (Trouble::Errors, Err(error)) if error.kind() != ErrorKind::StorageFull => {
             Some(format!("no file can be synced: {error}"))
@@ -122,35 +125,35 @@ fn met(trouble: Trouble, probe: &io::Result<Duration>) -> Option<String> {
     }
 }
 
-/// The disk of a node; an error where it has none on which things can go wrong.
-pub(crate) fn of(ctx: &Context, node: &NodeId) -> Result<Arc<dyn Disk>> {
+/// Returns the fault-injecting disk of a node, or an error if it has none.
+pub(crate) fn for_node(ctx: &Context, node: &NodeId) -> Result<Arc<dyn Disk>> {
     let disk = ctx.node(node)?.disk();
-    disk.ok_or_else(|| Error::Failed(format!("{node}: its disk can't be made to fail")))
+    disk.ok_or_else(|| Error::Failed(format!("{node}: its disk does not support fault injection")))
 }
 
-/// Gives an order to a disk, without holding up anybody while that waits for files.
-pub(crate) async fn order<T: Send + 'static>(
+/// Runs a disk operation on a thread where it may block.
+pub(crate) async fn run_blocking<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
-    order: impl FnOnce(&dyn Disk) -> T + Send + 'static,
+    operation: impl FnOnce(&dyn Disk) -> T + Send + 'static,
 ) -> Result<T> {
     let disk = Arc::clone(disk);
-    tokio::task::spawn_blocking(move || order(disk.as_ref()))
+    tokio::task::spawn_blocking(move || operation(disk.as_ref()))
         .await
-        .map_err(|error| Error::Failed(format!("an order to a disk: {error}")))
+        .map_err(|error| Error::Failed(format!("a disk operation failed: {error}")))
 }
 
-/// Makes the removal of a node's data durable, so that no power loss brings them back.
+/// Makes the removal of a node's data durable, so that no power loss restores it.
 pub(crate) async fn persist_wipe(ctx: &Context, node: &NodeId) -> Result<()> {
     if let Some(disk) = ctx.node(node)?.disk() {
-        order(&disk, |disk| disk.write_back_names()).await??;
+        run_blocking(&disk, |disk| disk.write_back_names()).await??;
     }
     Ok(())
 }
 
-/// Makes durable what an operator has put on a node. A power loss that took it would not be the store's fault.
+/// Makes the operator's changes to a node durable. Losing them in a power loss would not be the store's fault.
 pub(crate) async fn persist_setup(ctx: &Context, node: &NodeId) -> Result<()> {
     if let Some(disk) = ctx.node(node)?.disk() {
-        order(&disk, |disk| disk.finish_setup()).await??;
+        run_blocking(&disk, |disk| disk.finish_setup()).await??;
     }
     persist_wipe(ctx, node).await
 }
@@ -170,12 +173,12 @@ pub(crate) async fn check_empty(ctx: &Context, id: &NodeId) -> Result<()> {
 
 /// Disarms the crash points of a node's disk, and applies the action if it is frozen.
 pub(crate) async fn act(ctx: &Context, node: &NodeId, action: PointAction) -> Result<()> {
-    Ok(order(&of(ctx, node)?, move |disk| disk.act(action)).await??)
+    Ok(run_blocking(&for_node(ctx, node)?, move |disk| disk.act(action)).await??)
 }
 
 /// Fails or delays the operation at which a disk is frozen, and describes what happened.
 async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction) -> Result<String> {
-    let hit = order(disk, move |disk| disk.act(action).map(|()| disk.met()));
+    let hit = run_blocking(disk, move |disk| disk.act(action).map(|()| disk.met()));
     if hit.await?? == 0 {
         let text = format!("{node}: the process at the crash point has exited");
         return Err(Error::NoEffect(text));
@@ -188,13 +191,13 @@ async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction)
 }
 
 #[async_trait]
-impl Nemesis for DiskTrouble {
+impl Nemesis for DiskFault {
     fn kind(&self) -> Kind {
         self.kind
     }
 
     fn limit(&self) -> Duration {
-        // A server that does not answer is started anew, and waited for once more.
+        // A server that does not respond is restarted and awaited again.
         systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
     }
 
@@ -203,8 +206,8 @@ impl Nemesis for DiskTrouble {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        self.hit = Servers::of(ctx, &aim.nodes)?;
-        let disks = aim.nodes.iter().map(|node| of(ctx, node));
+        self.hit = Servers::on_nodes(ctx, &aim.nodes)?;
+        let disks = aim.nodes.iter().map(|node| for_node(ctx, node));
         let disks = disks.collect::<Result<Vec<_>>>()?;
         for server in self.hit.iter() {
             ctx.impairments.disks.begin_disk_fault(server);
@@ -225,7 +228,7 @@ impl Nemesis for DiskTrouble {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         for server in self.hit.iter() {
-            let disk = of(ctx, &server.node)?;
+            let disk = for_node(ctx, &server.node)?;
             let is_first_try = !self.met.contains_key(&server.node);
             self.met.entry(server.node.clone()).or_insert(disk.met());
             disk.set_trouble(Trouble::None);
@@ -235,9 +238,9 @@ impl Nemesis for DiskTrouble {
         }
         let (met, left_down) = (&self.met, &self.left_down);
         let healing = self.hit.iter().map(|server| async move {
-            let (disk, met) = (of(ctx, &server.node)?, met[&server.node]);
-            if let Err(error) = order(&disk, |disk| disk.probe()).await? {
-                let text = format!("{}: its disk fails still: {error}", server.node);
+            let (disk, met) = (for_node(ctx, &server.node)?, met[&server.node]);
+            if let Err(error) = run_blocking(&disk, |disk| disk.probe()).await? {
+                let text = format!("{}: its disk is still failing: {error}", server.node);
                 return Err(Error::Failed(text));
             }
             let how = if left_down.contains(&server.node) {
@@ -245,7 +248,7 @@ impl Nemesis for DiskTrouble {
             } else {
                 revive(ctx, server).await?
             };
-            let text = json!(format!("{met} requests of programs had met it; {how}"));
+            let text = json!(format!("requests affected: {met}; {how}"));
             Ok::<_, Error>((server.node.to_string(), text))
         });
         let proof = join_all(healing).await.into_iter().collect::<Result<_>>()?;
@@ -254,18 +257,22 @@ impl Nemesis for DiskTrouble {
     }
 }
 
-/// Starts a server anew that has ended or does not answer. What became of it, in words.
+/// Restarts a server that has exited or does not respond. Returns a description for the proof.
 async fn revive(ctx: &Context, server: &Process) -> Result<String> {
     let current = ctx.process(&server.node);
     let runs = ctx.node(&server.node)?.state(server).await? != ProcessState::Gone;
-    if current.as_ref() == Some(server) && runs && answer(ctx, &server.node).await.is_ok() {
-        return Ok(format!("process {} answers", server.pid));
+    if current.as_ref() == Some(server) && runs && await_response(ctx, &server.node).await.is_ok() {
+        return Ok(format!("process {} responds", server.pid));
     }
     let new = restart(ctx, server).await?;
-    answer(ctx, &new.node).await?;
-    let end = if runs { "did not answer" } else { "had ended" };
+    await_response(ctx, &new.node).await?;
+    let end = if runs {
+        "did not respond"
+    } else {
+        "had exited"
+    };
     Ok(format!(
-        "process {} {end}, and {} took its place",
+        "process {} {end} and was replaced by {}",
         server.pid, new.pid
     ))
 }

@@ -1,13 +1,12 @@
-//! Whether a plan can be followed at all: told before anything runs, from the plan alone, so that a plan that is only
-//! printed is held to the same as one that is run.
+//! Validates a plan before anything runs. The checks use only the plan, so a plan that is merely printed is validated
+//! like one that is executed.
 
 use crate::links::Shape;
 use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
 use testbed::NodeId;
 
 impl Plan {
-    /// An error with a line for every fault that could never happen as it is planned: whom it names, when it comes, and
-    /// what it needs.
+    /// Fails with one line for each fault whose target, start time or parameters make it impossible to inject.
     pub fn check(&self) -> Result<()> {
         Error::refuse_all(self.faults.iter().enumerate().filter_map(|(at, fault)| {
             let reason = self.why_not(fault).or_else(|| self.clash(at))?;
@@ -15,7 +14,8 @@ impl Plan {
         }))
     }
 
-    /// Makes it say whom each fault hits when it is followed. A sentence for each change, and for each field that is ignored.
+    /// Replaces each target with the one that the fault will actually affect. Returns a message for each change and
+    /// each ignored field.
     pub fn normalize(&mut self) -> Vec<String> {
         let mut changes = Vec::new();
         for fault in &mut self.faults {
@@ -23,7 +23,7 @@ impl Plan {
             let hit = hit(fault);
             if hit != fault.target {
                 changes.push(format!(
-                    "{name} can't hit `{}`: its target is `{hit}`",
+                    "{name} cannot target `{}`: its target is `{hit}`",
                     fault.target
                 ));
                 fault.target = hit;
@@ -35,7 +35,7 @@ impl Plan {
         changes
     }
 
-    /// Has no fault begin before the one before it is over. A sentence for each change.
+    /// Delays faults so that none begins before the previous one has ended. Returns a message for each change.
     pub fn one_by_one(&mut self) -> Vec<String> {
         let mut changes = Vec::new();
         let mut free_ms = 0;
@@ -54,17 +54,17 @@ impl Plan {
     }
 
     fn why_not(&self, fault: &PlannedFault) -> Option<String> {
-        self.no_such_way(fault)
-            .or_else(|| nobody(fault.target.nodes(), self.nodes))
+        self.invalid_variant(fault)
+            .or_else(|| unmatched_target(fault.target.nodes(), self.nodes))
             .or_else(|| {
                 let can = fault.target.helper().is_none()
                     || matches!(fault.kind, Kind::Kill | Kind::Pause);
-                (!can).then(|| "only kill and pause can aim at a helper".into())
+                (!can).then(|| "only kill and pause can target a helper".into())
             })
-            .or_else(|| nobody(fault.details.peers.as_ref()?, self.nodes))
-            .or_else(|| nobody(&fault.details.when_on()?, self.nodes))
+            .or_else(|| unmatched_target(fault.details.peers.as_ref()?, self.nodes))
+            .or_else(|| unmatched_target(&fault.details.when_on()?, self.nodes))
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
-            .or_else(|| fault.wrong_detail())
+            .or_else(|| fault.validate_details())
             .or_else(|| refers_to_nothing(fault))
             .or_else(|| {
                 let last = Target::Node(NodeId::numbered(self.nodes));
@@ -76,13 +76,13 @@ impl Plan {
             .or_else(|| hits_others(fault))
             .or_else(|| {
                 let idle = !fault.settings.is_empty() && !fault.traits().ends_servers;
-                idle.then(|| "it starts no server anew, so it can't bring other settings".into())
+                idle.then(|| "it restarts no server, so it cannot change settings".into())
             })
             .or_else(|| {
                 let late = fault.start_ms >= self.duration_ms;
                 late.then(|| {
                     format!(
-                        "it begins at {}, when the test of {} is over",
+                        "it begins at {}, but the test ends at {}",
                         seconds(fault.start_ms),
                         seconds(self.duration_ms)
                     )
@@ -90,22 +90,27 @@ impl Plan {
             })
     }
 
-    /// A variant that its kind does not have, or that so few nodes can't have.
-    fn no_such_way(&self, fault: &PlannedFault) -> Option<String> {
+    /// Returns an error message if the variant does not belong to the fault's kind, or needs more nodes.
+    fn invalid_variant(&self, fault: &PlannedFault) -> Option<String> {
         let variant = fault.variant?;
         let is_jump = (fault.kind, variant.kind()) == (Kind::ClientClock, Kind::Clock);
         if variant.kind() != fault.kind && !is_jump {
-            return Some(format!("{variant} is no variant of {}", fault.kind));
+            return Some(format!("{variant} is not a variant of {}", fault.kind));
         }
-        let least = fault.way::<Shape>()?.least_nodes();
-        let needs = || format!("{variant} needs {least} nodes, there are {}", self.nodes);
-        (self.nodes < least).then(needs)
+        let min_nodes = fault.variant_as::<Shape>()?.least_nodes();
+        let needs = || {
+            format!(
+                "{variant} needs {min_nodes} nodes, but the cluster has {}",
+                self.nodes
+            )
+        };
+        (self.nodes < min_nodes).then(needs)
     }
 }
 
-/// Whom a fault hits: some have no choice, and some take one node at a time.
+/// Returns the target that a fault actually affects. Some kinds have a fixed target, and some affect only one node.
 fn hit(fault: &PlannedFault) -> Target {
-    match (fault.kind, fault.way()) {
+    match (fault.kind, fault.variant_as()) {
         (Kind::LoseEverything | Kind::Archive | Kind::Maintenance, _)
         | (_, Some(Shape::MajorityRing)) => Target::All,
         (Kind::Transfer, _) => Target::Leader,
@@ -119,12 +124,13 @@ fn hit(fault: &PlannedFault) -> Target {
     }
 }
 
-/// That it would hit another node than the named one, or end more servers than it was asked to.
+/// Returns an error message if the fault would affect a different node than the named one, or kill more servers than
+/// requested.
 fn hits_others(fault: &PlannedFault) -> Option<String> {
     let (named, hit) = (&fault.target, hit(fault));
     let ends_all = hit == Target::All && fault.traits().ends_servers;
     (hit != *named && (named.is_particular() || ends_all))
-        .then(|| format!("it can't be aimed at `{named}`; write `target: {hit}`"))
+        .then(|| format!("it cannot target `{named}`; write `target: {hit}`"))
 }
 
 fn refers_to_nothing(fault: &PlannedFault) -> Option<String> {
@@ -141,15 +147,17 @@ fn refers_to_nothing(fault: &PlannedFault) -> Option<String> {
     })
 }
 
-/// Why a target is nobody in a cluster of so many.
-fn nobody(target: &Target, nodes: usize) -> Option<String> {
+/// Returns an error message if the target matches no node in a cluster of this size.
+fn unmatched_target(target: &Target, nodes: usize) -> Option<String> {
     match target {
         Target::Node(node) => no_such_node(node, nodes),
         Target::Nodes(named) if named.is_empty() => Some("its list of nodes is empty".into()),
         Target::Nodes(named) => {
             let is_unknown = |node: &&NodeId| no_such_node(node, nodes).is_some();
             let other = named.iter().find(is_unknown);
-            other.map(|other| format!("a list has nodes from n1 to n{nodes}, and not `{other}`"))
+            other.map(|other| {
+                format!("a list may contain only the nodes n1 to n{nodes}, not `{other}`")
+            })
         }
         _ => (!target.exists_among(nodes)).then(|| format!("a cluster of {nodes} has no {target}")),
     }
@@ -161,8 +169,8 @@ fn no_such_node(node: &NodeId, nodes: usize) -> Option<String> {
     let is_node = number.is_some_and(|number| number.parse::<u64>().is_ok());
     match (known, is_node) {
         (true, _) => None,
-        (false, true) => Some(format!("there is no node `{node}` of {nodes}")),
-        // Whatever is no role is read as the name of a node.
+        (false, true) => Some(format!("there is no node `{node}` in a cluster of {nodes}")),
+        // Any name that is not a role is parsed as a node name, so this may be a misspelled role.
         (false, false) => {
             let roles: Vec<String> = Target::ROLES
                 .iter()
@@ -211,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_that_could_never_happen_is_named_with_its_reason() {
+    fn every_impossible_fault_is_named_with_its_reason() {
         let faults = [
             fault(Kind::Kill, "folower", 1_000),
             fault(Kind::Pause, "n7", 3_000),
@@ -224,8 +232,8 @@ mod tests {
             refusal(5, &faults),
             "fault 1 (kill): there is no target `folower`; did you mean `follower`? (known: one, leader, follower, \
              minority, majority, all, same, others, matched, or a node such as n1)\n\
-             fault 2 (pause): there is no node `n7` of 5\n\
-             fault 4 (kill): it begins at 20 s, when the test of 20 s is over\n\
+             fault 2 (pause): there is no node `n7` in a cluster of 5\n\
+             fault 4 (kill): it begins at 20 s, but the test ends at 20 s\n\
              fault 5 (kill): there is no target `everybody` (known: one, leader, follower, minority, majority, all, same, others, matched, or \
              a node such as n1)"
         );
@@ -241,18 +249,18 @@ mod tests {
         assert_eq!(refusal(4, &[with(Kind::Partition, ring)]), "");
         assert_eq!(
             refusal(3, &[with(Kind::Partition, ring)]),
-            "fault 1 (partition): majority-ring needs 4 nodes, there are 3"
+            "fault 1 (partition): majority-ring needs 4 nodes, but the cluster has 3"
         );
         let replace = Variant::Members(Change::Replace);
         assert_eq!(refusal(3, &[with(Kind::Members, replace)]), "");
         assert_eq!(
             refusal(3, &[with(Kind::Kill, replace)]),
-            "fault 1 (kill): replace is no variant of kill"
+            "fault 1 (kill): replace is not a variant of kill"
         );
     }
 
     #[test]
-    fn settings_come_with_faults_that_start_servers() {
+    fn only_faults_that_restart_servers_can_change_settings() {
         let with = |kind| PlannedFault {
             settings: [("sync".to_owned(), "never".to_owned())].into(),
             ..fault(kind, "all", 0)
@@ -260,28 +268,28 @@ mod tests {
         assert_eq!(refusal(3, &[with(Kind::Kill)]), "");
         assert_eq!(
             refusal(3, &[with(Kind::Pause)]),
-            "fault 1 (pause): it starts no server anew, so it can't bring other settings"
+            "fault 1 (pause): it restarts no server, so it cannot change settings"
         );
     }
 
     #[test]
-    fn a_role_that_so_few_nodes_can_t_have_is_refused() {
-        let of = |nodes, target| refusal(nodes, &[fault(Kind::Kill, target, 0)]);
-        assert_eq!(of(3, "minority"), "");
+    fn a_role_that_the_cluster_is_too_small_for_is_refused() {
+        let refusal_for = |nodes, target| refusal(nodes, &[fault(Kind::Kill, target, 0)]);
+        assert_eq!(refusal_for(3, "minority"), "");
         assert_eq!(
-            of(2, "minority"),
+            refusal_for(2, "minority"),
             "fault 1 (kill): a cluster of 2 has no minority"
         );
-        assert_eq!(of(2, "follower"), "");
+        assert_eq!(refusal_for(2, "follower"), "");
         assert_eq!(
-            of(1, "follower"),
+            refusal_for(1, "follower"),
             "fault 1 (kill): a cluster of 1 has no follower"
         );
-        assert_eq!(of(1, "majority"), "");
+        assert_eq!(refusal_for(1, "majority"), "");
     }
 
     #[test]
-    fn what_a_seed_plans_can_always_be_followed() {
+    fn generated_plans_are_always_feasible() {
         for nodes in 1..=9 {
             let kinds = match nodes {
                 1 => vec![Kind::Kill, Kind::Pause],
@@ -306,9 +314,9 @@ mod tests {
                 &[fault(kind, "n1", 1_000), fault(Kind::Kill, node, start)],
             )
         };
-        assert!(after(Kind::Pause, "n2", 0).ends_with("must be 1000 at least"));
-        assert!(after(Kind::Kill, "n1", 1_499).contains("fault 1 (kill) has n1"));
-        assert!(after(Kind::Reboot, "n2", 1_499).contains("can't overlap"));
+        assert!(after(Kind::Pause, "n2", 0).ends_with("must be at least 1000"));
+        assert!(after(Kind::Kill, "n1", 1_499).contains("fault 1 (kill) affects n1"));
+        assert!(after(Kind::Reboot, "n2", 1_499).contains("cannot overlap"));
         assert_eq!(after(Kind::Kill, "n1", 1_500), "");
         assert_eq!(after(Kind::Kill, "n2", 1_000), "");
         for kind in [Kind::Pause, Kind::Partition, Kind::Lag] {
@@ -317,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_that_a_fault_can_t_have_is_refused_or_corrected_aloud() {
+    fn an_invalid_target_is_refused_or_corrected_with_a_message() {
         for (kind, named, hit, refused) in [
             (Kind::LoseEverything, "n3", "all", true),
             (Kind::LoseEverything, "minority", "all", true),

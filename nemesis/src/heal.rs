@@ -1,9 +1,9 @@
-//! Undoes what a harness that was killed left behind.
+//! Cleans up after a harness that was killed.
 //!
-//! Links and namespaces end with the harness. Processes should, too; one that did not is found in
-//! `processes.jsonl`, and ended only when the machine has not been booted since and the kernel knows a
-//! process of that number in that process-id namespace with that start time: never a stranger that came by
-//! the number. A run inside namespaces has numbers of its own; they are looked up from outside.
+//! Links and namespaces disappear with the harness, and processes normally do too. A surviving process is found in
+//! `processes.jsonl`. It is killed only if the machine has not rebooted since and its pid, pid namespace and start time
+//! all match, so a process that has reused the pid is never affected. The pids of a run inside a namespace are
+//! translated from outside.
 
 use crate::journal::{FAULTS_FILE, Origin, PROCESSES_FILE};
 use crate::proc::{self, ProcessScope};
@@ -18,41 +18,42 @@ use std::path::Path;
 use std::time::Duration;
 use testbed::{Process, process};
 
-/// What was found in a run's folder, and done.
+/// What [`heal`] found in a run directory, and what it did.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct HealReport {
-    /// The run goes on: its harness lives, here under this process id. Nothing was touched.
+    /// The local pid of the harness, if it is still running. In that case nothing was changed.
     pub running: Option<i32>,
-    /// Why its processes can't be here any more.
+    /// Why the run's processes cannot be on this machine.
     pub elsewhere: Option<String>,
-    /// Ours, found alive, ended.
+    /// Processes that were still running and were killed.
     pub ended: Vec<Process>,
-    /// Ours, found alive, and could not be ended.
+    /// Processes that were still running and could not be killed.
     pub survived: Vec<Process>,
-    /// Ended before we looked; or their number now belongs to a stranger, who was left alone.
+    /// Number of processes that had already exited, including those whose pid has been reused.
     pub gone: usize,
-    /// Faults that were begun and not seen healed.
+    /// Faults that were started but not recorded as healed.
     pub unhealed: Vec<FaultRecord>,
-    /// Last lines that were cut off in the middle of being written.
+    /// Files whose last line was only partly written.
     pub torn: Vec<String>,
 }
 
 impl HealReport {
-    /// Whether nothing of the run is left, as far as can be known.
+    /// Returns whether nothing is known to remain of the run.
     pub fn is_clean(&self) -> bool {
         self.running.is_none() && self.survived.is_empty()
     }
 }
 
-/// Ends what is left of the run in this folder. A folder without journals is one that started nothing.
-pub fn heal(run_folder: &Path) -> Result<HealReport> {
+/// Kills the remaining processes of the run in this directory. A directory without journals means that nothing was
+/// started.
+pub fn heal(run_dir: &Path) -> Result<HealReport> {
     let mut report = HealReport::default();
-    let mut lines = read(&run_folder.join(PROCESSES_FILE), &mut report.torn)?.into_iter();
-    report.unhealed = unhealed(&run_folder.join(FAULTS_FILE), &mut report.torn)?;
+    let mut lines = read(&run_dir.join(PROCESSES_FILE), &mut report.torn)?.into_iter();
+    report.unhealed = unhealed(&run_dir.join(FAULTS_FILE), &mut report.torn)?;
     let Some(origin) = lines.next() else {
         return Ok(report);
     };
-    let path = run_folder.join(PROCESSES_FILE);
+    let path = run_dir.join(PROCESSES_FILE);
     let origin: Origin = parse(&path, &origin)?;
     let processes: Vec<Process> = lines
         .map(|line| parse(&path, &line))
@@ -67,16 +68,16 @@ pub fn heal(run_folder: &Path) -> Result<HealReport> {
             report.gone = processes.len();
         }
         report.elsewhere =
-            Some(remote.unwrap_or_else(|| "the machine was booted since, which ended them".into()));
+            Some(remote.unwrap_or_else(|| "the machine has rebooted since the run".into()));
         return Ok(report);
     }
-    if !proc::is_ours() {
+    if !proc::is_own_namespace() {
         return Err(Error::Failed(
-            "the processes under /proc are not those of this process-id namespace: run heal outside of it".into(),
+            "/proc belongs to a different pid namespace: run heal outside of this namespace".into(),
         ));
     }
-    let living = proc::living_in(&origin.place.pid_namespace);
-    report.running = living.get(&(origin.controller, origin.started)).copied();
+    let live = proc::live_processes_in(&origin.place.pid_namespace);
+    report.running = live.get(&(origin.controller, origin.started)).copied();
     if report.running.is_some() {
         return Ok(report);
     }
@@ -85,19 +86,22 @@ pub fn heal(run_folder: &Path) -> Result<HealReport> {
         return Ok(report);
     }
     for process in processes {
-        match living.get(&(process.pid, process.started)).copied() {
+        match live.get(&(process.pid, process.started)).copied() {
             None => report.gone += 1,
-            Some(pid) => match end_here(pid, &process) {
-                true => report.ended.push(process),
-                false => report.survived.push(process),
-            },
+            Some(pid) => {
+                if kill_local(pid, &process) {
+                    report.ended.push(process)
+                } else {
+                    report.survived.push(process)
+                }
+            }
         }
     }
     Ok(report)
 }
 
-/// Ends a process that was just identified, by the number that it has here.
-fn end_here(pid: i32, process: &Process) -> bool {
+/// Kills a process by its pid in this namespace, and returns whether that succeeded.
+fn kill_local(pid: i32, process: &Process) -> bool {
     let here = Process {
         pid,
         ..process.clone()
@@ -105,7 +109,7 @@ fn end_here(pid: i32, process: &Process) -> bool {
     process::end_foreign(&here, Duration::ZERO).is_ok()
 }
 
-/// The last record of each fault that is not known to be over.
+/// Returns the last record of each fault that is not known to be over.
 fn unhealed(path: &Path, torn: &mut Vec<String>) -> Result<Vec<FaultRecord>> {
     let mut last = BTreeMap::new();
     for line in read(path, torn)? {
@@ -116,7 +120,8 @@ fn unhealed(path: &Path, torn: &mut Vec<String>) -> Result<Vec<FaultRecord>> {
     Ok(last.into_values().filter(open).collect())
 }
 
-/// The whole lines of a file; none when there is no file. A rest without a line end is noted as torn.
+/// Returns the complete lines of a file, or none if it does not exist. Adds the file to `torn` if its last line is
+/// incomplete.
 fn read(path: &Path, torn: &mut Vec<String>) -> Result<Vec<String>> {
     let bytes = match fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -137,7 +142,10 @@ fn parse<T: DeserializeOwned>(path: &Path, line: &str) -> Result<T> {
 impl fmt::Display for HealReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(pid) = self.running {
-            return writeln!(f, "the run goes on as process {pid}; nothing was touched");
+            return writeln!(
+                f,
+                "the run is still active (process {pid}); nothing was changed"
+            );
         }
         let name = |process: &Process| format!("{} (process {})", process.node, process.pid);
         let names = |processes: &[Process]| {
@@ -145,13 +153,13 @@ impl fmt::Display for HealReport {
             names.join(", ")
         };
         if let Some(reason) = &self.elsewhere {
-            writeln!(f, "no process to end: {reason}")?;
+            writeln!(f, "no process to kill: {reason}")?;
         }
         if !self.ended.is_empty() {
-            writeln!(f, "ended: {}", names(&self.ended))?;
+            writeln!(f, "killed: {}", names(&self.ended))?;
         }
         if !self.survived.is_empty() {
-            writeln!(f, "could not be ended: {}", names(&self.survived))?;
+            writeln!(f, "could not be killed: {}", names(&self.survived))?;
         }
         if self.elsewhere.is_none() {
             writeln!(f, "already gone: {}", self.gone)?;
@@ -165,7 +173,7 @@ impl fmt::Display for HealReport {
             )?;
         }
         for file in &self.torn {
-            writeln!(f, "{file}: the last line was cut off and not read")?;
+            writeln!(f, "{file}: ignored the incomplete last line")?;
         }
         Ok(())
     }

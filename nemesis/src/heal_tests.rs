@@ -1,3 +1,4 @@
+//! Tests of the cleanup after a harness that was killed.
 #[path = "../../harness/tests/tools/mod.rs"]
 mod tools;
 
@@ -20,11 +21,11 @@ fn sleeper() -> (Child, Process) {
     (child, process)
 }
 
-/// A folder whose harness has ended: the first line names a process that was never there.
+/// Creates a run directory whose harness has exited: the journal's first line names a process that never existed.
 fn abandoned(edit: impl Fn(&mut Origin), processes: &[Process]) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(PROCESSES_FILE);
-    let journal = ProcessJournal::create(folder.path(), None).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(PROCESSES_FILE);
+    let journal = ProcessJournal::create(dir.path(), None).unwrap();
     for process in processes {
         journal.started(process).unwrap();
     }
@@ -35,36 +36,39 @@ fn abandoned(edit: impl Fn(&mut Origin), processes: &[Process]) -> tempfile::Tem
     edit(&mut origin);
     let first = serde_json::to_string(&origin).unwrap();
     fs::write(&path, format!("{first}\n{rest}")).unwrap();
-    folder
+    dir
 }
 
 #[test]
-fn a_process_left_behind_is_ended_and_a_stranger_with_its_number_is_not() {
+fn a_leftover_process_is_killed_and_one_with_a_reused_pid_is_not() {
     let (mut ours, process) = sleeper();
-    let (mut stranger, mut reused) = sleeper();
+    let (mut unrelated, mut reused) = sleeper();
     reused.started -= 1;
-    let folder = abandoned(|_| (), &[process.clone(), reused]);
-    let report = heal(folder.path()).unwrap();
+    let dir = abandoned(|_| (), &[process.clone(), reused]);
+    let report = heal(dir.path()).unwrap();
     assert_eq!(report.ended, [process]);
     assert_eq!(report.gone, 1);
     assert!(report.is_clean());
-    assert!(stranger.try_wait().unwrap().is_none(), "the stranger lives");
-    assert!(ours.wait().unwrap().code().is_none(), "ended by a signal");
+    assert!(
+        unrelated.try_wait().unwrap().is_none(),
+        "the unrelated process is alive"
+    );
+    assert!(ours.wait().unwrap().code().is_none(), "killed by a signal");
 
-    let again = heal(folder.path()).unwrap();
+    let again = heal(dir.path()).unwrap();
     assert_eq!((again.ended.len(), again.gone), (0, 2));
     assert_eq!(again.to_string(), "already gone: 2\n");
-    stranger.kill().unwrap();
-    stranger.wait().unwrap();
+    unrelated.kill().unwrap();
+    unrelated.wait().unwrap();
 }
 
 #[test]
-fn a_run_that_goes_on_is_left_alone() {
+fn an_active_run_is_left_alone() {
     let (mut child, process) = sleeper();
-    let folder = tempfile::tempdir().unwrap();
-    let journal = ProcessJournal::create(folder.path(), None).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let journal = ProcessJournal::create(dir.path(), None).unwrap();
     journal.started(&process).unwrap();
-    let report = heal(folder.path()).unwrap();
+    let report = heal(dir.path()).unwrap();
     assert_eq!(report.running, Some(std::process::id() as i32));
     assert!(!report.is_clean());
     assert!(child.try_wait().unwrap().is_none());
@@ -73,7 +77,7 @@ fn a_run_that_goes_on_is_left_alone() {
 }
 
 #[test]
-fn after_another_boot_or_in_another_namespace_no_number_means_anything() {
+fn pids_from_another_boot_or_namespace_are_ignored() {
     let (mut child, process) = sleeper();
     let booted = abandoned(
         |o| o.place.boot = "another".into(),
@@ -83,7 +87,7 @@ fn after_another_boot_or_in_another_namespace_no_number_means_anything() {
     let elsewhere = abandoned(other, std::slice::from_ref(&process));
     assert_eq!(
         heal(booted.path()).unwrap().to_string(),
-        "no process to end: the machine was booted since, which ended them\n"
+        "no process to kill: the machine has rebooted since the run\n"
     );
     assert_eq!(
         heal(elsewhere.path()).unwrap().to_string(),
@@ -94,7 +98,7 @@ fn after_another_boot_or_in_another_namespace_no_number_means_anything() {
     child.wait().unwrap();
 }
 
-/// A process in a process-id namespace of its own; nothing where the kernel does not allow one.
+/// Starts a process in a new pid namespace. Returns `None` if the kernel does not allow that.
 fn sleeper_inside() -> Option<(Child, i32)> {
     let mut outside = Command::new("unshare")
         .args([
@@ -133,11 +137,11 @@ fn a_process_left_in_a_namespace_of_its_own_is_found_from_outside() {
         pid: 1,
         started: proc::start_time(inside).unwrap(),
     };
-    let folder = abandoned(
+    let dir = abandoned(
         |o| o.place.pid_namespace = namespace.display().to_string(),
         std::slice::from_ref(&process),
     );
-    let report = heal(folder.path()).unwrap();
+    let report = heal(dir.path()).unwrap();
     assert_eq!(report.ended, [process]);
     assert_eq!(proc::start_time(inside), None);
     outside.wait().unwrap();
@@ -145,8 +149,8 @@ fn a_process_left_in_a_namespace_of_its_own_is_found_from_outside() {
 
 #[tokio::test]
 async fn faults_that_were_begun_are_named_and_a_torn_last_line_is_no_error() {
-    let folder = abandoned(|_| (), &[]);
-    let journal = FaultJournal::create(folder.path()).unwrap();
+    let dir = abandoned(|_| (), &[]);
+    let journal = FaultJournal::create(dir.path()).unwrap();
     for (fault, step) in [(1, Step::Intend), (1, Step::Healed), (2, Step::Intend)] {
         let record = FaultRecord {
             fault,
@@ -164,27 +168,27 @@ async fn faults_that_were_begun_are_named_and_a_torn_last_line_is_no_error() {
         };
         journal.append(&record).await.unwrap();
     }
-    let path = folder.path().join(FAULTS_FILE);
+    let path = dir.path().join(FAULTS_FILE);
     let mut file = OpenOptions::new().append(true).open(&path).unwrap();
     file.write_all(b"{\"fault\":2,\"st").unwrap();
-    let report = heal(folder.path()).unwrap();
+    let report = heal(dir.path()).unwrap();
     assert_eq!(report.unhealed.len(), 1);
     assert_eq!(
         report.to_string(),
         format!(
             "already gone: 0\n\
              fault 2 (partition of n3) was not healed; it ended with the harness\n\
-             {}: the last line was cut off and not read\n",
+             {}: ignored the incomplete last line\n",
             path.display()
         )
     );
 }
 
 #[test]
-fn an_empty_folder_is_clean_and_a_corrupt_journal_is_named() {
-    let folder = tempfile::tempdir().unwrap();
-    assert_eq!(heal(folder.path()).unwrap(), HealReport::default());
-    fs::write(folder.path().join(PROCESSES_FILE), "not json\n").unwrap();
-    let error = heal(folder.path()).unwrap_err().to_string();
+fn an_empty_directory_is_clean_and_a_corrupt_journal_is_named() {
+    let dir = tempfile::tempdir().unwrap();
+    assert_eq!(heal(dir.path()).unwrap(), HealReport::default());
+    fs::write(dir.path().join(PROCESSES_FILE), "not json\n").unwrap();
+    let error = heal(dir.path()).unwrap_err().to_string();
     assert!(error.contains("processes.jsonl: "), "{error}");
 }

@@ -1,20 +1,20 @@
-//! A kill or a pause of one helper on each of some nodes, such as `leader/taskmanager`; their servers go on.
+//! Kills or pauses one helper process on each target node, such as `leader/taskmanager`. The servers keep running.
 //!
-//! Proof: the kernel says that the helper's process is gone or stopped; afterwards, that one runs.
+//! Proof: the kernel reports that the helper has exited or is stopped, and after healing that a helper is running.
 
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result};
 use async_trait::async_trait;
 use futures::future::join_all;
 use testbed::{NodeId, Signal};
 
-pub(crate) struct OfHelper {
+pub(crate) struct HelperFault {
     kind: Kind,
     name: String,
-    /// Noted before each signal.
+    /// Recorded before any signal is sent.
     nodes: Vec<NodeId>,
 }
 
-impl OfHelper {
+impl HelperFault {
     pub(crate) fn new(kind: Kind, name: &str) -> Self {
         Self {
             kind,
@@ -38,7 +38,7 @@ impl OfHelper {
 }
 
 #[async_trait]
-impl Nemesis for OfHelper {
+impl Nemesis for HelperFault {
     fn kind(&self) -> Kind {
         self.kind
     }
@@ -52,9 +52,9 @@ impl Nemesis for OfHelper {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        // Where another fault has ended the server, its next start brings the helper back.
+        // If another fault has killed the server, its restart also starts the helper.
         self.nodes.retain(|node| ctx.process(node).is_some());
-        let effect = self.signal(ctx, Signal::Continue, "runs").await?;
+        let effect = self.signal(ctx, Signal::Continue, "is running").await?;
         self.nodes.clear();
         Ok(effect)
     }

@@ -1,26 +1,28 @@
-//! Hold: links keep their packets, and deliver them all when healed. Servers then get old messages at once, which after a
-//! partition come only when the sender's kernel tries again, and never on a connection that it has given up.
+//! The `hold` fault: links buffer their packets, and deliver them all when healed.
 //!
-//! Proof: no probe arrives, and each link counts packets that it keeps. Afterwards probes arrive, behind those packets.
+//! Servers then receive old messages immediately. After a partition, such messages arrive only when the sender's kernel
+//! retransmits them, and never on a connection that it has closed.
+//!
+//! Proof: no probe arrives, and each link counts held packets. After healing, probes arrive behind those packets.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
 use crate::partition::{aim_at, network, probe, reopen, with_peers};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use serde_json::json;
 use std::time::Duration;
 
-/// Short, since the link's own count tells where the probe is.
-const PROBE: Duration = Duration::from_millis(5);
-const ARRIVES_WITHIN: Duration = Duration::from_secs(1);
+/// Probe timeout. It can be short, because the link's counter shows that the probe is held.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub static DEFINITION: Definition = Definition {
     name: "hold",
@@ -32,9 +34,9 @@ pub static DEFINITION: Definition = Definition {
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
-        deck::of_ways(seed, "hold", Packets::ALL, &targets)
+        deck::for_variants(seed, "hold", Packets::ALL, &targets)
     }),
-    traits: |_| servers_live(FaultColor::Amber),
+    traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Hold::default()),
 };
 
@@ -70,11 +72,12 @@ impl Nemesis for Hold {
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let (hit, nodes) = (fault.target.resolve(view, stream)?, view.nodes());
-        let mut held = match hit == nodes {
-            true => links::all(&nodes),
-            false => links::isolate(&hit, &nodes),
+        let mut held = if hit == nodes {
+            links::all(&nodes)
+        } else {
+            links::isolate(&hit, &nodes)
         };
-        held.retain(|link| match fault.way() {
+        held.retain(|link| match fault.variant_as() {
             Some(Packets::Outgoing) => hit.contains(&link.from),
             Some(Packets::Incoming) => hit.contains(&link.to),
             Some(Packets::BothWays) | None => true,
@@ -88,7 +91,7 @@ impl Nemesis for Hold {
         let at = self.0.begin(ctx, &aim.cuts, Impairment::Hold).await?;
         let mut empty = aim.cuts.clone();
         while !empty.is_empty() {
-            let probes = probe(network.as_ref(), &empty, PROBE).await?;
+            let probes = probe(network.as_ref(), &empty, PROBE_TIMEOUT).await?;
             if let Some((link, _)) = probes.iter().find(|(_, arrived)| *arrived) {
                 return Err(Error::NoEffect(format!(
                     "a probe passed the held link {link}"
@@ -99,7 +102,7 @@ impl Nemesis for Hold {
             });
         }
         let links = Vec::from_iter(aim.cuts.iter().map(Link::to_string)).join(" ");
-        let proof = proof_of([
+        let proof = proof_from([
             ("links", json!(links)),
             ("packets_held", json!(self.packets(ctx)?)),
         ]);
@@ -108,8 +111,8 @@ impl Nemesis for Hold {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let packets = self.packets(ctx)?;
-        let why_not = |link: &Link| format!("nothing passes the released link {link}");
-        let mut effect = reopen(ctx, &mut self.0, ARRIVES_WITHIN, why_not).await?;
+        let why_not = |link: &Link| format!("no probe passes the released link {link}");
+        let mut effect = reopen(ctx, &mut self.0, ARRIVAL_TIMEOUT, why_not).await?;
         effect.proof.insert("packets_held".into(), json!(packets));
         Ok(effect)
     }

@@ -1,4 +1,4 @@
-//! What a fault takes away: computed from who is down, which links are cut and who led.
+//! Computes whether a fault takes out the leader or the majority, from the failed nodes and the blocked links.
 
 use crate::links::{self, Link};
 use testbed::NodeId;
@@ -7,11 +7,11 @@ use testbed::NodeId;
 pub(crate) struct Impact {
     /// The leader is down, or no longer exchanges messages with a majority.
     pub leader: bool,
-    /// No server is left that exchanges messages with a majority.
+    /// No server can exchange messages with a majority.
     pub majority: bool,
 }
 
-pub(crate) fn of(
+pub(crate) fn compute(
     nodes: &[NodeId],
     leader: Option<&NodeId>,
     down: &[NodeId],
@@ -39,11 +39,11 @@ mod tests {
         (1..=5).map(|i| NodeId::new(format!("n{i}"))).collect()
     }
 
-    /// With n1 leading.
+    /// Computes the impact on a cluster whose leader is n1.
     fn impact(down: &[usize], cuts: &[Link]) -> (bool, bool) {
         let nodes = nodes();
         let down: Vec<_> = down.iter().map(|i| nodes[i - 1].clone()).collect();
-        let impact = of(&nodes, Some(&nodes[0]), &down, cuts);
+        let impact = compute(&nodes, Some(&nodes[0]), &down, cuts);
         (impact.leader, impact.majority)
     }
 

@@ -1,5 +1,5 @@
-//! What faults have done to links. Several may have one link: it is cut or held until the last of them lets go, and has the
-//! quality that the newest gave it.
+//! Tracks the impairments that faults have applied to links. Several faults may share a link: it stays blocked or held
+//! until the last of them is healed, and has the quality that the newest one set.
 
 use crate::disks::holds::DiskHolds;
 use crate::links::Link;
@@ -17,15 +17,15 @@ pub(crate) enum Impairment {
     Quality(LinkQuality),
 }
 
-/// See the module.
+/// The link impairments and disk holds that the faults of a run share.
 #[derive(Default)]
 pub struct Impairments {
     entries: Mutex<Vec<Entry>>,
-    /// Orders to the network must not overtake each other.
+    /// Serializes changes to the network.
     changing: tokio::sync::Mutex<()>,
     /// The counterpart for disks, which a power loss and a disk fault may share.
     pub(crate) disks: DiskHolds,
-    /// How much filler has left a follower behind, so that the next `lag` need not find that out again.
+    /// Amount of filler that last forced a snapshot, so that the next `lag` can start from it.
     pub(crate) lag_filler_bytes: std::sync::atomic::AtomicU64,
 }
 
@@ -38,15 +38,15 @@ struct Entry {
 /// The links that one fault has impaired.
 #[derive(Default)]
 pub(crate) struct Impaired {
-    /// Noted before they are touched.
+    /// Recorded before the links are changed.
     pub links: Vec<Link>,
     entry: usize,
-    /// When it changed them last.
+    /// When this fault last changed the links.
     changed: Option<Instant>,
 }
 
 impl Impaired {
-    /// Returns the time of the run since when it is so.
+    /// Applies an impairment to the links, and returns the time at which it took effect.
     pub async fn begin(
         &mut self,
         ctx: &Context,
@@ -81,7 +81,7 @@ impl Impaired {
         Ok(ctx.clock.now())
     }
 
-    /// Leaves the links as the other faults want them.
+    /// Removes this fault's impairment, and keeps those of other faults.
     pub async fn end(&mut self, ctx: &Context) -> Result<u64> {
         let network = network(ctx)?;
         let _alone = ctx.impairments.changing.lock().await;
@@ -117,7 +117,8 @@ impl Impaired {
         Ok(ctx.clock.now())
     }
 
-    /// Whether another fault has had the link since this one changed its own, so that a probe on it shows nothing.
+    /// Returns whether another fault has impaired the link since this fault's last change, which makes a probe on it
+    /// inconclusive.
     pub fn is_disturbed(&self, ctx: &Context, link: &Link) -> bool {
         !self.others(ctx, link).is_empty()
     }

@@ -1,12 +1,12 @@
-//! Join: the cluster forms without its last node, whose server joins under load.
+//! The `join` fault: the cluster forms without its last node, whose server then joins under load.
 //!
-//! A plan has at most one such fault, which is in force from the start. Whoever deploys the cluster leaves the node out
-//! ([`Plan::late_node`](crate::Plan::late_node)).
+//! A plan has at most one such fault, which is active from the start. The code that deploys the cluster must leave the
+//! node out ([`Plan::late_node`](crate::Plan::late_node)).
 //!
-//! Proof: no server runs on the node, and it is no member; afterwards it is one, and has caught up.
+//! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
-use crate::rejoin::{self, Absent};
+use crate::rejoin::{self, AbsentServer};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target, deck};
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -18,13 +18,13 @@ pub static DEFINITION: Definition = Definition {
     description: "the cluster forms without its last server, which joins under load",
     least_nodes: 3,
     needs: &[Need::LateJoin],
-    // The schedule places it itself.
+    // The schedule inserts this fault separately.
     rhythm: Rhythm::Rounds(0),
     lasts: Lasts::AsDrawn,
     overhead_ms: 2_000,
     targets: Targets::Own(|schedule, _| {
         let last = Target::Node(NodeId::numbered(schedule.nodes));
-        deck::by(move |_| (None, last.clone()))
+        deck::from_fn(move |_| (None, last.clone()))
     }),
     traits: |_| FaultTraits {
         color: FaultColor::Green,
@@ -37,7 +37,7 @@ pub static DEFINITION: Definition = Definition {
 
 #[derive(Default)]
 struct Join {
-    absent: Option<Absent>,
+    absent: Option<AbsentServer>,
 }
 
 #[async_trait]
@@ -62,7 +62,7 @@ impl Nemesis for Join {
             )));
         }
         let mut effect = Effect::nothing(ctx);
-        self.absent = Some(Absent::unknown(ctx, node.clone()));
+        self.absent = Some(AbsentServer::unknown(ctx, node.clone()));
         if rejoin::changes_members(ctx) {
             effect.proof = rejoin::await_listed(ctx, node, false, rejoin::WAIT_TIMEOUT).await?;
         }

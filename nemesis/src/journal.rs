@@ -1,9 +1,9 @@
-//! What is written down before anything is broken or left running.
+//! Write-ahead journals of a run's faults and processes.
 //!
-//! `faults.jsonl` has a line per step of each fault; the line that says what will be broken is on the
-//! disk before it is. `processes.jsonl` has a line per process that a run started, with what identifies
-//! it for good: the machine's boot, the process-id namespace and the kernel's start time. Whoever finds
-//! the folder after a crash knows what may still be there and can't mistake a stranger for it.
+//! `faults.jsonl` has one line per step of each fault. The intent to inject a fault is on disk before the injection.
+//! `processes.jsonl` has one line per process that the run started, uniquely identified by the boot id, the pid
+//! namespace, the pid and the start time. After a crash, these files show what may still exist, and cannot be confused
+//! with unrelated processes.
 
 use crate::proc::{self, ProcessScope};
 use crate::{Error, Result};
@@ -42,18 +42,18 @@ impl Lines {
     }
 }
 
-/// `faults.jsonl` of one run.
+/// The `faults.jsonl` of one run.
 pub struct FaultJournal(Arc<Lines>);
 
 impl FaultJournal {
-    pub fn create(folder: &Path) -> Result<Self> {
-        Ok(Self(Arc::new(Lines::create(folder.join(FAULTS_FILE))?)))
+    pub fn create(dir: &Path) -> Result<Self> {
+        Ok(Self(Arc::new(Lines::create(dir.join(FAULTS_FILE))?)))
     }
 
-    /// Returns when the record is on the disk.
+    /// Appends a record, and returns once it is durable.
     pub async fn append(&self, record: &FaultRecord) -> Result<()> {
         let (lines, record) = (Arc::clone(&self.0), record.clone());
-        // Syncing takes milliseconds, in which the clients must not stand still.
+        // A sync takes milliseconds, during which the clients must not be blocked.
         let written = tokio::task::spawn_blocking(move || lines.append(&record, true));
         written
             .await
@@ -61,28 +61,28 @@ impl FaultJournal {
     }
 }
 
-/// The first line of `processes.jsonl`: who ran, and where its process ids mean anything.
+/// The first line of `processes.jsonl`: identifies the harness, and the scope in which its pids are valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub version: u32,
     #[serde(flatten)]
     pub place: ProcessScope,
-    /// The harness's own process, and when the kernel started it.
+    /// The harness's pid. `started` is its start time.
     pub controller: i32,
     pub started: u64,
-    /// The environment, if the processes are on other machines than the harness: their ids mean nothing here.
+    /// The environment's name, if the processes run on other machines. Their pids are not valid on this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elsewhere: Option<String>,
 }
 
-/// `processes.jsonl` of one run. A machine that crashes takes its processes with it, so these lines need
-/// to outlive the harness, not the kernel: they are written, not synced.
+/// The `processes.jsonl` of one run. Its lines are not synced: they must survive a crash of the harness, but a crash of
+/// the machine also kills the processes.
 pub struct ProcessJournal(Lines);
 
 impl ProcessJournal {
-    /// `elsewhere`: the environment, if its nodes are other machines.
-    pub fn create(folder: &Path, elsewhere: Option<&str>) -> Result<Self> {
-        let lines = Lines::create(folder.join(PROCESSES_FILE))?;
+    /// Creates the journal. `elsewhere` is the environment's name if its nodes are other machines.
+    pub fn create(dir: &Path, elsewhere: Option<&str>) -> Result<Self> {
+        let lines = Lines::create(dir.join(PROCESSES_FILE))?;
         let controller = std::process::id() as i32;
         let origin = Origin {
             version: 1,
@@ -95,7 +95,7 @@ impl ProcessJournal {
         Ok(Self(lines))
     }
 
-    /// Notes down a process as ours.
+    /// Records that the run has started a process.
     pub fn started(&self, process: &Process) -> Result<()> {
         self.0.append(process, false)
     }
@@ -108,8 +108,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_record_can_be_read_back_as_soon_as_it_was_appended() {
-        let folder = tempfile::tempdir().unwrap();
-        let journal = FaultJournal::create(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let journal = FaultJournal::create(dir.path()).unwrap();
         let record = FaultRecord {
             fault: 1,
             step: Step::Intend,
@@ -125,7 +125,7 @@ mod tests {
             error: None,
         };
         journal.append(&record).await.unwrap();
-        let text = std::fs::read_to_string(folder.path().join(FAULTS_FILE)).unwrap();
+        let text = std::fs::read_to_string(dir.path().join(FAULTS_FILE)).unwrap();
         assert_eq!(
             text,
             "{\"fault\":1,\"step\":\"intend\",\"time\":5,\"kind\":\"kill\",\"targets\":[\"n1\"],\
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_that_is_not_there_is_named() {
+    fn a_missing_directory_is_named_in_the_error() {
         let missing = Path::new("no-such-folder");
         let error = FaultJournal::create(missing).err().unwrap().to_string();
         assert!(

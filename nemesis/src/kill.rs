@@ -1,10 +1,9 @@
-//! Kill: SIGKILL to the servers, and a new start when healed.
+//! The `kill` fault: kills servers with SIGKILL, and restarts them when healed.
 //!
-//! Proof: the kernel knows the process with that id and start time no more; afterwards another process
-//! runs and its server answers.
+//! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_end};
-use crate::servers::{STATE_LIMIT, Servers, answer};
+use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_may_exit};
+use crate::servers::{STATE_TIMEOUT, Servers, await_response};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -14,7 +13,7 @@ use testbed::{Process, ProcessState, Signal};
 
 pub static DEFINITION: Definition = Definition {
     name: "kill",
-    description: "servers are killed (SIGKILL) and started again",
+    description: "servers are killed (SIGKILL) and restarted",
     least_nodes: 1,
     needs: &[],
     rhythm: Rhythm::Rounds(2),
@@ -30,15 +29,15 @@ pub static DEFINITION: Definition = Definition {
         Target::All,
     ]),
     traits: |fault| match fault.target.helper() {
-        Some(_) => crate::definition::servers_live(FaultColor::Red),
-        None => servers_end(FaultColor::Red),
+        Some(_) => crate::definition::servers_survive(FaultColor::Red),
+        None => servers_may_exit(FaultColor::Red),
     },
     create: |_| Box::new(Kill::default()),
 };
 
 #[derive(Default)]
 pub struct Kill {
-    /// Noted before each signal, forgotten when a new server runs.
+    /// Recorded before any signal is sent, and cleared once the new servers are running.
     pub(crate) killed: Servers,
 }
 
@@ -49,10 +48,10 @@ impl Nemesis for Kill {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        self.killed = Servers::of(ctx, &aim.nodes)?;
+        self.killed = Servers::on_nodes(ctx, &aim.nodes)?;
         let at = self
             .killed
-            .turn(ctx, Signal::Kill, ProcessState::Gone)
+            .signal_all(ctx, Signal::Kill, ProcessState::Gone)
             .await?;
         for process in self.killed.iter() {
             ctx.forget(&process.node);
@@ -65,13 +64,13 @@ impl Nemesis for Kill {
         for old in self.killed.iter() {
             started.push(restart(ctx, old).await.map(|new| (old, new)));
         }
-        // One that can't start does not keep the others down.
+        // Report errors only now, so that one failed start does not keep the other servers down.
         let started = started.into_iter().collect::<Result<Vec<_>>>()?;
         let at = ctx.clock.now();
         let answers = started.iter().map(|(old, new)| async move {
-            let waited = answer(ctx, &new.node).await?;
+            let waited = await_response(ctx, &new.node).await?;
             let text = format!(
-                "process {} took the place of {}, answered after {} ms",
+                "process {} replaced {} and responded after {} ms",
                 new.pid,
                 old.pid,
                 waited.as_millis()
@@ -84,21 +83,21 @@ impl Nemesis for Kill {
     }
 }
 
-/// Sees to it that the old process is gone and another one runs, which may have happened before.
+/// Ensures that the old process is gone and a new one is running. Idempotent.
 pub(crate) async fn restart(ctx: &Context, old: &Process) -> Result<Process> {
     if let Some(new) = ctx.running(&old.node).await?.filter(|now| now != old) {
         return Ok(new);
     }
-    end(ctx, old).await?;
+    ensure_dead(ctx, old).await?;
     ctx.start_server(&old.node).await
 }
 
-/// Sees to it that a server is gone.
-pub(crate) async fn end(ctx: &Context, server: &Process) -> Result<()> {
+/// Kills a server unless it has already exited, and unregisters it.
+pub(crate) async fn ensure_dead(ctx: &Context, server: &Process) -> Result<()> {
     let node = ctx.node(&server.node)?;
     if node.state(server).await? != ProcessState::Gone {
         node.signal(server, Signal::Kill).await?;
-        node.await_state(server, ProcessState::Gone, STATE_LIMIT)
+        node.await_state(server, ProcessState::Gone, STATE_TIMEOUT)
             .await?;
     }
     ctx.forget(&server.node);

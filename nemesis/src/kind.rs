@@ -1,4 +1,4 @@
-//! The kinds of fault, by the names used on the command line, in files and in reports.
+//! The kinds of fault, with the names used on the command line, in files and in reports.
 
 use crate::definition::Definition;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ macro_rules! kinds {
         impl Kind {
             pub const ALL: [Kind; [$(Kind::$kind),+].len()] = [$(Kind::$kind),+];
 
-            /// What its own file says of it.
+            /// Returns the definition from the fault's module.
             pub fn definition(self) -> &'static Definition {
                 match self {
                     $(Kind::$kind => &crate::$file::DEFINITION),+
@@ -26,7 +26,7 @@ macro_rules! kinds {
     };
 }
 
-// Plans are drawn in this order: a new kind comes last, so that each seed keeps its plan.
+// Plans are generated in this order. Add new kinds at the end, so that each seed keeps its plan.
 kinds! {
     Kill in kill,
     Pause in pause,
@@ -55,14 +55,14 @@ kinds! {
 }
 
 impl Kind {
-    /// What a run does unless told otherwise. Others need a system prepared for them, or machines.
+    /// The faults that a run injects by default. The others need support from the system, or separate machines.
     pub const DEFAULT: [Kind; 4] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Lag];
 
     pub fn name(self) -> &'static str {
         self.definition().name
     }
 
-    /// One line for `shakedown list`.
+    /// Returns the one-line description for `shakedown list`.
     pub fn description(self) -> &'static str {
         self.definition().description
     }

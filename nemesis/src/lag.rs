@@ -1,10 +1,11 @@
-//! Lag: a follower is kept away until the others have compacted their logs past it, so that it needs a snapshot.
+//! The `lag` fault: isolates a follower until the other servers have compacted their logs past it, so that it needs a
+//! snapshot.
 //!
-//! If the store reports where its log begins, the follower stays away until that is beyond its own end. Otherwise the fault
-//! writes `filler` meanwhile, and triggers snapshots where it can (`compaction`). The follower must then catch up, and one of
-//! these must prove that it did so by a snapshot:
+//! If the store reports its first log index, the follower stays isolated until that index is beyond its own last one.
+//! Otherwise the fault writes padding data (`filler`), and triggers snapshots where it can (`compaction`). The follower
+//! must then catch up, and one of these must prove that it did so from a snapshot:
 //!
-//! - its status counts one more;
+//! - the snapshot counter in its status increases;
 //! - it logs a line that the description names (`witness`);
 //! - the switch has carried fewer bytes to it than the entropy of the filler, so it cannot have received those log entries.
 //!
@@ -28,7 +29,7 @@ use crate::partition::{self, Partition};
 use crate::snapshots::SnapshotCounter;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, links,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -42,14 +43,14 @@ use testbed::NodeId;
 use tokio::time::Instant;
 use witness::Witness;
 
-/// Maximum time for the follower to catch up, for a store that starts as fast as most.
+/// Maximum time for the follower to catch up, for a store with a typical startup time.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Minimum absence. Kernels retransmit for as long as a connection lives, so the follower stays away for longer than servers
-/// keep a silent one.
+/// Minimum duration of the isolation. The kernel retransmits for as long as a connection is open, so this exceeds the
+/// time for which servers keep an idle connection.
 const MIN_HOLD: Duration = Duration::from_secs(3);
-/// Maximum number of times that one fault isolates its follower, and the time after which it begins no further attempt: for a
-/// store with log indexes, and for one whose compaction has to be found by trial.
+/// Maximum number of times that one fault isolates its follower, and the time after which it starts no further attempt.
+/// The first pair is for a store that reports log indexes, the second for one whose compaction must be found by trial.
 const INDEXED_ATTEMPTS: (u32, Duration) = (3, compaction::TIMEOUT);
 const BLIND_ATTEMPTS: (u32, Duration) = (6, Duration::from_secs(90));
 /// Entropy of the filler in the first attempt.
@@ -59,7 +60,7 @@ const REPORT_DELAY: Duration = Duration::from_millis(1_500);
 
 pub static DEFINITION: Definition = Definition {
     name: "lag",
-    description: "a follower is held away until the leader's log no longer reaches back to it",
+    description: "a follower is isolated until the leader's log is compacted past it, so that it needs a snapshot",
     least_nodes: 3,
     needs: &[Need::Links, Need::CompactedLog],
     rhythm: Rhythm::Every(30_000),
@@ -79,7 +80,7 @@ pub static DEFINITION: Definition = Definition {
 pub struct Lag {
     partition: Partition,
     kill: Kill,
-    /// Present once the follower should need a snapshot.
+    /// Set once the follower should need a snapshot.
     behind: Option<Behind>,
 }
 
@@ -87,11 +88,11 @@ struct Behind {
     follower: NodeId,
     aim: Aim,
     snapshots: Mutex<SnapshotCounter>,
-    /// The filler that it has missed, unless the log indexes have made that unnecessary.
+    /// The filler that the follower has missed. `None` if the log indexes made filler unnecessary.
     filler: Option<Filler>,
 }
 
-/// What was seen of one return of the follower.
+/// The observations from one reconnection of the follower.
 struct Return {
     effect: Effect,
     goal: Goal,
@@ -99,13 +100,14 @@ struct Return {
     bytes_received: Option<u64>,
 }
 
-/// Returns whether a system offers a proof of a snapshot transfer. `counts_bytes` tells whether the network does that.
+/// Returns whether a snapshot transfer can be proved for this system. `counts_bytes` is whether the network counts
+/// bytes.
 pub(crate) fn can_prove(system: &dyn System, counts_bytes: bool) -> bool {
     let Some(monitor) = system.monitor() else {
         return false;
     };
     let missing = monitor.missing_log_fields();
-    // An adapter that names no missing field has not said what its status has.
+    // An empty list means that the adapter has not declared which fields its status has.
     let reports = |field| !missing.is_empty() && !missing.contains(&field);
     let shows_progress = reports("applied") || system.supports_own(&catch_up::MARKER);
     monitor.tells_log_start()
@@ -183,7 +185,7 @@ impl Nemesis for Lag {
                 && Instant::now() < retry_until
                 && behind.can_be_isolated_again(ctx, seen.goal).await
             {
-                // What it has received is either the log, or a snapshot that is larger than the filler was.
+                // The follower has received either the log, or a snapshot that is larger than the filler.
                 let filler_bytes =
                     (2 * behind.missed_bytes()).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
                 match self
@@ -215,7 +217,7 @@ impl Nemesis for Lag {
 }
 
 impl Lag {
-    /// Takes the follower away, and waits until it should need a snapshot.
+    /// Isolates or kills the follower, and waits until it should need a snapshot.
     async fn leave_behind(
         &mut self,
         ctx: &Context,
@@ -281,7 +283,7 @@ impl Lag {
         if !kills(ctx) {
             return self.partition.heal(ctx).await;
         }
-        // It may not respond before it has its snapshot, so the wait for that is part of the catch-up.
+        // The server may not respond before it has its snapshot, so the catch-up includes that wait.
         for killed in self.kill.killed.iter() {
             crate::kill::restart(ctx, killed).await?;
         }
@@ -289,7 +291,7 @@ impl Lag {
         Ok(Effect::nothing(ctx))
     }
 
-    /// Lets the follower return, waits until it has caught up, and looks for a proof of a snapshot.
+    /// Reconnects the follower, waits until it has caught up, and looks for proof of a snapshot.
     async fn await_return(&mut self, ctx: &Context, behind: &Behind) -> Result<Return> {
         let follower = &behind.follower;
         let goal = Goal::set(ctx, follower).await;
@@ -307,7 +309,7 @@ impl Lag {
             has_filler && bytes_received.is_some_and(|bytes| bytes < behind.missed_bytes());
         let delay = match goal {
             _ if has_skipped_log => Duration::ZERO,
-            // It may not even have begun to catch up.
+            // The follower may not even have begun to catch up.
             Goal::Ready => catch_up::timeout(ctx, CATCH_UP_TIMEOUT) / 3,
             _ => REPORT_DELAY,
         };
@@ -324,7 +326,7 @@ impl Lag {
                 .map(|(name, _)| *name),
         );
         let has_proof = !proofs.is_empty();
-        effect.proof.extend(proof_of([
+        effect.proof.extend(proof_from([
             ("images_installed", json!(counted.max(has_proof.into()))),
             ("image_base", json!(status.snapshot_last_base)),
             ("image_bytes", json!(status.snapshot_last_bytes)),
@@ -363,7 +365,7 @@ impl Behind {
         self.filler.as_ref().map_or(0, Filler::entropy)
     }
 
-    /// Returns the time at which the follower was seen to have caught up, and its complaint if it had to be repaired.
+    /// Returns the time at which the follower was seen to have caught up, and its log line if it needed a repair.
     async fn await_catch_up(
         &self,
         ctx: &Context,
@@ -388,7 +390,8 @@ impl Behind {
         }
     }
 
-    /// Gives the follower some time to report a snapshot. Returns its status, the snapshots that it has counted, and its log line.
+    /// Waits up to `delay` for the follower to report a snapshot. Returns its status, its snapshot count, and its log
+    /// line.
     async fn await_report(
         &self,
         ctx: &Context,
@@ -412,14 +415,15 @@ impl Behind {
         }
     }
 
-    /// Another attempt must not take the leader or the majority away, and is useless unless the log still grows.
+    /// Returns whether to try again. Another attempt must not take out the leader or the majority, and is useless
+    /// unless the log still grows.
     async fn can_be_isolated_again(&self, ctx: &Context, reached: Goal) -> bool {
-        let patience = if is_indexed(ctx) {
+        let max_wait = if is_indexed(ctx) {
             Duration::ZERO
         } else {
             CATCH_UP_TIMEOUT / 3
         };
-        let is_fit = View::until(ctx, patience, POLL_INTERVAL, |view| {
+        let is_fit = View::until(ctx, max_wait, POLL_INTERVAL, |view| {
             let has_grown = !is_indexed(ctx)
                 || !matches!(reached, Goal::Index(index) if highest_index(view) <= index);
             let is_fit = view.why_not_whole().is_none()

@@ -1,10 +1,9 @@
-//! What goes wrong: faults, whom they hit, when, and the journal that undoes them.
+//! Fault injection: the faults, their targets and timing, and the journal that is used to undo them.
 //!
-//! A [`Plan`] comes from the seed ([`schedule`]): kinds, targets by role, times. The [`runner`] goes
-//! through it: it looks at the cluster ([`view`]), lets the fault's [`Nemesis`] aim, writes down what it
-//! is about to break ([`journal`]), injects, waits, heals, and hands every step to an observer. A fault
-//! that can't show that it took effect has failed. One fault is one file, with all that is to be known of it
-//! in its [`Definition`]; [`Kind`] lists them.
+//! [`schedule`] generates a [`Plan`] from a seed: kinds of fault, targets by role, and times. The [`runner`] executes
+//! it. For each fault it queries the cluster ([`view`]), lets the fault's [`Nemesis`] select its targets, records the
+//! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
+//! effect has failed. Each fault has its own module with a [`Definition`], and [`Kind`] lists them all.
 
 mod adapt;
 pub mod archive;
@@ -94,7 +93,7 @@ use std::time::Duration;
 use stream::Stream;
 use testbed::NodeId;
 
-/// Why a fault could not be injected, shown or healed, with the node or file.
+/// The reason why a fault could not be injected, verified or healed, with the node or file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -106,10 +105,10 @@ pub enum Error {
         path: PathBuf,
         source: std::io::Error,
     },
-    /// What was asked for can't be had here; the text names every fault and what it lacks.
+    /// The request is not supported. The message names each fault and what it is missing.
     #[error("{0}")]
     Refused(String),
-    /// The fault was injected and changed nothing.
+    /// The fault was injected but had no effect.
     #[error("no effect: {0}")]
     NoEffect(String),
     #[error("{0}")]
@@ -118,41 +117,41 @@ pub enum Error {
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// What a fault is going to hit, decided before anything is touched.
+/// The nodes and links that a fault will affect, selected before anything is changed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Aim {
-    /// The nodes that are named as hit.
+    /// The target nodes.
     pub nodes: Vec<NodeId>,
-    /// The links that will be cut.
+    /// The links that will be blocked.
     pub cuts: Vec<Link>,
-    /// The links that will carry less well.
+    /// The links that will be degraded.
     pub links: Vec<Link>,
-    /// Who gets what is handed over; anybody where it is absent.
+    /// The new leader of a leadership transfer. `None` leaves the choice to the system.
     pub heir: Option<NodeId>,
-    /// The leader as known at that moment.
+    /// The leader at the time of the selection.
     pub leader: Option<NodeId>,
     pub hit_leader: bool,
     pub hit_majority: bool,
-    /// What a reader wants to know of the choice, for example who can still talk to whom.
+    /// Details of the selection for the fault's records, such as which nodes can still reach each other.
     pub shape: Map<String, Value>,
 }
 
-/// That something took effect, when, and how that was seen.
+/// The time at which an injection or a healing took effect, and the evidence for it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Effect {
-    /// Nanoseconds since the start of the run at which it was complete; verification comes after.
+    /// Completion time in nanoseconds since the start of the run. Verification happens afterwards.
     pub at: u64,
     pub proof: Map<String, Value>,
 }
 
 impl Error {
-    /// A refusal with a line for each reason, if there is any.
+    /// Returns [`Error::Refused`] with one line per reason, or `Ok` if there are none.
     fn refuse_all(reasons: impl Iterator<Item = String>) -> Result<()> {
         let lines = reasons.reduce(|all, reason| all + "\n" + &reason);
         lines.map_or(Ok(()), |lines| Err(Self::Refused(lines)))
     }
 
-    /// For `map_err`: an error with the file at which it came.
+    /// Returns a function for `map_err` that adds a path to an I/O error.
     fn at<E: Into<std::io::Error>>(path: impl Into<PathBuf>) -> impl FnOnce(E) -> Self {
         move |source| Self::File {
             path: path.into(),
@@ -162,7 +161,7 @@ impl Error {
 }
 
 impl Aim {
-    /// With a seed for what is drawn during the injection, which the records then have.
+    /// Adds a seed for random choices during the injection. The seed appears in the fault's records.
     fn seeded(mut self, stream: &mut Stream) -> Self {
         self.shape
             .insert("seed".into(), stream.below(1 << 32).into());
@@ -173,8 +172,9 @@ impl Aim {
         self.shape.get("seed").and_then(Value::as_u64).unwrap_or(0)
     }
 
-    /// Nodes that go on serving, if worse. A leader among them may go on leading, so no recovery is due.
-    fn at_serving(nodes: Vec<NodeId>, view: &View) -> Self {
+    /// Targets nodes that keep serving, though degraded. A leader among them may remain the leader, so no recovery is
+    /// expected.
+    fn for_serving_nodes(nodes: Vec<NodeId>, view: &View) -> Self {
         Self {
             nodes,
             leader: view.leader().cloned(),
@@ -189,81 +189,83 @@ impl Effect {
         Self { at, proof }
     }
 
-    /// Of a healing that found nothing broken.
+    /// Returns an effect without proof, for a healing that had nothing to undo.
     fn nothing(ctx: &Context) -> Self {
         Self::now(ctx, Map::new())
     }
 
-    /// Puts other words in the place of those that a node's proof has so far.
-    fn reword(&mut self, node: &str, words: impl FnOnce(&str) -> String) {
+    /// Replaces the text of a node's proof.
+    fn update_text(&mut self, node: &str, rewrite: impl FnOnce(&str) -> String) {
         if let Some(proof) = self.proof.get_mut(node) {
-            *proof = words(proof.as_str().unwrap_or_default()).into();
+            *proof = rewrite(proof.as_str().unwrap_or_default()).into();
         }
     }
 }
 
-/// What was seen, by its names.
-fn proof_of<const N: usize>(seen: [(&str, Value); N]) -> Map<String, Value> {
+/// Builds a proof from named values.
+fn proof_from<const N: usize>(seen: [(&str, Value); N]) -> Map<String, Value> {
     let seen = seen.map(|(name, value)| (name.to_owned(), value));
     seen.into_iter().collect()
 }
 
-/// Looks time and again until what is looked for is seen; after the limit, why it is not.
-async fn until<T, F>(limit: Duration, pause: Duration, look: impl Fn() -> F) -> Result<T>
+/// Calls `poll` every `interval` until it succeeds. Returns its last error after `timeout`.
+async fn until<T, F>(timeout: Duration, interval: Duration, poll: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
-    let end = tokio::time::Instant::now() + limit;
+    let deadline = tokio::time::Instant::now() + timeout;
     loop {
-        let seen = look().await;
-        if seen.is_ok() || tokio::time::Instant::now() >= end {
+        let seen = poll().await;
+        if seen.is_ok() || tokio::time::Instant::now() >= deadline {
             return seen;
         }
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep(interval).await;
     }
 }
 
-/// One way of breaking a cluster. It remembers what it has broken, so that [`Nemesis::heal`] undoes
-/// exactly that, also when the injection failed or was dropped half-way.
+/// Injects and heals one fault. It remembers what it has changed, so that [`Nemesis::heal`] undoes exactly that, even
+/// if the injection failed or was cancelled halfway.
 #[async_trait]
 pub trait Nemesis: Send {
     fn kind(&self) -> Kind;
-    /// Bounds the injection, and the healing. Servers that take longer than usual to answer are given that time on top.
+    /// Returns the timeout for the injection and for the healing. The latter is extended for servers that are slow to
+    /// start.
     fn limit(&self) -> Duration {
         Duration::from_secs(20)
     }
 
-    /// How often healing may wait for a server to answer, one wait after the other.
+    /// Returns how many times in sequence the healing may wait for a server to respond.
     fn waits(&self) -> u32 {
         1
     }
 
-    /// Decides what to hit: its target, unless a fault knows better. Breaks nothing.
+    /// Selects the nodes and links to affect, by default the fault's target. Changes nothing.
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
         let nodes = fault.target.resolve(view, stream)?;
-        Ok(match fault.traits().ends_servers {
-            true => servers::aim_at(nodes, view),
-            false => Aim::at_serving(nodes, view),
+        Ok(if fault.traits().ends_servers {
+            servers::aim_at(nodes, view)
+        } else {
+            Aim::for_serving_nodes(nodes, view)
         })
     }
 
-    /// Breaks it and shows that it is broken.
+    /// Injects the fault and verifies its effect.
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect>;
-    /// Does the part of the healing that precedes the start of a server, if there is one. [`Self::heal`] does it otherwise.
+    /// Performs the part of the healing that precedes the start of a server, if any. Otherwise [`Self::heal`] does it.
     async fn prepare_healing(&mut self, _ctx: &Context) -> Result<()> {
         Ok(())
     }
-    /// Undoes what was broken and shows that it is whole. Idempotent: nothing broken, nothing done.
+    /// Undoes the fault and verifies the result. Idempotent.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
 }
 
-/// The nemesis of a planned fault.
+/// Creates the nemesis for a planned fault.
 pub fn of(fault: &PlannedFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
-        return Box::new(helper::OfHelper::new(fault.kind, name));
+        return Box::new(helper::HelperFault::new(fault.kind, name));
     }
     crash_point::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
 }
 
-#[deprecated(note = "it is called Surroundings")]
+#[deprecated(note = "renamed to `Surroundings`")]
 pub type Place = Surroundings;

@@ -1,4 +1,4 @@
-//! Which directed links a partition cuts: sets of node pairs, no I/O.
+//! Computes the directed links that a partition blocks. This module does no I/O.
 
 use crate::names::named;
 use crate::stream::Stream;
@@ -8,7 +8,7 @@ pub use testbed::Link;
 use testbed::NodeId;
 
 named! {
-    /// The shapes of a partition; [`Shape::description`] says what each is.
+    /// The shapes of a partition. [`Shape::description`] explains each one.
     pub enum Shape {
         One = "one",
         Halves = "halves",
@@ -20,19 +20,19 @@ named! {
 }
 
 impl Shape {
-    /// One line for `shakedown list`.
+    /// Returns the one-line description for `shakedown list`.
     pub fn description(self) -> &'static str {
         match self {
-            Shape::One => "one node is cut off from all others",
-            Shape::Halves => "two groups, as equal as can be, can't reach each other",
-            Shape::MajorityRing => "every node reaches a majority, no two the same one",
-            Shape::Bridge => "two groups meet only in one node, which reaches all",
-            Shape::LeaderAlone => "the leader is cut off from all others",
-            Shape::OneWay => "one node sends and is not heard, or hears and can't send",
+            Shape::One => "one node is isolated from all others",
+            Shape::Halves => "two groups of about equal size cannot reach each other",
+            Shape::MajorityRing => "every node reaches a majority, but each a different one",
+            Shape::Bridge => "two groups are connected only through one node, which reaches all",
+            Shape::LeaderAlone => "the leader is isolated from all others",
+            Shape::OneWay => "one node can only send, or can only receive",
         }
     }
 
-    /// With fewer nodes the shape does not exist.
+    /// Returns the minimum number of nodes for this shape.
     pub fn least_nodes(self) -> usize {
         match self {
             Shape::MajorityRing => 4,
@@ -54,7 +54,7 @@ impl FromStr for Shape {
     }
 }
 
-/// All links between these nodes, both directions.
+/// Returns all links between these nodes, in both directions.
 pub fn all(nodes: &[NodeId]) -> Vec<Link> {
     let pairs = nodes
         .iter()
@@ -68,19 +68,19 @@ pub fn all(nodes: &[NodeId]) -> Vec<Link> {
         .collect()
 }
 
-/// The links between a group and the rest, both directions.
+/// Returns the links between a group and the other nodes, in both directions.
 pub fn isolate(group: &[NodeId], nodes: &[NodeId]) -> Vec<Link> {
     let crosses = |link: &Link| group.contains(&link.from) != group.contains(&link.to);
     all(nodes).into_iter().filter(crosses).collect()
 }
 
-/// The links that lead away from a node, or those that lead to it.
+/// Returns the outgoing or the incoming links of a node.
 pub fn one_way(node: &NodeId, outgoing: bool, nodes: &[NodeId]) -> Vec<Link> {
     let end = |link: &Link| node == if outgoing { &link.from } else { &link.to };
     all(nodes).into_iter().filter(end).collect()
 }
 
-/// The links between two random groups that both still reach the bridge.
+/// Returns the links between two random groups that both still reach the bridge node.
 pub fn bridge(over: &NodeId, nodes: &[NodeId], stream: &mut Stream) -> Vec<Link> {
     let mut others: Vec<_> = nodes.iter().filter(|node| *node != over).cloned().collect();
     stream.shuffle(&mut others);
@@ -88,22 +88,23 @@ pub fn bridge(over: &NodeId, nodes: &[NodeId], stream: &mut Stream) -> Vec<Link>
     isolate(left, &others)
 }
 
-/// The links that leave every node just its nearest neighbours on a random ring, a majority with itself.
+/// Returns the links to block so that each node reaches only its nearest neighbours on a random ring, which form a
+/// majority with it.
 pub fn majority_ring(nodes: &[NodeId], stream: &mut Stream) -> Vec<Link> {
     let mut ring = nodes.to_vec();
     stream.shuffle(&mut ring);
     let n = ring.len();
-    // A majority is n/2 + 1 nodes: itself, and n/2 neighbours spread over both sides.
+    // A majority is n/2 + 1 nodes: the node itself, and n/2 neighbours spread over both sides.
     let reach = (n / 2).div_ceil(2);
-    let place = |node: &NodeId| ring.iter().position(|other| other == node);
-    let far = |link: &Link| match (place(&link.from), place(&link.to)) {
+    let ring_index = |node: &NodeId| ring.iter().position(|other| other == node);
+    let far = |link: &Link| match (ring_index(&link.from), ring_index(&link.to)) {
         (Some(a), Some(b)) => a.abs_diff(b).min(n - a.abs_diff(b)) > reach,
         _ => false,
     };
     all(nodes).into_iter().filter(far).collect()
 }
 
-/// Whom each node still exchanges messages with, both ways, itself included: `n1: n1 n2 n5`.
+/// Returns for each node the nodes that it can reach in both directions, including itself: `n1: n1 n2 n5`.
 pub fn reachable(nodes: &[NodeId], cuts: &[Link]) -> Vec<(NodeId, Vec<NodeId>)> {
     let cut: BTreeSet<_> = cuts.iter().map(|link| (&link.from, &link.to)).collect();
     let sees = |a: &NodeId| {

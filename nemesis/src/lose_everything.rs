@@ -1,15 +1,16 @@
-//! Lose everything: all servers are killed at once, and their data are removed. They come back from the store's archive, or from
-//! the newest backup.
+//! The `lose-everything` fault: kills all servers at once and deletes their data. They are restored from the store's
+//! archive, or from the newest backup.
 //!
-//! Proof: that of a kill for every node, and that its data directory is empty; afterwards, what was restored. Writes that the
-//! archive or the backup lacked are lost. The checks allow for that by the archive's reported lag, or by the backup's start time.
+//! Proof: each node's process has exited and its data directory is empty; after healing, what was restored. Writes that
+//! the archive or the backup lacked are lost. The checks allow for that, using the archive's reported lag or the
+//! backup's start time.
 
-use crate::archive::comes_near;
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::archive::await_archive_lag;
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::Kill;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_of, servers,
+    proof_from, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -21,13 +22,13 @@ use systems::Backups;
 use systems::backups::{Backup, RestoreError};
 use testbed::NodeId;
 
-/// Maximum time to wait for the first backup of a cluster. It is taken at once, and retried if it fails.
+/// Maximum time to wait for the first backup of a cluster. It starts immediately, and is retried if it fails.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub static DEFINITION: Definition = Definition {
     name: "lose-everything",
-    description: "all servers end at once and their data is removed; they are restored from the archive or a backup",
+    description: "all servers are killed and their data is deleted; they are restored from the archive or a backup",
     least_nodes: 1,
     needs: &[Need::Archive],
     rhythm: Rhythm::Rounds(1),
@@ -36,7 +37,7 @@ pub static DEFINITION: Definition = Definition {
     targets: Targets::Always(Target::All),
     traits: |_| FaultTraits {
         takes_back: true,
-        ..servers_end(FaultColor::Ink)
+        ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(LoseEverything::default()),
 };
@@ -44,16 +45,16 @@ pub static DEFINITION: Definition = Definition {
 #[derive(Default)]
 pub struct LoseEverything {
     kill: Kill,
-    /// Those whose data is gone, until they have that of the archive.
+    /// Nodes whose data has been deleted and not restored yet.
     lost: Vec<NodeId>,
-    /// The backup that the cluster is to be restored from, until it has been.
+    /// The backup to restore the cluster from. Cleared after the restore.
     backup: Option<Backup>,
-    /// Present if that backup has proved unusable, which no further attempt changes.
+    /// Set if that backup has proved unusable, in which case retrying is pointless.
     failure: Option<String>,
 }
 
 impl LoseEverything {
-    /// Waits for a backup of the present cluster, and makes it the last one.
+    /// Waits for a backup of the current cluster, and suspends further backups.
     async fn choose_backup(&mut self, backups: &dyn Backups) -> Result<()> {
         let missing = || {
             Error::NoEffect(format!(
@@ -79,7 +80,7 @@ impl LoseEverything {
             Error::Failed(message)
         })?;
         *self = Self::default();
-        let proof = proof_of([
+        let proof = proof_from([
             ("backup", json!(backup.number)),
             ("restore_ms", json!(times.restore.as_millis() as u64)),
             ("start_ms", json!(times.start.as_millis() as u64)),
@@ -94,7 +95,7 @@ impl Nemesis for LoseEverything {
         Kind::LoseEverything
     }
 
-    /// A restore takes its time.
+    /// Returns a long timeout, because a restore is slow.
     fn limit(&self) -> Duration {
         Duration::from_secs(180)
     }
@@ -110,13 +111,13 @@ impl Nemesis for LoseEverything {
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         match ctx.system.backups() {
             Some(backups) => self.choose_backup(backups).await?,
-            // From an archive that has nothing yet, nobody comes back.
-            None => drop(comes_near(ctx, u64::MAX).await?),
+            // Nothing can be restored from an empty archive.
+            None => drop(await_archive_lag(ctx, u64::MAX).await?),
         }
         let mut effect = self.kill.inject(ctx, aim).await?;
         if let Some(backup) = &self.backup {
             let began = ctx.clock.time_of(backup.began);
-            effect.proof.extend(proof_of([
+            effect.proof.extend(proof_from([
                 ("backup", json!(backup.number)),
                 (BACKUP_BEGAN, json!(began)),
                 (
@@ -127,15 +128,15 @@ impl Nemesis for LoseEverything {
         }
         for id in &aim.nodes {
             let node = ctx.node(id)?;
-            let folder = systems::data_folder(node.as_ref());
-            // One that can't be weighed may be gone already.
-            let bytes = node.bytes(&folder).await.unwrap_or(0);
+            let dir = systems::data_folder(node.as_ref());
+            // The directory may already be gone.
+            let bytes = node.bytes(&dir).await.unwrap_or(0);
             self.lost.push(id.clone());
-            node.remove_folder(&folder).await?;
+            node.remove_folder(&dir).await?;
             crate::disks::persist_wipe(ctx, id).await?;
             crate::disks::check_empty(ctx, id).await?;
-            effect.reword(id.as_str(), |gone| {
-                format!("{gone}, and so are its {bytes} bytes of data")
+            effect.update_text(id.as_str(), |gone| {
+                format!("{gone}; {bytes} bytes of data were deleted")
             });
         }
         Ok(effect)
@@ -146,21 +147,21 @@ impl Nemesis for LoseEverything {
             if let Some(backup) = self.backup.clone().filter(|_| !self.lost.is_empty()) {
                 return self.restore_backup(ctx, backup).await;
             }
-            // The fault has failed before anything was lost.
+            // The injection failed before any data was deleted.
             backups.resume();
             return self.kill.heal(ctx).await;
         }
         let archive = ctx.archive()?;
         let limit = self.limit();
         let restored = self.lost.iter().map(|node| async move {
-            let told = archive.restore(node, limit).await?;
-            Ok::<_, Error>((node.to_string(), told))
+            let report = archive.restore(node, limit).await?;
+            Ok::<_, Error>((node.to_string(), report))
         });
         let restored = try_join_all(restored).await?;
         self.lost.clear();
         let mut effect = self.kill.heal(ctx).await?;
-        for (node, told) in restored {
-            effect.reword(&node, |runs| format!("{told}; {runs}"));
+        for (node, report) in restored {
+            effect.update_text(&node, |runs| format!("{report}; {runs}"));
         }
         Ok(effect)
     }

@@ -1,11 +1,12 @@
-//! Maintenance: a task of the store's operators is done under load, such as a compaction, a defragmentation or a backup.
+//! The `maintenance` fault: runs an operator's task under load, such as a compaction, a defragmentation or a backup.
 //!
-//! Proof: the store says that it is done. Another fault may break it off, so it is tried again. There is nothing to undo.
+//! Proof: the store reports that the task is done. Another fault may interrupt it, so it is retried. There is nothing
+//! to undo.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -13,21 +14,21 @@ use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// No try begins later.
-const TRIED_FOR: Duration = Duration::from_secs(30);
+/// Time after which a failed task is no longer retried.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub static DEFINITION: Definition = Definition {
     name: "maintenance",
-    description: "a task of the store's upkeep is done: compaction, defragmentation, backup",
+    description: "a maintenance task of the store runs under load: compaction, defragmentation, backup",
     least_nodes: 1,
     needs: &[Need::Maintenance],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 300,
-    // The task says on which servers it is done.
+    // The task determines which servers it runs on.
     targets: Targets::Always(Target::All),
-    traits: |_| servers_live(FaultColor::Green),
+    traits: |_| servers_survive(FaultColor::Green),
     create: |fault| {
         Box::new(Maintenance {
             task: fault.details.task.clone(),
@@ -46,11 +47,11 @@ impl Nemesis for Maintenance {
     }
 
     fn limit(&self) -> Duration {
-        TRIED_FOR * 4
+        RETRY_TIMEOUT * 4
     }
 
     fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::at_serving(view.nodes(), view).seeded(stream))
+        Ok(Aim::for_serving_nodes(view.nodes(), view).seeded(stream))
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
@@ -60,7 +61,7 @@ impl Nemesis for Maintenance {
         let task = self.task.as_deref().or(drawn).unwrap_or_default();
         let (at, began, mut tries) = (ctx.clock.now(), Instant::now(), 1);
         while let Err(error) = ctx.system.perform_upkeep(task).await {
-            if began.elapsed() >= TRIED_FOR {
+            if began.elapsed() >= RETRY_TIMEOUT {
                 return Err(Error::NoEffect(format!(
                     "{task} failed {tries} times: {error}"
                 )));
@@ -69,7 +70,7 @@ impl Nemesis for Maintenance {
             sleep(RETRY_PAUSE).await;
         }
         let took = began.elapsed().as_millis() as u64;
-        let proof = proof_of([
+        let proof = proof_from([
             ("task", json!(task)),
             ("tries", json!(tries)),
             ("done_after_ms", json!(took)),

@@ -1,17 +1,17 @@
-//! Members: a server is removed from the cluster under load, and added again.
+//! The `members` fault: removes a server from the cluster under load, and adds it again.
 //!
-//! With `remove-add` it keeps its data. With `replace` it loses them while it is out, as when a machine is replaced. If the store
-//! reports where its log begins, the fault first waits until no log could bring back a server that has nothing. The steps are
-//! those of [`rejoin`].
+//! With `remove-add` the server keeps its data. With `replace` its data is deleted while it is out, as when a machine
+//! is replaced. If the store reports its first log index, `replace` first waits until an empty server could not catch
+//! up from any log. [`rejoin`] implements the steps.
 //!
-//! Proof: the cluster no longer lists it as a member; afterwards it does, the server has caught up, and one that needed a
-//! snapshot has counted a full one.
+//! Proof: the cluster no longer lists the server as a member. After healing it does, the server has caught up, and if
+//! it needed a snapshot it has counted a full one.
 
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::names::named;
 use crate::plan::Variant;
-use crate::rejoin::{self, Absent, WAIT_TIMEOUT};
+use crate::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
 use crate::schedule::Schedule;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, servers,
@@ -23,53 +23,53 @@ use std::time::Duration;
 use systems::RemovedMember;
 use testbed::NodeId;
 
-const POLL_PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub static DEFINITION: Definition = Definition {
     name: "members",
-    description: "a server is removed from the cluster and added again, with its data or without",
+    description: "a server is removed from the cluster and added again, with or without its data",
     least_nodes: 3,
     needs: &[Need::Members],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 2_000,
-    targets: Targets::Own(deal),
+    targets: Targets::Own(create_deck),
     traits: |fault| FaultTraits {
         color: FaultColor::Green,
         keeps_away: true,
-        removes_data: fault.way() == Some(Change::Replace),
+        removes_data: fault.variant_as() == Some(Change::Replace),
         ..FaultTraits::default()
     },
-    create: |fault| Box::new(Members::new(fault.way().unwrap_or_default())),
+    create: |fault| Box::new(Members::new(fault.variant_as().unwrap_or_default())),
 };
 
 named! {
-    /// What is done to the server while it is out.
+    /// What happens to the server while it is out of the cluster.
     #[derive(Default)]
     pub enum Change {
-        /// Nothing.
+        /// The server keeps its data.
         #[default]
         RemoveAdd = "remove-add",
-        /// It is stopped and its data removed.
+        /// The server is stopped and its data is deleted.
         Replace = "replace",
     }
 }
 
 pub struct Members {
     change: Change,
-    /// Present from before its removal until it is back.
-    absent: Option<Absent>,
+    /// Set from just before the server's removal until it has rejoined.
+    absent: Option<AbsentServer>,
 }
 
-/// What changes are drawn from: each with whom it is done to.
-fn deal(_schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+/// Returns the deck of changes, each with its target.
+fn create_deck(_schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let cards = vec![
         (Change::RemoveAdd, Target::Follower),
         (Change::RemoveAdd, Target::Leader),
         (Change::Replace, Target::Follower),
     ];
     let mut changes = Deck::new(seed, "members", cards);
-    deck::by(move |asked| {
+    deck::from_fn(move |asked| {
         let (change, drawn) = changes.draw().unzip();
         let target = asked.cloned().or(drawn).unwrap_or(Target::One);
         (change.map(Variant::Members), target)
@@ -84,7 +84,7 @@ impl Members {
         }
     }
 
-    /// Returns whether the server is to return by a snapshot. A first index that is only estimated cannot promise that.
+    /// Returns whether the server must catch up from a snapshot. An estimated first index cannot guarantee that.
     fn needs_snapshot(&self, ctx: &Context) -> bool {
         let monitor = ctx.system.monitor();
         self.change == Change::Replace
@@ -121,7 +121,7 @@ impl Nemesis for Members {
         }
         let view = View::take(ctx).await;
         let baseline = view.status(&node).cloned().unwrap_or_default();
-        let absent = self.absent.insert(Absent::new(node, &baseline));
+        let absent = self.absent.insert(AbsentServer::new(node, &baseline));
         let mut effect = absent.remove(ctx).await?;
         if self.change == Change::Replace
             || ctx.admin()?.removed_member() != RemovedMember::KeepsRunning
@@ -159,7 +159,7 @@ impl Nemesis for Members {
             }
             if status.snapshots_installed_delta >= installed {
                 return Err(Error::Failed(format!(
-                    "{} had no data and was sent only what had changed since index {}",
+                    "{} had no data but was sent an incremental snapshot based on index {}",
                     absent.node, status.snapshot_last_base
                 )));
             }
@@ -169,10 +169,10 @@ impl Nemesis for Members {
     }
 }
 
-/// Waits until the logs of all others begin after the first entry, so that they can't bring back a server
-/// that has nothing.
+/// Waits until all other servers have discarded their first log entry, so that an empty server cannot catch up from the
+/// log.
 async fn await_discarded(ctx: &Context, node: &NodeId) -> Result<()> {
-    let discarded = View::until(ctx, WAIT_TIMEOUT, POLL_PAUSE, |view| {
+    let discarded = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
         let whole = view.nodes().into_iter().find(|peer| {
             let status = view.status(peer);
             peer != node && status.is_none_or(|status| status.first_index <= Some(1))
@@ -180,7 +180,8 @@ async fn await_discarded(ctx: &Context, node: &NodeId) -> Result<()> {
         match whole {
             None => Ok(()),
             Some(whole) => Err(Error::NoEffect(format!(
-                "in {WAIT_TIMEOUT:?} {whole} did not discard any of its log, which would bring a server without data back entry by entry: write more, or checkpoint more often"
+                "{whole} did not compact its log within {WAIT_TIMEOUT:?}, so an empty server would catch up without \
+                 a snapshot: write more, or checkpoint more often"
             ))),
         }
     });

@@ -1,25 +1,25 @@
-//! The names of the ways in which faults of one kind differ, as plans and specs have them.
+//! A macro for the enums of fault variants, with the names that plans and specs use.
 
-/// Declares such an enum, with all its values, their names, and these as its text.
+/// Declares an enum of variants, with `ALL`, `name`, `Display` and serialization by name.
 macro_rules! named {
-    ($(#[$about:meta])* pub enum $ways:ident { $($(#[$doc:meta])* $way:ident = $name:literal,)+ }) => {
+    ($(#[$about:meta])* pub enum $variants:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)+ }) => {
         $(#[$about])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-        pub enum $ways {
-            $($(#[$doc])* #[serde(rename = $name)] $way),+
+        pub enum $variants {
+            $($(#[$doc])* #[serde(rename = $name)] $variant),+
         }
 
-        impl $ways {
-            pub const ALL: [$ways; [$($name),+].len()] = [$($ways::$way),+];
+        impl $variants {
+            pub const ALL: [$variants; [$($name),+].len()] = [$($variants::$variant),+];
 
             pub fn name(self) -> &'static str {
                 match self {
-                    $($ways::$way => $name),+
+                    $($variants::$variant => $name),+
                 }
             }
         }
 
-        impl std::fmt::Display for $ways {
+        impl std::fmt::Display for $variants {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.pad(self.name())
             }

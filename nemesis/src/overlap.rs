@@ -1,42 +1,42 @@
-//! Faults that are in force together: which of a plan are, which can be, and how a seed draws them.
+//! Overlapping faults: which faults of a plan overlap, which ones may, and how overlaps are generated from a seed.
 
 use crate::definition::Lasts;
 use crate::{Kind, Plan, PlannedFault, Stream, Target, When};
 
-/// From one drawn fault to the next that joins it.
+/// Range of the delay between the starts of two overlapping generated faults.
 const STAGGER_MS: (u64, u64) = (200, 600);
 
-/// The part of a node that only one fault at a time can have. Links are shared.
+/// A resource of a node that only one fault can use at a time. Links can be shared.
 #[derive(PartialEq, Eq)]
-enum Part {
+enum Resource {
     Server,
     Clock,
     ClientClock,
 }
 
 impl Kind {
-    fn part(self) -> Option<Part> {
+    fn resource(self) -> Option<Resource> {
         use Kind::*;
         match self {
             Partition | Lag | SlowLink | Hold | Transfer | Maintenance => None,
-            Clock => Some(Part::Clock),
-            ClientClock => Some(Part::ClientClock),
-            _ => Some(Part::Server),
+            Clock => Some(Resource::Clock),
+            ClientClock => Some(Resource::ClientClock),
+            _ => Some(Resource::Server),
         }
     }
 
-    /// Whether the servers that it hits certainly don't answer.
-    pub(crate) fn silences(self) -> bool {
+    /// Returns whether the affected servers are certain not to respond.
+    pub(crate) fn stops_servers(self) -> bool {
         matches!(
             self,
             Kind::Kill | Kind::Pause | Kind::PowerLoss | Kind::Corrupt
         )
     }
 
-    /// Whether it takes effect and can be healed however the rest of the cluster is.
+    /// Returns whether the fault can be injected and healed regardless of the state of the rest of the cluster.
     fn needs_no_service(self) -> bool {
         use Kind::*;
-        self.silences()
+        self.stops_servers()
             || matches!(
                 self,
                 Partition
@@ -52,24 +52,24 @@ impl Kind {
             )
     }
 
-    /// Whether it can't hit a node on which the other is in force. A paused server can still be ended.
+    /// Returns whether this fault cannot target a node on which `other` is active. A paused server can still be killed.
     pub(crate) fn clashes_with(self, other: Kind) -> bool {
-        let ends_paused = other == Kind::Pause && self != other && self.silences();
-        self.part().is_some()
-            && self.part() == other.part()
+        let ends_paused = other == Kind::Pause && self != other && self.stops_servers();
+        self.resource().is_some()
+            && self.resource() == other.resource()
             && !ends_paused
             && !self.cuts_power_during(other)
     }
 
-    /// Whether this is a power loss that may hit a node while the other fault makes its disk return errors. Slow disks are
-    /// excluded, because a process cannot be killed while FUSE holds one of its requests.
+    /// Returns whether this is a power loss that may hit a node while `other` makes its disk return errors. Slow disks
+    /// are excluded, because a process cannot be killed while FUSE holds one of its requests.
     pub(crate) fn cuts_power_during(self, other: Kind) -> bool {
         self == Kind::PowerLoss && matches!(other, Kind::DiskError | Kind::DiskFull)
     }
 }
 
 impl PlannedFault {
-    /// When it is over at the earliest.
+    /// Returns the earliest time at which the fault ends.
     pub(crate) fn end_ms(&self) -> u64 {
         match self.kind.definition().lasts {
             Lasts::AsDrawn => self.start_ms.saturating_add(self.duration_ms),
@@ -77,13 +77,13 @@ impl PlannedFault {
         }
     }
 
-    /// Whether it waits for a state that is gone when the cluster is whole again.
+    /// Returns whether the fault waits for a condition that no longer holds once the cluster has recovered.
     pub(crate) fn awaits_transient(&self) -> bool {
         self.details.when.as_ref().is_some_and(When::is_transient)
             || self.details.when_file().is_some()
     }
 
-    /// Whether it is to begin before the cluster has recovered from an earlier fault.
+    /// Returns whether the fault is planned to begin before the cluster has recovered from an earlier one.
     fn joins(&self, earlier: &Self) -> bool {
         let meets_healing = self.start_ms <= earlier.start_ms.saturating_add(earlier.duration_ms);
         self.start_ms < earlier.end_ms() || (self.awaits_transient() && meets_healing)
@@ -91,7 +91,7 @@ impl PlannedFault {
 }
 
 impl Plan {
-    /// The faults in stretches between which nothing is broken.
+    /// Splits the faults into groups of overlapping ones. No fault is active between two groups.
     pub(crate) fn groups(&self) -> Vec<&[PlannedFault]> {
         let (mut groups, mut rest) = (Vec::new(), &self.faults[..]);
         while !rest.is_empty() {
@@ -104,28 +104,31 @@ impl Plan {
         groups
     }
 
-    /// Those that are to be in force when the fault in this place begins.
-    pub(crate) fn in_force_at(&self, place: usize) -> impl Iterator<Item = &PlannedFault> {
-        let start_ms = self.faults[place].start_ms;
-        self.faults[..place]
+    /// Returns the faults that are planned to be active when the fault at this index begins.
+    pub(crate) fn in_force_at(&self, fault_index: usize) -> impl Iterator<Item = &PlannedFault> {
+        let start_ms = self.faults[fault_index].start_ms;
+        self.faults[..fault_index]
             .iter()
             .filter(move |earlier| (earlier.start_ms..earlier.end_ms()).contains(&start_ms))
     }
 
-    /// Why the fault in this place can't begin at its time.
-    pub(crate) fn clash(&self, place: usize) -> Option<String> {
-        let (fault, before) = (&self.faults[place], self.faults[..place].last()?);
+    /// Returns why the fault at this index cannot begin at its planned time, or `None` if it can.
+    pub(crate) fn clash(&self, fault_index: usize) -> Option<String> {
+        let (fault, before) = (
+            &self.faults[fault_index],
+            self.faults[..fault_index].last()?,
+        );
         if fault.start_ms < before.start_ms {
             return Some(format!(
-                "faults begin in the order of the list, so its start_ms must be {} at least",
+                "faults begin in the order of the list, so its start_ms must be at least {}",
                 before.start_ms
             ));
         }
-        self.in_force_at(place).find_map(|other| {
+        self.in_force_at(fault_index).find_map(|other| {
             let (number, kind, end) = (other.number, other.kind, other.end_ms());
-            // A machine that is down has no links or clock that could be changed.
+            // The links and clock of a machine that is down cannot be changed.
             if [kind, fault.kind].contains(&Kind::Reboot) {
-                return Some(format!("a reboot can't overlap with other faults, so its start_ms must be {end} at least"));
+                return Some(format!("a reboot cannot overlap with other faults, so its start_ms must be at least {end}"));
             }
             let shared = match (&fault.target, &other.target) {
                 (Target::All, target) | (target, Target::All) => target.to_string(),
@@ -133,13 +136,14 @@ impl Plan {
                 (own, others) => own.named().iter().find(|node| others.named().contains(node))?.to_string(),
             };
             fault.kind.clashes_with(kind).then(|| {
-                format!("fault {number} ({kind}) has {shared} until {end} ms; choose another target or a later start")
+                format!("fault {number} ({kind}) affects {shared} until {end} ms; choose another target or a later start")
             })
         })
     }
 
-    /// Has up to so many of the drawn faults be in force at a time. They stay the same kinds, in the same order.
-    pub fn overlap(&mut self, most: usize) {
+    /// Reschedules the generated faults so that up to `max_active` are active at a time. Their kinds and order are
+    /// unchanged.
+    pub fn overlap(&mut self, max_active: usize) {
         let mut stream = Stream::derive(self.seed, "nemesis/overlap");
         let fits = |fault: &PlannedFault, other: &PlannedFault| {
             let is_wide = |one: &PlannedFault| matches!(one.target, Target::All | Target::Majority);
@@ -150,11 +154,11 @@ impl Plan {
                 && !(crowded && fault.kind.clashes_with(other.kind))
         };
         let mut first = 0;
-        for place in 1..self.faults.len() {
-            let (earlier, later) = self.faults.split_at_mut(place);
+        for fault_index in 1..self.faults.len() {
+            let (earlier, later) = self.faults.split_at_mut(fault_index);
             let (group, fault) = (&mut earlier[first..], &mut later[0]);
-            if group.len() >= most || !group.iter().all(|other| fits(fault, other)) {
-                first = place;
+            if group.len() >= max_active || !group.iter().all(|other| fits(fault, other)) {
+                first = fault_index;
                 continue;
             }
             let stagger_ms = stream.between(STAGGER_MS.0, STAGGER_MS.1);

@@ -1,18 +1,18 @@
-//! Partition: links between nodes are cut, and mended when healed. Links to the clients stay: a node that
-//! is alone can still be asked, which is when stale answers would show.
+//! The `partition` fault: blocks links between nodes, and unblocks them when healed. Links to the clients stay open, so
+//! an isolated node still receives requests, which exposes stale reads.
 //!
-//! Proof: probes do not arrive over any cut link and do arrive over every other one; the cut links
-//! counted what they dropped; afterwards, probes arrive over all.
+//! Proof: probes are lost on every blocked link and arrive on every other one, and the blocked links count dropped
+//! packets. After healing, probes arrive on all links.
 
 use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link, Shape};
 use crate::plan::Variant;
 use crate::schedule::Schedule;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, impact,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -23,22 +23,22 @@ use std::time::Duration;
 use testbed::{Network, NodeId};
 use tokio::time::Instant;
 
-/// A probe that has not arrived by then is taken for lost: many times a round trip.
+/// Time after which a probe counts as lost. This is many times the round-trip time.
 const LOST_AFTER: Duration = Duration::from_millis(150);
-const ARRIVES_WITHIN: Duration = Duration::from_millis(1000);
-/// For all links that were mended, or are no longer slow.
-const OPENS_WITHIN: Duration = Duration::from_secs(5);
+const ARRIVAL_TIMEOUT: Duration = Duration::from_millis(1000);
+/// Maximum time for all healed links to pass a probe.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub static DEFINITION: Definition = Definition {
     name: "partition",
-    description: "nodes can't reach each other: one, halves, ring, bridge, one-way",
+    description: "nodes cannot reach each other: one, halves, ring, bridge, one-way",
     least_nodes: 2,
     needs: &[Need::Links],
     rhythm: Rhythm::Rounds(2),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
-    targets: Targets::Own(deal),
-    traits: |_| servers_live(FaultColor::Amber),
+    targets: Targets::Own(create_deck),
+    traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Partition::default()),
 };
 
@@ -56,11 +56,11 @@ impl Nemesis for Partition {
         let mut hit = fault.target.resolve(view, stream)?;
         let mut direction = None;
         let first = hit[0].clone();
-        let cuts = match fault.way().unwrap_or(Shape::One) {
+        let cuts = match fault.variant_as().unwrap_or(Shape::One) {
             Shape::One | Shape::LeaderAlone if hit == nodes => links::all(&nodes),
             Shape::One | Shape::LeaderAlone => links::isolate(&hit, &nodes),
             Shape::Halves => {
-                // Exactly half when their number is even, which leaves no majority.
+                // An even number of nodes is split exactly in half, which leaves no majority.
                 let mut drawn = nodes.clone();
                 stream.shuffle(&mut drawn);
                 if fault.target.is_particular() {
@@ -82,38 +82,38 @@ impl Nemesis for Partition {
         Ok(aim_at(hit, cuts, view, direction))
     }
 
-    /// Cuts the links, then shows that exactly these are cut.
+    /// Blocks the links, then verifies that exactly these are blocked.
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let (network, links) = (network(ctx)?, &aim.cuts);
         let at = self.0.begin(ctx, links, Impairment::Cut).await?;
-        // Read after the cut, which it would delay; the probes that are to be dropped come later still.
+        // Read the counters after blocking, so as not to delay it. The probes are sent later still.
         let before = dropped(network.as_ref(), links).await?;
 
         let mut kept = links::all(&ctx.node_ids());
         kept.retain(|link| !links.contains(link) && !self.0.is_disturbed(ctx, link));
         let (over_cut, over_kept) = futures::future::join(
             probe(network.as_ref(), links, LOST_AFTER),
-            probe(network.as_ref(), &kept, ARRIVES_WITHIN),
+            probe(network.as_ref(), &kept, ARRIVAL_TIMEOUT),
         )
         .await;
         if let Some((link, _)) = over_cut?.into_iter().find(|(_, arrived)| *arrived) {
             return Err(Error::NoEffect(format!(
-                "a probe passed the cut link {link}"
+                "a probe passed the blocked link {link}"
             )));
         }
         let mut kept = over_kept?;
         kept.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
         if let Some((link, _)) = kept.iter().find(|(_, arrived)| !*arrived) {
             return Err(Error::Failed(format!(
-                "a probe was lost on {link}, which is not cut"
+                "a probe was lost on {link}, which is not blocked"
             )));
         }
         let after = dropped(network.as_ref(), links).await?;
         let dropped = after.saturating_sub(before);
         if dropped == 0 && !links.is_empty() {
-            return Err(Error::NoEffect("no cut link dropped anything".into()));
+            return Err(Error::NoEffect("no blocked link dropped a packet".into()));
         }
-        let proof = proof_of([
+        let proof = proof_from([
             ("links_cut", json!(links.len())),
             ("links_kept", json!(kept.len())),
             ("probes_lost", json!(links.len())),
@@ -123,25 +123,25 @@ impl Nemesis for Partition {
         Ok(Effect { at, proof })
     }
 
-    /// Mends what was cut, then shows that it passes again.
+    /// Unblocks the links, then verifies that probes pass again.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        reopen(ctx, &mut self.0, ARRIVES_WITHIN, |link| {
-            format!("nothing passes the mended link {link}")
+        reopen(ctx, &mut self.0, ARRIVAL_TIMEOUT, |link| {
+            format!("no probe passes the healed link {link}")
         })
         .await
     }
 }
 
-/// What partitions are drawn from: every shape in turn, and whom it hits.
-fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+/// Returns a source that draws every shape in turn, each with a suitable target.
+fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let nodes = schedule.nodes;
     let mut shapes = Deck::new(seed, "variants", schedule.shapes.clone());
     let mut one_way = Deck::new(seed, "one-way", vec![Target::Leader, Target::One]);
-    deck::by(move |asked| {
+    deck::from_fn(move |asked| {
         let shape = shapes.draw();
         let target = match shape {
             Some(Shape::LeaderAlone) => Target::Leader,
-            // Of two, each half is one.
+            // With two nodes, each half is a single node.
             Some(Shape::Halves) if nodes < 3 => Target::One,
             Some(Shape::Halves) => Target::Minority,
             Some(Shape::MajorityRing) => Target::All,
@@ -152,7 +152,7 @@ fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     })
 }
 
-/// Of these links, those between the nodes that are hit and the `peers` of the fault, if it names any.
+/// If the fault names `peers`, keeps only the links between them and the target nodes.
 pub(crate) fn with_peers(
     mut links: Vec<Link>,
     hit: &[NodeId],
@@ -176,7 +176,7 @@ pub(crate) fn with_peers(
     Ok(links)
 }
 
-/// What cutting these links means, with who still reaches whom for the reader.
+/// Returns the [`Aim`] for blocking these links, with its impact and the remaining connectivity.
 pub(crate) fn aim_at(
     nodes: Vec<NodeId>,
     cuts: Vec<Link>,
@@ -184,14 +184,14 @@ pub(crate) fn aim_at(
     direction: Option<&str>,
 ) -> Aim {
     let all = view.nodes();
-    let impact = impact::of(&all, view.leader(), &[], &cuts);
+    let impact = impact::compute(&all, view.leader(), &[], &cuts);
     let reach = links::reachable(&all, &cuts)
         .into_iter()
         .map(|(node, seen)| {
             let seen: Vec<_> = seen.iter().map(NodeId::as_str).collect();
             (node.to_string(), json!(seen.join(" ")))
         });
-    let mut shape = proof_of([("reach", Value::Object(reach.collect()))]);
+    let mut shape = proof_from([("reach", Value::Object(reach.collect()))]);
     if let Some(direction) = direction {
         shape.insert("direction".into(), json!(direction));
     }
@@ -210,7 +210,7 @@ pub(crate) fn aim_at(
 pub(crate) fn network(ctx: &Context) -> Result<Arc<dyn Network>> {
     ctx.env.network().ok_or_else(|| {
         let name = ctx.env.name();
-        Error::Refused(format!("environment {name} has no links that can be cut"))
+        Error::Refused(format!("environment {name} cannot partition the network"))
     })
 }
 
@@ -231,8 +231,8 @@ pub(crate) async fn probe(
     join_all(probes).await.into_iter().collect()
 }
 
-/// Ends what a fault has done to links, and waits until a probe passes within so long on each that no other fault has. An
-/// error says why one is not open.
+/// Removes a fault's impairment, and waits until a probe arrives `within` the given time on each link that no other
+/// fault impairs. `why_not` formats the error for a link that stays impaired.
 pub(crate) async fn reopen(
     ctx: &Context,
     impaired: &mut Impaired,
@@ -244,7 +244,7 @@ pub(crate) async fn reopen(
     }
     let network = network(ctx)?;
     let at = impaired.end(ctx).await?;
-    let end = Instant::now() + OPENS_WITHIN;
+    let end = Instant::now() + HEAL_TIMEOUT;
     let (mut silent, mut open) = (impaired.links.clone(), 0);
     loop {
         silent.retain(|link| !impaired.is_disturbed(ctx, link));
@@ -258,7 +258,7 @@ pub(crate) async fn reopen(
         open += silent.len() - lost.len();
         silent = lost.into_iter().map(|(link, _)| link).collect();
     }
-    let mut proof = proof_of([("probes_arrived", json!(open))]);
+    let mut proof = proof_from([("probes_arrived", json!(open))]);
     if open < impaired.links.len() {
         proof.insert(
             "links_of_other_faults".into(),

@@ -1,8 +1,8 @@
-//! Pause: SIGSTOP to the servers, SIGCONT when healed.
+//! The `pause` fault: suspends servers with SIGSTOP, and resumes them with SIGCONT when healed.
 //!
-//! Proof: the kernel says that the process is stopped; afterwards, that it runs.
+//! Proof: the kernel reports that the process is stopped, and after healing that it is running.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
 use crate::servers::{self, Servers};
 use crate::{Aim, Context, Effect, Kind, Nemesis, PlannedFault, Result, Stream, Target, View};
 use async_trait::async_trait;
@@ -11,7 +11,7 @@ use testbed::{ProcessState, Signal};
 
 pub static DEFINITION: Definition = Definition {
     name: "pause",
-    description: "servers are stopped (SIGSTOP) and go on later (SIGCONT)",
+    description: "servers are suspended (SIGSTOP) and resumed later (SIGCONT)",
     least_nodes: 1,
     needs: &[],
     rhythm: Rhythm::Rounds(1),
@@ -24,13 +24,13 @@ pub static DEFINITION: Definition = Definition {
         Target::Minority,
         Target::Majority,
     ]),
-    traits: |_| servers_live(FaultColor::Pink),
+    traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Pause::default()),
 };
 
 #[derive(Default)]
 pub struct Pause {
-    /// Noted before each signal.
+    /// Recorded before any signal is sent.
     stopped: Servers,
 }
 
@@ -45,15 +45,15 @@ impl Nemesis for Pause {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        self.stopped = Servers::of(ctx, &aim.nodes)?;
+        self.stopped = Servers::on_nodes(ctx, &aim.nodes)?;
         let at = self
             .stopped
-            .turn(ctx, Signal::Stop, ProcessState::Stopped)
+            .signal_all(ctx, Signal::Stop, ProcessState::Stopped)
             .await?;
         Ok(self.stopped.effect(at, "is stopped"))
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        self.stopped.go_on(ctx).await
+        self.stopped.resume(ctx).await
     }
 }

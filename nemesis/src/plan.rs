@@ -1,5 +1,5 @@
-//! A plan: which faults, when, how long. The same seed gives the same plan; a plan can be printed, stored
-//! and followed again.
+//! A plan lists the faults of a run with their start times and durations. The same seed gives the same plan, and a plan
+//! can be printed, stored and replayed.
 
 use crate::archive::Mishap;
 use crate::clock::Jump;
@@ -17,31 +17,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-/// One fault as planned. Times are milliseconds; a fault starts no earlier than planned, and later when
-/// those before it took longer.
+/// One fault in a plan. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
+/// previous ones took longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedFault {
-    /// Counts from 1; given by the place in the plan where it is left out.
+    /// The fault's number, starting at 1. Defaults to its position in the plan.
     #[serde(default)]
     pub number: u32,
     pub kind: Kind,
-    /// Of a kind that has several ways.
+    /// Which variant to inject, for kinds that have several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
     pub target: Target,
-    /// Since the start of the run.
+    /// Start time, relative to the start of the run.
     pub start_ms: u64,
-    /// From its effect to its healing. A lag ends when it has had its effect; this is how long that is
-    /// expected to take.
+    /// Time from the fault's effect to its healing. `lag` is healed as soon as it is effective, so for it this is the
+    /// expected time to get there.
     pub duration_ms: u64,
-    /// After healing, before the next one.
+    /// Pause between the healing and the next fault.
     #[serde(default)]
     pub pause_ms: u64,
-    /// The pause begins when clients are served as before the fault, and at the latest so long after healing.
+    /// If set, the pause begins once clients are served as they were before the fault, or at most this long after the
+    /// healing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_within_ms: Option<u64>,
-    /// Settings of the system that all servers have which are started from this fault's healing on. Others stay as they
-    /// are.
+    /// System settings for all servers that are started from this fault's healing on. Running servers are not affected.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
@@ -52,7 +52,7 @@ pub struct PlannedFault {
     pub details: Details,
 }
 
-/// Values of settings may be written as numbers and booleans.
+/// Deserializes settings, whose values may also be written as numbers or booleans.
 fn texts<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> std::result::Result<BTreeMap<String, String>, D::Error> {
@@ -75,20 +75,20 @@ fn texts<'de, D: Deserializer<'de>>(
     Ok(texts.collect())
 }
 
-/// Of each kind that has several ways of breaking things, the type that its own file has for them.
+/// Declares [`Variant`] from the variant type of each kind that has one.
 macro_rules! variants {
-    ($($kind:ident($way:ty)),+ $(,)?) => {
-        /// In which way a fault of its kind breaks things. Their names are all different.
+    ($($kind:ident($inner:ty)),+ $(,)?) => {
+        /// The variant of a fault. Variant names are unique across all kinds.
         #[derive(
             Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
         )]
         #[serde(untagged)]
         pub enum Variant {
-            $($kind($way)),+
+            $($kind($inner)),+
         }
 
         impl Variant {
-            /// Of which faults it is a way.
+            /// Returns the kind of fault that this variant belongs to.
             pub(crate) fn kind(self) -> Kind {
                 match self {
                     $(Variant::$kind(_) => Kind::$kind),+
@@ -99,24 +99,24 @@ macro_rules! variants {
         impl fmt::Display for Variant {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
-                    $(Variant::$kind(way) => way.fmt(f)),+
+                    $(Variant::$kind(inner) => inner.fmt(f)),+
                 }
             }
         }
 
         $(
-            impl From<$way> for Variant {
-                fn from(way: $way) -> Self {
-                    Variant::$kind(way)
+            impl From<$inner> for Variant {
+                fn from(inner: $inner) -> Self {
+                    Variant::$kind(inner)
                 }
             }
 
-            impl TryFrom<Variant> for $way {
+            impl TryFrom<Variant> for $inner {
                 type Error = ();
 
                 fn try_from(variant: Variant) -> Result<Self, ()> {
                     match variant {
-                        Variant::$kind(way) => Ok(way),
+                        Variant::$kind(inner) => Ok(inner),
                         _ => Err(()),
                     }
                 }
@@ -143,13 +143,13 @@ pub struct Plan {
     pub nodes: usize,
     pub duration_ms: u64,
     pub faults: Vec<PlannedFault>,
-    /// Partitions that this many nodes can't have.
+    /// Partition shapes that were skipped because the cluster is too small.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<Shape>,
 }
 
 impl Plan {
-    /// A run without faults.
+    /// Returns a plan without faults.
     pub fn quiet(seed: u64, nodes: usize, duration: Duration) -> Self {
         Self {
             seed,
@@ -160,7 +160,7 @@ impl Plan {
         }
     }
 
-    /// These faults, numbered by their place.
+    /// Returns a plan with these faults, numbered by position.
     pub fn of(seed: u64, nodes: usize, duration: Duration, faults: &[PlannedFault]) -> Self {
         let numbered = (1..).zip(faults).map(|(number, fault)| PlannedFault {
             number,
@@ -176,7 +176,7 @@ impl Plan {
         self.faults.iter().map(|fault| fault.kind).collect()
     }
 
-    /// Whether there are pauses that begin when the store is steady, so that its length depends on that.
+    /// Returns whether any pause waits for the store to reach a steady state, which makes the plan's length variable.
     pub fn paces_itself(&self) -> bool {
         let mut faults = self.faults.iter();
         faults.any(|fault| fault.steady_within_ms.is_some())
@@ -188,17 +188,17 @@ impl Plan {
 }
 
 impl PlannedFault {
-    /// The way in which it breaks things, if it is one of this type.
-    pub(crate) fn way<W: TryFrom<Variant>>(&self) -> Option<W> {
+    /// Returns the fault's variant, if it has one of this type.
+    pub(crate) fn variant_as<W: TryFrom<Variant>>(&self) -> Option<W> {
         self.variant?.try_into().ok()
     }
 
-    /// What it does, for those who judge and draw the run.
+    /// Returns the fault's properties for checkers and reports.
     pub fn traits(&self) -> FaultTraits {
         (self.kind.definition().traits)(self)
     }
 
-    /// `partition majority-ring`, or the kind alone.
+    /// Returns the kind and the variant, if any, as in `partition majority-ring`.
     pub fn title(&self) -> String {
         match self.variant {
             Some(variant) => format!("{} {variant}", self.kind),
@@ -207,7 +207,7 @@ impl PlannedFault {
     }
 }
 
-/// `, with checkpoint.every=100`; nothing of none.
+/// Formats settings as in `, with checkpoint.every=100`, or returns an empty string if there are none.
 fn with_settings(settings: &BTreeMap<String, String>) -> String {
     let settings = settings
         .iter()
@@ -229,9 +229,9 @@ impl fmt::Display for Plan {
             seconds(self.duration_ms),
             self.faults.len()
         )?;
-        for (place, fault) in self.faults.iter().enumerate() {
+        for (fault_index, fault) in self.faults.iter().enumerate() {
             let during = self
-                .in_force_at(place)
+                .in_force_at(fault_index)
                 .map(|other| format!(", during {}", other.number));
             let (at, lasts) = (seconds(fault.start_ms), seconds(fault.duration_ms));
             let (title, pause) = (fault.title(), seconds(fault.pause_ms));
@@ -246,8 +246,8 @@ impl fmt::Display for Plan {
             )?;
         }
         for variant in &self.left_out {
-            let least = variant.least_nodes();
-            writeln!(f, "left out: partition {variant} needs {least} nodes")?;
+            let min_nodes = variant.least_nodes();
+            writeln!(f, "left out: partition {variant} needs {min_nodes} nodes")?;
         }
         Ok(())
     }

@@ -1,11 +1,13 @@
-//! Power loss: servers end at once and start again, as after a power cut.
+//! The `power-loss` fault: kills servers, discards their unsynced data, and restarts them when healed.
 //!
-//! A kill alone loses nothing that the kernel already holds. So either the system was set up to lose what it did not sync,
-//! or its nodes have disks that do. What that means for the data is not seen here but by the checkers. Proof: as of a kill,
-//! of every node, how much its disk lost, and which name operations;
-//! `disks::usage` checks that the disks hold the store's data at all.
+//! A kill alone loses no data that has reached the kernel. So either the system is configured to lose unsynced data, or
+//! its nodes have fault-injecting disks that do. The checkers, not this module, decide whether acknowledged data was
+//! lost.
+//!
+//! Proof: each process has exited, with the bytes and name operations that its disk lost. `disks::usage` checks that
+//! the disks hold the store's data at all.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::{
@@ -25,17 +27,17 @@ const MAX_LISTED_OPERATIONS: usize = 50;
 
 pub static DEFINITION: Definition = Definition {
     name: "power-loss",
-    description: "servers end at once and lose what they had not synced: all, unless a schedule names some",
+    description: "servers are killed and lose their unsynced data: all servers, unless a schedule names some",
     least_nodes: 1,
     needs: &[Need::UnsyncedLoss],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::All),
-    traits: |_| servers_end(FaultColor::Ink),
+    traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(PowerLoss {
-            tear: fault.way().map(|survivors: Survivors| Tear {
+            tear: fault.variant_as().map(|survivors: Survivors| Tear {
                 seed: 0,
                 piece: fault.details.piece.unwrap_or(SECTOR),
                 reorders: survivors == Survivors::Reordered,
@@ -46,11 +48,11 @@ pub static DEFINITION: Definition = Definition {
 };
 
 named! {
-    /// What survives of the changes to a file since its last sync, if anything does.
+    /// Which of a file's unsynced changes survive a power loss with torn writes.
     pub enum Survivors {
-        /// Those up to some place in the file.
+        /// The changes up to a random offset survive.
         Torn = "torn",
-        /// Any half of the pieces.
+        /// Each sector survives with a probability of one half.
         Reordered = "reordered",
     }
 }
@@ -83,35 +85,36 @@ impl Nemesis for PowerLoss {
         disks::usage::await_first_write(ctx, &aim.nodes).await;
         let mut effect = self.kill_servers(ctx, aim).await?;
         let mut operations = Vec::new();
-        for (place, node) in (0..).zip(&aim.nodes) {
+        for (fault_index, node) in (0..).zip(&aim.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
                 continue;
             };
             let (lost, survived) = match self.tear {
                 None => (
-                    disks::order(&disk, |disk| disk.lose_power()).await??,
+                    disks::run_blocking(&disk, |disk| disk.lose_power()).await??,
                     String::new(),
                 ),
                 Some(mut tear) => {
-                    tear.seed = aim.seed() + (place << 32);
-                    let (lost, kept) = disks::order(&disk, move |disk| disk.tear(tear)).await??;
-                    (lost, format!("; {kept} others survived"))
+                    tear.seed = aim.seed() + (fault_index << 32);
+                    let (lost, kept) =
+                        disks::run_blocking(&disk, move |disk| disk.tear(tear)).await??;
+                    (lost, format!("; {kept} other bytes survived"))
                 }
             };
-            effect.reword(node.as_str(), |gone| {
-                format!("{gone}, and {lost} bytes that were not synced{survived}")
+            effect.update_text(node.as_str(), |gone| {
+                format!("{gone}; {lost} unsynced bytes were lost{survived}")
             });
             operations.extend(lost_operations(&disk, node.as_str()).await?);
         }
-        // What all nodes share has power as long as one of them has.
+        // The shared disk loses power only if all nodes do.
         if aim.nodes.len() == ctx.env.nodes().len()
             && ctx.system.shares_folder()
             && let Some(disk) = ctx.env.shared_disk()
         {
-            let lost = disks::order(&disk, |disk| disk.lose_power()).await??;
+            let lost = disks::run_blocking(&disk, |disk| disk.lose_power()).await??;
             effect.proof.insert(
                 "shared".into(),
-                format!("lost {lost} bytes that were not synced").into(),
+                format!("{lost} unsynced bytes were lost").into(),
             );
             operations.extend(lost_operations(&disk, "shared").await?);
         }
@@ -120,8 +123,8 @@ impl Nemesis for PowerLoss {
                 .proof
                 .insert("lost_operations".into(), operations.into());
         }
-        // Checked last: changes to mapped files may arrive only when a server exits, and lost data make the run invalid even
-        // if the check takes them for a diagnostic log.
+        // Check this last: changes to mapped files may arrive only when a server exits, and lost data makes the run
+        // invalid even if the check mistakes it for a diagnostic log.
         disks::usage::check(ctx, &aim.nodes).await?;
         Ok(effect)
     }
@@ -144,7 +147,7 @@ impl Nemesis for PowerLoss {
 
 /// Lists the name operations that a disk has just lost, each with the name of the disk's owner.
 async fn lost_operations(disk: &Arc<dyn Disk>, owner: &str) -> Result<Vec<String>> {
-    let mut lost = disks::order(disk, |disk| disk.lost_operations()).await??;
+    let mut lost = disks::run_blocking(disk, |disk| disk.lost_operations()).await??;
     if lost.len() > MAX_LISTED_OPERATIONS {
         let rest = lost.split_off(MAX_LISTED_OPERATIONS);
         lost.push(format!("and {} more", rest.len()));
@@ -166,8 +169,10 @@ impl PowerLoss {
             }
         }
         let ends = on_faulty_disks.iter().map(|server| async {
-            match kill::end(ctx, server).await {
-                Err(Error::Testbed(testbed::Error::Gone(_))) => kill::end(ctx, server).await,
+            match kill::ensure_dead(ctx, server).await {
+                Err(Error::Testbed(testbed::Error::Gone(_))) => {
+                    kill::ensure_dead(ctx, server).await
+                }
                 ended => ended,
             }
         });

@@ -1,16 +1,16 @@
-//! What identifies a process for good: the boot, the process-id namespace, the id, and its start time.
+//! Identifies a process uniquely by the boot id, the pid namespace, its pid and its start time.
 
 use crate::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs;
 
-/// Where process ids mean something.
+/// The scope in which pids are valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessScope {
-    /// Changes with every boot of the machine.
+    /// The boot id, which changes with every boot of the machine.
     pub boot: String,
-    /// As `/proc/self/ns/pid` names it.
+    /// The target of the link `/proc/self/ns/pid`.
     pub pid_namespace: String,
 }
 
@@ -31,30 +31,29 @@ impl ProcessScope {
     }
 }
 
-/// When the kernel started a living process, in clock ticks since boot; nothing when there is none of
-/// that id, or only a dead one that nobody has waited for.
+/// Returns the start time of a live process in clock ticks since boot, or `None` if it does not exist or is a zombie.
 pub(crate) fn start_time(pid: i32) -> Option<u64> {
     let stat = testbed::process::stat::read(pid).ok()?;
     (!matches!(stat.state, 'Z' | 'X')).then_some(stat.started)
 }
 
-/// Whether the ids under `/proc` are those that a signal is sent to: not so where a process-id namespace
-/// was entered without a `/proc` of its own.
-pub(crate) fn is_ours() -> bool {
+/// Returns whether the pids under `/proc` are valid for sending signals. They are not if a pid namespace was entered
+/// without mounting its own `/proc`.
+pub(crate) fn is_own_namespace() -> bool {
     fs::read_link("/proc/self").is_ok_and(|own| own.as_os_str() == &*std::process::id().to_string())
 }
 
-/// The living processes of one process-id namespace, which may lie inside ours: by their number and start time there,
-/// their number here.
-pub(crate) fn living_in(namespace: &str) -> HashMap<(i32, u64), i32> {
-    let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    // A process that ends while we look, or that we may not look at, is none of ours.
+/// Lists the live processes of a pid namespace, which may be nested in this one. Maps each one's pid there and its
+/// start time to its pid here.
+pub(crate) fn live_processes_in(namespace: &str) -> HashMap<(i32, u64), i32> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    // Skip processes that exit during the scan or cannot be inspected.
     pids.filter_map(|pid| Some((identity_inside(pid, namespace)?, pid)))
         .collect()
 }
 
-/// The number in its own namespace, if that is this one, and the start time.
+/// Returns the process's pid inside `namespace` and its start time, or `None` if it is in another namespace.
 fn identity_inside(pid: i32, namespace: &str) -> Option<(i32, u64)> {
     let link = fs::read_link(format!("/proc/{pid}/ns/pid")).ok()?;
     if link.to_str() != Some(namespace) {
@@ -73,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_living_process_has_a_start_time_and_a_reaped_one_has_none() {
+    fn a_live_process_has_a_start_time_and_a_reaped_one_has_none() {
         let mut child = std::process::Command::new("sleep")
             .arg("60")
             .spawn()
@@ -87,24 +86,24 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_found_by_its_number_and_start_time_in_its_namespace() {
+    fn a_process_is_found_by_its_pid_and_start_time_in_its_namespace() {
         let mut child = std::process::Command::new("sleep")
             .arg("60")
             .spawn()
             .unwrap();
         let pid = child.id() as i32;
         let started = start_time(pid).unwrap();
-        let living = living_in(&ProcessScope::here().unwrap().pid_namespace);
-        assert_eq!(living.get(&(pid, started)), Some(&pid));
-        assert_eq!(living.get(&(pid, started + 1)), None);
-        assert_eq!(living_in("pid:[1]").get(&(pid, started)), None);
-        assert!(is_ours());
+        let live = live_processes_in(&ProcessScope::here().unwrap().pid_namespace);
+        assert_eq!(live.get(&(pid, started)), Some(&pid));
+        assert_eq!(live.get(&(pid, started + 1)), None);
+        assert_eq!(live_processes_in("pid:[1]").get(&(pid, started)), None);
+        assert!(is_own_namespace());
         child.kill().unwrap();
         child.wait().unwrap();
     }
 
     #[test]
-    fn a_place_is_the_same_when_asked_twice() {
+    fn the_process_scope_is_stable() {
         assert_eq!(ProcessScope::here().unwrap(), ProcessScope::here().unwrap());
     }
 }

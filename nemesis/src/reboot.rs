@@ -1,10 +1,12 @@
-//! Reboot: machines start anew at once, as by their reset buttons, and their servers are started again when healed.
+//! The `reboot` fault: hard-resets machines, and restarts their servers when healed.
 //!
-//! What a machine had not written to its disks is lost. Proof: the machine answers no more; afterwards it is in another
-//! boot, and its server answers. Only where nodes are machines of their own, and never the controller's.
+//! Data that a machine has not written to its disks is lost. The fault requires nodes that are separate machines, and
+//! never reboots the controller's.
+//!
+//! Proof: the machine stops responding. After healing it has a new boot id, and its server responds.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
-use crate::servers::answer;
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::servers::await_response;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -14,16 +16,16 @@ use std::time::Duration;
 use testbed::Process;
 use tokio::time::Instant;
 
-/// For a machine to come back: those in racks test their memory first.
-const RETURN_LIMIT: Duration = Duration::from_secs(600);
-/// For its server to answer then.
+/// Maximum time for a machine to boot. Rack servers test their memory first.
+const BOOT_TIMEOUT: Duration = Duration::from_secs(600);
+/// Additional time for its server to respond.
 const MARGIN: Duration = Duration::from_secs(60);
-/// Between two looks at one that is not there yet.
-const LOOK: Duration = Duration::from_millis(200);
+/// Interval between two polls of a machine that is still down.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub static DEFINITION: Definition = Definition {
     name: "reboot",
-    description: "machines start anew, as by their reset buttons (ssh and vagrant only)",
+    description: "machines are rebooted by a hard reset (ssh and vagrant only)",
     least_nodes: 1,
     needs: &[Need::Machines],
     rhythm: Rhythm::Rounds(1),
@@ -35,19 +37,19 @@ pub static DEFINITION: Definition = Definition {
         Target::Minority,
         Target::All,
     ]),
-    traits: |_| servers_end(FaultColor::Ink),
+    traits: |_| servers_may_exit(FaultColor::Ink),
     create: |_| Box::new(Reboot::default()),
 };
 
 #[derive(Default)]
 pub struct Reboot {
-    /// Noted before anything is done to them, forgotten when a new server runs.
+    /// Recorded before any reboot, and cleared once the new servers are running.
     machines: Vec<Machine>,
 }
 
 struct Machine {
     server: Process,
-    /// The boot that it was in.
+    /// The boot id before the reboot.
     boot: String,
 }
 
@@ -58,8 +60,8 @@ impl Nemesis for Reboot {
     }
 
     fn limit(&self) -> Duration {
-        // What does not come back is told by its name before that.
-        RETURN_LIMIT + MARGIN
+        // Longer than the wait for a machine, so that the error can name the one that did not return.
+        BOOT_TIMEOUT + MARGIN
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
@@ -73,7 +75,10 @@ impl Nemesis for Reboot {
             let node = &machine.server.node;
             ctx.node(node)?.reboot(&machine.boot).await?;
             ctx.forget(node);
-            let text = json!(format!("in boot {} it answers no more", machine.boot));
+            let text = json!(format!(
+                "the machine stopped responding in boot {}",
+                machine.boot
+            ));
             Ok::<_, Error>((node.to_string(), text))
         });
         let proof = try_join_all(rebooting).await?.into_iter().collect();
@@ -84,17 +89,17 @@ impl Nemesis for Reboot {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let healing = self.machines.iter().map(|machine| async move {
             let node = &machine.server.node;
-            let text = match back(ctx, machine).await? {
-                None => "it did not start anew, and its server runs".to_owned(),
+            let text = match await_reboot(ctx, machine).await? {
+                None => "the machine did not reboot, and its server is running".to_owned(),
                 Some(boot) => {
-                    // Its number may be another's in this boot.
+                    // The old pid may belong to another process after the reboot.
                     if ctx.process(node).as_ref() == Some(&machine.server) {
                         ctx.forget(node);
                     }
                     let server = ctx.running_or_started(node).await?;
-                    let waited = answer(ctx, node).await?;
+                    let waited = await_response(ctx, node).await?;
                     format!(
-                        "boot {boot} took the place of {}; process {} answered after {} ms",
+                        "boot {boot} replaced {}; process {} responded after {} ms",
                         machine.boot,
                         server.pid,
                         waited.as_millis()
@@ -109,24 +114,25 @@ impl Nemesis for Reboot {
     }
 }
 
-/// Waits until the machine is in another boot, which it is in then. `None`: it never left its own, nor did its server.
-async fn back(ctx: &Context, machine: &Machine) -> Result<Option<String>> {
+/// Waits until the machine has rebooted, and returns the new boot id. Returns `None` if it did not reboot and its
+/// server still runs.
+async fn await_reboot(ctx: &Context, machine: &Machine) -> Result<Option<String>> {
     let node = ctx.node(&machine.server.node)?;
     let start = Instant::now();
     loop {
         let why = match node.boot().await {
             Ok(boot) if boot != machine.boot => return Ok(Some(boot)),
-            // Told to, but not gone yet; or never told, and then its server is known still.
+            // If the server is still registered and running, the reboot never happened. Otherwise it is still pending.
             Ok(_) if ctx.running(node.id()).await?.is_some() => return Ok(None),
-            Ok(_) => "it is in the same boot still".to_owned(),
+            Ok(_) => "its boot id has not changed".to_owned(),
             Err(error) => error.to_string(),
         };
-        if start.elapsed() >= RETURN_LIMIT {
+        if start.elapsed() >= BOOT_TIMEOUT {
             return Err(Error::Failed(format!(
-                "{}: did not come back within {RETURN_LIMIT:?}: {why}",
+                "{}: did not come back within {BOOT_TIMEOUT:?}: {why}",
                 machine.server.node
             )));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

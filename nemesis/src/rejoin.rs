@@ -1,26 +1,26 @@
-//! The steps by which a server leaves the cluster and returns, which the faults `members`, `wipe` and `join` put in order.
+//! The steps by which a server leaves the cluster and rejoins it, shared by the faults `members`, `wipe` and `join`.
 //!
-//! Another fault may break off a return, so each step is recorded when it is done, and the next attempt continues behind it.
+//! Another fault may interrupt a rejoin, so each completed step is recorded, and the next attempt continues from there.
 
 use crate::catch_up::{self, Goal, unless_exited};
 use crate::snapshots::SnapshotCounter;
-use crate::{Context, Effect, Error, Result, View, disks, kill, proof_of};
+use crate::{Context, Effect, Error, Result, View, disks, kill, proof_from};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
 
-/// Timeout of one change of the membership, for a store that starts as fast as most. It may include the catch-up.
+/// Timeout of one membership change, for a store with a typical startup time. It may include the catch-up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same for each wait until a change shows.
+/// Timeout of each wait for a change to become visible, for such a store.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum duration of all steps together, and the number of waits in it that take longer for a slow store.
 pub(crate) const LIMIT: (Duration, u32) = (Duration::from_secs(200), 5);
 
-/// A server that is out of the cluster, or on its way out or back.
-pub(crate) struct Absent {
+/// A server that is out of the cluster, or is leaving or rejoining it.
+pub(crate) struct AbsentServer {
     pub node: NodeId,
     /// Whether the cluster may no longer count it as a member.
     is_removed: bool,
@@ -30,8 +30,8 @@ pub(crate) struct Absent {
     snapshots: Mutex<SnapshotCounter>,
 }
 
-impl Absent {
-    /// `status` is the last that the server has reported.
+impl AbsentServer {
+    /// Creates the state for a server whose last reported status is `status`.
     pub fn new(node: NodeId, status: &ServerStatus) -> Self {
         Self {
             node,
@@ -42,7 +42,7 @@ impl Absent {
         }
     }
 
-    /// Returns a server that the cluster has never known.
+    /// Creates the state for a server that has never been a member.
     pub fn unknown(ctx: &Context, node: NodeId) -> Self {
         Self {
             is_removed: changes_members(ctx),
@@ -59,7 +59,7 @@ impl Absent {
         self.is_empty
     }
 
-    /// Returns whether its removal has failed, so that a store which lists its members would refuse to add it.
+    /// Returns whether the removal has failed, so that a store that lists its members would refuse to add the server.
     pub async fn is_still_a_member(&self, ctx: &Context) -> bool {
         let Some(admin) = ctx
             .system
@@ -73,20 +73,20 @@ impl Absent {
             && ctx.process(&self.node).is_some()
     }
 
-    /// Removes it from the membership. Returns the time since which the others do without it, and the proof.
+    /// Removes the server from the membership. Returns the time of the removal and the proof.
     pub async fn remove(&mut self, ctx: &Context) -> Result<Effect> {
         self.is_removed = true;
         let timeout = catch_up::timeout(ctx, CHANGE_TIMEOUT);
         let removed = ctx.admin()?.remove_member(&self.node, timeout).await;
         let at = ctx.clock.now();
         // A removal whose response was lost fails when it is repeated.
-        let patience = if removed.is_ok() {
+        let max_wait = if removed.is_ok() {
             WAIT_TIMEOUT
         } else {
             Duration::ZERO
         };
         match (
-            await_listed(ctx, &self.node, false, patience).await,
+            await_listed(ctx, &self.node, false, max_wait).await,
             removed,
         ) {
             (Ok(proof), _) => Ok(Effect { at, proof }),
@@ -95,16 +95,16 @@ impl Absent {
         }
     }
 
-    /// Stops the server in an orderly way, or kills one that takes too long.
+    /// Stops the server gracefully, or kills it if that takes too long.
     pub async fn stop(&self, ctx: &Context) -> Result<()> {
         let stopped = ctx.servers()?.processes().stop(&self.node).await;
         match ctx.process(&self.node) {
-            Some(process) if stopped.is_err() => kill::end(ctx, &process).await,
+            Some(process) if stopped.is_err() => kill::ensure_dead(ctx, &process).await,
             _ => Ok(stopped?),
         }
     }
 
-    /// Removes the data of the stopped server, and returns their size.
+    /// Deletes the data of the stopped server, and returns its size in bytes.
     pub async fn wipe(&mut self, ctx: &Context) -> Result<u64> {
         self.is_empty = true;
         self.snapshots = Mutex::new(SnapshotCounter::new(&ServerStatus::default()));
@@ -175,13 +175,13 @@ impl Absent {
                     .proof
                     .insert("image_base".into(), json!(status.snapshot_last_base));
             }
-            effect.proof.extend(proof_of([
+            effect.proof.extend(proof_from([
                 ("caught_up_to", goal.to_json()),
                 ("caught_up_after_ms", json!((at - began) / 1_000_000)),
             ]));
             Ok((effect, status, installed))
         };
-        // A fault that has killed the server cannot restart it before this one has let go.
+        // A fault that has killed the server cannot restart it until this function returns.
         let killed = async {
             while ctx.process(node).as_ref() == Some(&process) {
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -203,7 +203,7 @@ impl Absent {
             match counted {
                 Some((installed @ 1.., status)) => Ok((status, installed)),
                 _ => Err(Error::Failed(format!(
-                    "{WAIT_TIMEOUT:?} after it was added {node} has caught up and installed 0 images"
+                    "{node} has caught up but reports no installed snapshot {WAIT_TIMEOUT:?} after it was added"
                 ))),
             }
         });
@@ -217,14 +217,14 @@ pub(crate) fn changes_members(ctx: &Context) -> bool {
         .is_some_and(systems::Admin::changes_members)
 }
 
-/// Waits until the cluster counts the server among its voters, or among nobody. Returns the proof.
+/// Waits until the cluster lists the server as a voter or, if `is_member` is false, not at all. Returns the proof.
 pub(crate) async fn await_listed(
     ctx: &Context,
     node: &NodeId,
     is_member: bool,
     timeout: Duration,
 ) -> Result<Map<String, Value>> {
-    let look = || async {
+    let query = || async {
         let view = View::take(ctx).await;
         let leader = view.leader();
         let status = leader
@@ -241,20 +241,20 @@ pub(crate) async fn await_listed(
             && !is_among(&voters)
             && !is_among(&status.learners);
         if if is_member { is_among(&voters) } else { is_out } {
-            let mut proof = proof_of([("voters", json!(voters.join(" ")))]);
+            let mut proof = proof_from([("voters", json!(voters.join(" ")))]);
             proof.extend(leader.map(|leader| ("leader".into(), json!(leader.as_str()))));
             return Ok(proof);
         }
         let seen = match leader {
-            Some(leader) => format!("{leader} says that {} vote", voters.join(" ")),
+            Some(leader) => format!("{leader} reports the voters {}", voters.join(" ")),
             None if voters.is_empty() => view.summary(),
             None => format!("the members are {}", voters.join(" ")),
         };
         Err(if is_member {
-            Error::Failed(format!("{node} was added and is no member: {seen}"))
+            Error::Failed(format!("{node} was added but is not a member: {seen}"))
         } else {
-            Error::NoEffect(format!("{node} was removed and is a member: {seen}"))
+            Error::NoEffect(format!("{node} was removed but is still a member: {seen}"))
         })
     };
-    crate::until(timeout, POLL_INTERVAL, look).await
+    crate::until(timeout, POLL_INTERVAL, query).await
 }

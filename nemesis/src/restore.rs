@@ -1,19 +1,19 @@
 //! Replaces a cluster by one that is restored from a backup.
 
-use crate::servers::answer;
+use crate::servers::await_response;
 use crate::{Context, disks, kill};
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;
 use systems::backups::{Backup, RestoreError};
 use tokio::time::Instant;
 
-/// How long the parts of a restore took.
+/// The durations of the phases of a restore.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RestoreTimes {
-    /// Copying the backup and performing the store's commands.
+    /// Time to copy the backup and run the store's restore commands.
     pub restore: Duration,
-    /// From the start of the servers until all of them respond.
+    /// Time from the start of the servers until all of them respond.
     pub start: Duration,
 }
 
@@ -23,7 +23,7 @@ impl From<crate::Error> for RestoreError {
     }
 }
 
-/// Kills the servers that run, restores all nodes, and starts them. After an error, no server runs.
+/// Kills all servers, restores all nodes, and restarts the servers. After an error, no server is running.
 pub async fn restore(ctx: &Context, backup: &Backup) -> Result<RestoreTimes, RestoreError> {
     kill_all(ctx).await?;
     let mut restored = restore_stopped(ctx, backup).await;
@@ -43,7 +43,7 @@ pub async fn restore(ctx: &Context, backup: &Backup) -> Result<RestoreTimes, Res
 
 async fn kill_all(ctx: &Context) -> crate::Result<()> {
     let servers = Vec::from_iter(ctx.node_ids().iter().filter_map(|node| ctx.process(node)));
-    try_join_all(servers.iter().map(|server| kill::end(ctx, server)))
+    try_join_all(servers.iter().map(|server| kill::ensure_dead(ctx, server)))
         .await
         .map(drop)
 }
@@ -56,7 +56,7 @@ async fn restore_stopped(ctx: &Context, backup: &Backup) -> Result<RestoreTimes,
     for started in join_all(nodes.iter().map(|node| ctx.start_server(node))).await {
         started?;
     }
-    try_join_all(nodes.iter().map(|node| answer(ctx, node))).await?;
+    try_join_all(nodes.iter().map(|node| await_response(ctx, node))).await?;
     let started = Instant::now();
     let has_loaded = backups.load(backup).await?;
     Ok(RestoreTimes {

@@ -1,17 +1,19 @@
-//! Follows a plan: each fault written down before and after, each bounded, and in the end everything healed whatever
-//! happened. Faults that overlap are a `group`; between two groups the cluster gets time to become whole. `aiming` finds the
-//! moment and the nodes of a fault (`at_point` if it waits for a crash point), `injection` takes it from there to its
-//! healing, and a [`Supervisor`] watches the servers. In an exploration, `round` takes the place of the plan.
+//! Executes a plan. Each step of a fault is journaled and has a timeout, and everything is healed at the end, whatever
+//! happened.
 //!
-//! A fault that fails is recorded and the run goes on; what of it could not be healed is tried again before the next
-//! one. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its
+//! Overlapping faults form a `group`, and the cluster gets time to recover between two groups. `targeting` determines
+//! when and where a fault is injected (`at_point` if it waits for a crash point), `injection` injects and heals it, and
+//! a [`Supervisor`] watches the servers. In an exploration, `round` replaces the plan.
+//!
+//! A fault that fails is recorded and the run continues. If it could not be healed, that is retried before the next
+//! fault. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its
 //! machine, and is restarted so that the run can continue.
 
-mod aiming;
 mod at_point;
 mod group;
 mod injection;
 mod round;
+mod targeting;
 
 use crate::context::Context;
 use crate::explore::Explorer;
@@ -29,31 +31,31 @@ use testbed::{NodeId, ProcessState, Signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-/// No fault begins after so many times as long as the plan was to take.
-const OVERTIME: u64 = 2;
-/// A cluster that is not whole by then is hit as it is.
-const SETTLE_LIMIT: Duration = Duration::from_secs(5);
-/// A fault that needs to know who leads waits for so long: some systems take 20 seconds to find a new leader.
-const LEADER_LIMIT: Duration = Duration::from_secs(30);
-const SETTLE_PAUSE: Duration = Duration::from_millis(50);
-/// Between two looks at whether the steps that come before one of a fault have been taken.
-const TURN_PAUSE: Duration = Duration::from_millis(2);
-/// Between two looks at the processes.
-const WATCH_PAUSE: Duration = Duration::from_millis(200);
-/// For healing what could not be healed before, between faults.
-const RETRY_LIMIT: Duration = Duration::from_secs(5);
-/// The same at the end of a run in which a server is known not to recover.
-const ABANDONED_RETRY_LIMIT: Duration = Duration::from_secs(1);
+/// No fault begins after this multiple of the plan's duration.
+const MAX_DURATION_FACTOR: u64 = 2;
+/// Maximum time to wait for a healthy cluster before the next fault is injected anyway.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time that a fault waits for a leader. Some systems take 20 seconds to elect one.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Interval at which a fault checks whether the preceding steps of other faults are done.
+const TURN_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// Interval at which the server processes are checked.
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
+/// Timeout for retrying a failed healing between faults.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for retrying a failed healing at the end of a run in which a server is known not to recover.
+const ABANDONED_RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Part of the error of a fault that failed halfway and may still be in force.
+/// Part of the error message of a fault that failed halfway and may still be active.
 pub const NOT_UNDONE: &str = "could not be undone";
 
-/// Told of every step as it happens. A step is on the disk before it is told.
+/// Receives every step of a fault as it happens, after the step has been journaled.
 pub trait Observer: Send {
     fn step(&mut self, record: &FaultRecord);
-    /// The next fault waits until the cluster is whole again; says why it is not.
+    /// Called when the next fault waits for the cluster to become healthy, with the reason why it is not.
     fn waiting(&mut self, _why: &str) {}
-    /// Whether clients are served as before the last fault, for pauses that begin then.
+    /// Returns whether clients are served as they were before the last fault. Used for pauses with `steady_within_ms`.
     fn is_steady(&mut self) -> bool {
         true
     }
@@ -77,36 +79,36 @@ pub struct UnexpectedExit {
     pub pid: i32,
     /// When it was noticed: nanoseconds since the start of the run.
     pub time: u64,
-    /// With its last words.
+    /// The error message, including the end of the server's log.
     pub error: String,
-    /// It ended with its machine, or with what kept it there.
+    /// Whether the server went down with its machine or its agent.
     pub with_host: bool,
 }
 
-/// How it went.
+/// The outcome of executing a plan.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Summary {
     pub planned: usize,
-    /// Faults that were shown to take effect.
+    /// Number of faults whose effect was verified.
     pub effective: usize,
     pub healed: usize,
     /// Faults that could not be injected, had no effect or could not be healed, by number.
     pub failed: Vec<(u32, String)>,
-    /// Not empty: the run is invalid, unless they ended with their machines.
+    /// Any entry makes the run invalid, unless the server went down with its machine.
     pub unexpected_exits: Vec<UnexpectedExit>,
-    /// What is still broken at the end.
+    /// Errors for whatever could not be healed at the end.
     pub unhealed: Vec<String>,
-    /// Faults that were not begun, since those before them had taken too long.
+    /// Number of faults that were skipped because earlier ones took too long.
     pub left_out: usize,
-    /// Ended by the stop signal before the plan did.
+    /// Whether the stop signal ended the run before the end of the plan.
     pub stopped: bool,
-    /// The journal could not be written, so nothing more was broken.
+    /// The error, if the journal could not be written. No further faults were injected.
     pub aborted: Option<String>,
-    /// The plan, with the state in which each fault has hit.
+    /// The plan's faults, each with the cluster state in which it was injected.
     pub replay: Vec<PlannedFault>,
 }
 
-/// Follows the plan until its end or until `stop` turns true, then heals what is left to heal.
+/// Executes the plan until it ends or `stop` becomes true, then heals all remaining faults.
 pub async fn run(
     plan: &Plan,
     ctx: &Context,
@@ -131,12 +133,12 @@ pub async fn run_supervised(
     let run = Run::new(plan, ctx, journal, stop, observer, supervisor);
     run.summary.lock().replay.clone_from(&plan.faults);
     run.summary.lock().planned = plan.faults.len();
-    let followed = run.follow().await;
+    let followed = run.execute().await;
     run.finish(followed).await
 }
 
-/// Like [`run_supervised`], but for the plan's duration the explorer chooses the faults. Those of the plan are mixed in,
-/// whatever their times. The summary's `replay` has all that were injected.
+/// Like [`run_supervised`], but the explorer chooses the faults for the plan's duration. The plan's own faults are
+/// mixed in, regardless of their times. The summary's `replay` lists all injected faults.
 pub async fn explore(
     explorer: &Explorer,
     plan: &Plan,
@@ -157,24 +159,24 @@ struct Run<'a> {
     journal: &'a FaultJournal,
     stop: watch::Receiver<bool>,
     observer: Mutex<&'a mut dyn Observer>,
-    /// The nodes that the plan calls n1, n2, ...
+    /// The real nodes that the plan's names n1, n2, ... refer to.
     names: Mutex<Vec<NodeId>>,
-    /// By the fault that began last.
+    /// The targets of the most recently started fault.
     last_hit: Mutex<Vec<NodeId>>,
-    /// The nodes whose servers ran at the start, and must in the end.
+    /// The nodes whose servers ran at the start, and must be running at the end.
     started: Vec<NodeId>,
-    /// The nodes whose servers a fault outside of any group may end.
+    /// The nodes whose servers a fault outside of any group may kill.
     unwatched: Mutex<Vec<NodeId>>,
-    /// Tried again before the next fault and at the end.
+    /// Faults whose healing is retried before the next fault and at the end.
     unhealed: Mutex<Vec<Injection>>,
     supervisor: &'a Supervisor,
     summary: Mutex<Summary>,
 }
 
-/// Whether to go on.
+/// Whether the run continues.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Go {
-    On,
+enum Flow {
+    Continue,
     Stop,
 }
 
@@ -212,11 +214,11 @@ impl<'a> Run<'a> {
         self.summary.into_inner()
     }
 
-    /// An error only when the journal can't be written.
-    async fn follow(&self) -> Result<()> {
+    /// Executes the plan's faults. Fails only if the journal cannot be written.
+    async fn execute(&self) -> Result<()> {
         let mut earliest = Instant::now();
         let plan = self.plan;
-        let end = Duration::from_millis(plan.duration_ms * OVERTIME);
+        let end = Duration::from_millis(plan.duration_ms * MAX_DURATION_FACTOR);
         let mut begun = 0;
         for faults in plan.groups() {
             let fault = &faults[0];
@@ -225,7 +227,7 @@ impl<'a> Run<'a> {
                 break;
             }
             let planned = self.ctx.clock.at(Duration::from_millis(fault.start_ms));
-            if self.wait(planned.max(earliest), None).await? == Go::Stop {
+            if self.wait(planned.max(earliest), None).await? == Flow::Stop {
                 break;
             }
             let Some(before) = self.await_turn(fault).await? else {
@@ -249,19 +251,20 @@ impl<'a> Run<'a> {
 
     async fn wait_after_last_fault(&self, until: Instant) -> Result<()> {
         let is_unhealed = !self.unhealed.lock().is_empty();
-        if self.wait(until, None).await? == Go::On && is_unhealed {
-            // A server that needs several starts must be back before its fault is healed for the last time.
+        if self.wait(until, None).await? == Flow::Continue && is_unhealed {
+            // A server that needs several starts must be back before the last attempt to heal its fault.
             self.postpone().await?;
         }
         Ok(())
     }
 
-    /// Waits until the cluster is fit for the next fault, and looks at it. Returns `None` if the run is to stop.
+    /// Waits until the cluster is ready for the next fault, and returns its state. Returns `None` if the run is
+    /// stopping.
     async fn await_turn(&self, fault: &PlannedFault) -> Result<Option<View>> {
-        if self.postpone().await? == Go::Stop {
+        if self.postpone().await? == Flow::Stop {
             return Ok(None);
         }
-        for (left, error) in self.retry(Some(RETRY_LIMIT)).await? {
+        for (left, error) in self.retry(Some(RETRY_TIMEOUT)).await? {
             tracing::warn!(fault = left.fault.number, %error, "still not healed");
             self.unhealed.lock().push(left);
         }
@@ -271,79 +274,89 @@ impl<'a> Run<'a> {
             return Ok(before);
         }
         Ok(match self.postpone().await? {
-            Go::On => Some(View::take(self.ctx).await),
-            Go::Stop => None,
+            Flow::Continue => Some(View::take(self.ctx).await),
+            Flow::Stop => None,
         })
     }
 
     /// Waits for as long as the observer postpones the next fault.
-    async fn postpone(&self) -> Result<Go> {
+    async fn postpone(&self) -> Result<Flow> {
         let Some(why) = self.observer.lock().postpones() else {
-            return Ok(Go::On);
+            return Ok(Flow::Continue);
         };
         self.observer.lock().waiting(&why);
-        while self.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::On {
+        while self
+            .wait(Instant::now() + SETTLE_POLL_INTERVAL, None)
+            .await?
+            == Flow::Continue
+        {
             if self.observer.lock().postpones().is_none() {
-                return Ok(Go::On);
+                return Ok(Flow::Continue);
             }
         }
-        Ok(Go::Stop)
+        Ok(Flow::Stop)
     }
 
-    /// Waits until the cluster is whole and looks at it; nothing when the run is to stop.
+    /// Waits until the cluster is healthy or a timeout expires, and returns its state. Returns `None` if the run is
+    /// stopping.
     async fn settle(&self, fault: &PlannedFault) -> Result<Option<View>> {
         let start = Instant::now();
         let needs_leader = matches!(fault.target.nodes(), Target::Leader | Target::Follower)
             || fault.details.led_by.is_some();
-        let mut told = false;
+        let mut notified = false;
         loop {
             let view = View::take(self.ctx).await;
             let is_due = fault.awaits_transient() || fault.kind == Kind::Join;
             let Some(why_not_whole) = view.why_not_whole().filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
-            let limit = match needs_leader && view.leader().is_none() {
-                true => self.ctx.servers().map_or(LEADER_LIMIT, |servers| {
-                    servers.answers_within().max(LEADER_LIMIT)
-                }),
-                false => SETTLE_LIMIT,
+            let limit = if needs_leader && view.leader().is_none() {
+                self.ctx.servers().map_or(LEADER_TIMEOUT, |servers| {
+                    servers.answers_within().max(LEADER_TIMEOUT)
+                })
+            } else {
+                SETTLE_TIMEOUT
             };
             if start.elapsed() >= limit {
                 return Ok(Some(view));
             }
-            if !told {
+            if !notified {
                 self.observer.lock().waiting(&why_not_whole);
-                told = true;
+                notified = true;
             }
-            if self.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::Stop {
+            if self
+                .wait(Instant::now() + SETTLE_POLL_INTERVAL, None)
+                .await?
+                == Flow::Stop
+            {
                 return Ok(None);
             }
         }
     }
 
-    /// Waits until clients are served as before the fault, up to a limit.
+    /// Waits up to `limit` until clients are served as they were before the fault.
     async fn until_steady(&self, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
         while Instant::now() < end && !self.observer.lock().is_steady() {
-            let next = end.min(Instant::now() + SETTLE_PAUSE);
-            if self.wait(next, None).await? == Go::Stop {
+            let next = end.min(Instant::now() + SETTLE_POLL_INTERVAL);
+            if self.wait(next, None).await? == Flow::Stop {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Faults that overlap, or one alone, until all are healed.
+    /// Runs a group of overlapping faults, or a single fault, until all are healed.
     async fn run_group(&self, faults: &[PlannedFault], before: View) -> Result<()> {
         let group = &Group::new(faults, before);
-        let lives = (0..faults.len()).map(|place| async move {
-            let left = self.run_fault(group, place).await;
-            group.reach(place, Stage::Over);
+        let states = (0..faults.len()).map(|fault_index| async move {
+            let left = self.run_fault(group, fault_index).await;
+            group.reach(fault_index, Stage::Over);
             left
         });
-        for left in join_all(lives).await {
+        for left in join_all(states).await {
             let left = match left? {
-                // A server may not have been able to come back while other faults were in force.
+                // Retry, since a server may have been unable to recover while other faults were active.
                 Some((left, _)) if faults.len() > 1 => self.heal(left, None).await?,
                 left => left,
             };
@@ -354,15 +367,16 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Waits for steps of other faults, each of which has its own limit, or until the run is to stop.
+    /// Waits until other faults have taken their steps, each of which has its own timeout, or until the run is
+    /// stopping.
     async fn until(&self, taken: impl Fn() -> bool) {
         while !taken() && !*self.stop.borrow() {
-            tokio::time::sleep(TURN_PAUSE).await;
+            tokio::time::sleep(TURN_POLL_INTERVAL).await;
         }
     }
 
-    /// Heals what is left of earlier faults, and returns what is still not healed. An error only when the journal can't
-    /// be written.
+    /// Retries the healing of earlier faults, and returns those that are still not healed. Fails only if the journal
+    /// cannot be written.
     async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection, Error)>> {
         let mut still = Vec::new();
         let unhealed = std::mem::take(&mut *self.unhealed.lock());
@@ -372,21 +386,21 @@ impl<'a> Run<'a> {
         Ok(still)
     }
 
-    /// Waits, and watches the servers meanwhile, but for those that faults of the group may end.
-    async fn wait(&self, until: Instant, group: Option<&Group<'_>>) -> Result<Go> {
+    /// Waits until a deadline while supervising the servers, except for those that the group's faults may kill.
+    async fn wait(&self, until: Instant, group: Option<&Group<'_>>) -> Result<Flow> {
         loop {
             self.restart_crashed(group).await?;
-            let next = until.min(Instant::now() + WATCH_PAUSE);
+            let next = until.min(Instant::now() + SUPERVISION_INTERVAL);
             tokio::select! {
                 biased;
                 () = stopped(self.stop.clone()) => {
                     self.summary.lock().stopped = true;
-                    return Ok(Go::Stop);
+                    return Ok(Flow::Stop);
                 }
                 () = sleep_until(next) => {}
             }
             if Instant::now() >= until {
-                return Ok(Go::On);
+                return Ok(Flow::Continue);
             }
         }
     }
@@ -407,10 +421,10 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Heals what the faults did not: every link passes, every server of the start runs.
+    /// Performs the final cleanup: heals all links, and ensures that every server that ran at the start is running.
     async fn restore(&self) {
         let is_abandoned = self.supervisor.is_abandoned();
-        let limit = is_abandoned.then_some(ABANDONED_RETRY_LIMIT);
+        let limit = is_abandoned.then_some(ABANDONED_RETRY_TIMEOUT);
         let still = self.retry(limit).await;
         let is_lost = self.ctx.system.backups().is_some()
             && still
@@ -446,7 +460,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Sees to it that a server runs.
+/// Ensures that a server is running and not suspended.
 async fn revive(ctx: &Context, id: &NodeId) -> Result<()> {
     let (node, server) = (ctx.node(id)?, ctx.running_or_started(id).await?);
     if node.state(&server).await? == ProcessState::Stopped {
@@ -455,7 +469,7 @@ async fn revive(ctx: &Context, id: &NodeId) -> Result<()> {
     Ok(())
 }
 
-/// Ends when the run is to stop; never when nobody can say so any more.
+/// Completes when the run is stopping. Never completes if the sender has been dropped.
 async fn stopped(mut stop: watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         std::future::pending::<()>().await;

@@ -1,9 +1,9 @@
-//! Makes a plan from the seed.
+//! Generates a plan from a seed.
 //!
-//! Faults follow one another, with a gap in which the cluster can recover and be measured. The time is
-//! filled with whole rounds of the chosen kinds; each kind goes through a deck of its targets (a partition
-//! through its variants), reshuffled when it is used up. So everything chosen appears when there is room
-//! for it, leaders are hit often, and no two runs of different seeds look alike.
+//! Faults run one after another, with a pause in which the cluster can recover and be measured. The duration is filled
+//! with rounds of the chosen kinds. Each kind draws its targets (a partition, its variants) from a deck that is
+//! reshuffled when it runs out. As a result, every chosen fault occurs if time permits, leaders are hit often, and
+//! different seeds give different runs.
 
 use crate::deck::{self, Draw};
 use crate::definition::{Lasts, Rhythm};
@@ -13,29 +13,29 @@ use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Before the first fault: the baseline that recoveries are compared with.
+/// Time before the first fault, which provides the baseline for measuring recoveries.
 const LEAD_MS: u64 = 2_500;
-/// After the last one.
+/// Time reserved after the last fault.
 const TAIL_MS: u64 = 1_000;
-/// A server that joins late is away for one in so many parts of the run.
+/// A server that joins late is absent for the run's duration divided by this.
 const LATE_SHARE: u64 = 4;
 const ACTIVE_MS: (u64, u64) = (800, 1_300);
 const PAUSE_MS: (u64, u64) = (800, 1_100);
 
-/// What a plan is made for.
+/// The parameters for generating a plan.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     pub nodes: usize,
     pub duration: Duration,
     pub kinds: Vec<Kind>,
-    /// Of partitions.
+    /// The partition shapes to draw from.
     pub shapes: Vec<Shape>,
-    /// Replaces the targets of every fault that has a choice.
+    /// Overrides the target of every fault that allows a choice.
     pub target: Option<Target>,
 }
 
 impl Schedule {
-    /// Every shape, targets as the decks have them.
+    /// Creates a schedule with all partition shapes and the default targets.
     pub fn new(nodes: usize, duration: Duration, kinds: &[Kind]) -> Self {
         Self {
             nodes,
@@ -46,7 +46,7 @@ impl Schedule {
         }
     }
 
-    /// The plan of this seed. An error when not even one fault fits into the time.
+    /// Generates the plan for this seed. Fails if not even one fault fits into the duration.
     pub fn plan(&self, seed: u64) -> Result<Plan> {
         let mut plan = Plan::quiet(seed, self.nodes, self.duration);
         let fits = |shape: &Shape| shape.least_nodes() <= self.nodes;
@@ -58,21 +58,31 @@ impl Schedule {
         if kinds.is_empty() {
             return Ok(plan);
         }
-        // The late server stays away for a part of the run, in which the others compact their logs.
+        // The late server is absent for part of the run, during which the others compact their logs.
         let late_ms = kinds
             .contains(&Kind::Join)
             .then_some(plan.duration_ms / LATE_SHARE);
-        let joined_ms = late_ms.map_or(0, |late_ms| late_ms + longest(Kind::Join));
-        let room = plan
+        let joined_ms = late_ms.map_or(0, |late_ms| late_ms + reserved_ms(Kind::Join));
+        let available_ms = plan
             .duration_ms
             .saturating_sub(LEAD_MS.max(joined_ms) + TAIL_MS);
-        let mut sequence = sequence(&kinds, room, &mut Stream::derive(seed, "nemesis/kinds"));
+        let mut sequence = sequence(
+            &kinds,
+            available_ms,
+            &mut Stream::derive(seed, "nemesis/kinds"),
+        );
         sequence.splice(0..0, late_ms.map(|_| Kind::Join));
         if sequence.is_empty() {
             return Err(Error::Refused(format!(
-                "no fault fits into {:?}: it takes {} ms at least",
+                "no fault fits into {:?}: the run must last at least {} ms",
                 self.duration,
-                LEAD_MS + TAIL_MS + kinds.iter().map(|kind| longest(*kind)).min().unwrap_or(0)
+                LEAD_MS
+                    + TAIL_MS
+                    + kinds
+                        .iter()
+                        .map(|kind| reserved_ms(*kind))
+                        .min()
+                        .unwrap_or(0)
             )));
         }
         let possible = Self {
@@ -81,7 +91,7 @@ impl Schedule {
         };
         let decks = kinds
             .iter()
-            .map(|kind| (*kind, deck::of(*kind, &possible, seed)));
+            .map(|kind| (*kind, deck::for_kind(*kind, &possible, seed)));
         let mut decks: BTreeMap<Kind, Box<dyn Draw>> = decks.collect();
         let mut times = Stream::derive(seed, "nemesis/times");
         let mut start_ms = late_ms.map_or(LEAD_MS, |_| 0);
@@ -114,8 +124,8 @@ impl Schedule {
     }
 }
 
-/// The time to reserve for a fault of this kind, its pause included.
-fn longest(kind: Kind) -> u64 {
+/// Returns the time to reserve for a fault of this kind, including its pause.
+fn reserved_ms(kind: Kind) -> u64 {
     let definition = kind.definition();
     let active = match definition.lasts {
         Lasts::UntilEffective(expected) => expected,
@@ -124,20 +134,20 @@ fn longest(kind: Kind) -> u64 {
     active + definition.overhead_ms + mean(PAUSE_MS)
 }
 
-fn mean((least, most): (u64, u64)) -> u64 {
-    (least + most) / 2
+fn mean((low, high): (u64, u64)) -> u64 {
+    (low + high) / 2
 }
 
-/// The kinds in the order in which they come.
-fn sequence(kinds: &[Kind], mut room: u64, stream: &mut Stream) -> Vec<Kind> {
+/// Returns the kinds of the plan's faults in order.
+fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<Kind> {
     let mut round: Vec<Kind> = Vec::new();
     let mut spread: Vec<(Kind, u64)> = Vec::new();
     for kind in kinds {
         match kind.definition().rhythm {
             Rhythm::Rounds(times) => round.extend(vec![*kind; times]),
             Rhythm::Every(every_ms) => {
-                let count = spread_count(*kind, every_ms, room, kinds.len() == 1);
-                room -= count * longest(*kind);
+                let count = spread_count(*kind, every_ms, available_ms, kinds.len() == 1);
+                available_ms -= count * reserved_ms(*kind);
                 spread.push((*kind, count));
             }
         }
@@ -151,18 +161,19 @@ fn sequence(kinds: &[Kind], mut room: u64, stream: &mut Stream) -> Vec<Kind> {
             stream.shuffle(&mut deck);
         }
         let Some(kind) = deck.pop() else { break };
-        if longest(kind) > room {
+        if reserved_ms(kind) > available_ms {
             // Whether there is any fault at all must not depend on which one a seed draws first.
             let none_yet = order.is_empty() && none_spread;
-            match none_yet && round.iter().any(|kind| longest(*kind) <= room) {
-                true => continue,
-                false => break,
+            if none_yet && round.iter().any(|kind| reserved_ms(*kind) <= available_ms) {
+                continue;
+            } else {
+                break;
             }
         }
-        room -= longest(kind);
+        available_ms -= reserved_ms(kind);
         order.push(kind);
     }
-    // Spread evenly: the k-th of L stands after k/(L+1) of the others.
+    // Spread them evenly: the k-th of L comes after k/(L+1) of the other faults.
     for (kind, count) in spread {
         let others = order.len() as u64;
         for k in (1..=count).rev() {
@@ -172,16 +183,20 @@ fn sequence(kinds: &[Kind], mut room: u64, stream: &mut Stream) -> Vec<Kind> {
     order
 }
 
-/// How many faults of a kind that comes once in so much time there are.
-fn spread_count(kind: Kind, every_ms: u64, room: u64, alone: bool) -> u64 {
+/// Returns the number of faults for a kind that occurs once per `every_ms`.
+fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, alone: bool) -> u64 {
     let wanted = if alone {
         u64::MAX
     } else {
-        (room / every_ms).max(2)
+        (available_ms / every_ms).max(2)
     };
-    // Where there is little room, at most half of it, but one in any case.
-    let share = if alone { room } else { room / 2 };
-    let possible = (share / longest(kind)).max(u64::from(room >= longest(kind)));
+    // If time is short, use at most half of it, but allow one fault if it fits.
+    let share = if alone {
+        available_ms
+    } else {
+        available_ms / 2
+    };
+    let possible = (share / reserved_ms(kind)).max(u64::from(available_ms >= reserved_ms(kind)));
     wanted.min(possible)
 }
 

@@ -1,3 +1,4 @@
+//! Tests of plan generation.
 use super::*;
 use std::collections::BTreeSet;
 
@@ -24,7 +25,7 @@ fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() 
             matches!(
                 fault.target,
                 Target::Leader | Target::Majority | Target::All
-            ) && fault.way() != Some(Shape::MajorityRing)
+            ) && fault.variant_as() != Some(Shape::MajorityRing)
         };
         assert!(plan.faults.iter().filter(at_leader).count() >= 6, "{plan}");
     }
@@ -52,7 +53,7 @@ fn the_same_seed_gives_the_same_plan_and_another_seed_another() {
 }
 
 #[test]
-fn leaving_out_a_kind_does_not_change_whom_the_others_hit() {
+fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
     let targets = |kinds: &[Kind]| {
         let schedule = Schedule::new(5, Duration::from_secs(60), kinds);
         let kills = schedule.plan(42).unwrap().faults.into_iter();
@@ -70,7 +71,7 @@ fn a_plan_survives_being_stored() {
 }
 
 #[test]
-fn a_shape_that_so_few_nodes_can_t_have_is_left_out_by_name() {
+fn a_shape_that_needs_more_nodes_is_reported_as_left_out() {
     let schedule = Schedule::new(3, Duration::from_secs(30), &[Kind::Partition]);
     let plan = schedule.plan(42).unwrap();
     assert_eq!(plan.left_out, [Shape::MajorityRing]);
@@ -84,7 +85,10 @@ fn a_shape_that_so_few_nodes_can_t_have_is_left_out_by_name() {
 fn a_run_too_short_for_any_fault_is_refused_with_the_time_it_takes() {
     let schedule = Schedule::new(5, Duration::from_secs(3), &Kind::DEFAULT);
     let error = schedule.plan(42).unwrap_err().to_string();
-    assert_eq!(error, "no fault fits into 3s: it takes 5700 ms at least");
+    assert_eq!(
+        error,
+        "no fault fits into 3s: the run must last at least 5700 ms"
+    );
     assert!(
         Schedule::new(5, Duration::from_secs(3), &[])
             .plan(42)
@@ -94,7 +98,7 @@ fn a_run_too_short_for_any_fault_is_refused_with_the_time_it_takes() {
 
 #[test]
 fn whether_any_fault_fits_does_not_depend_on_the_seed() {
-    // Room for a kill, and none for a change of members.
+    // There is time for a kill, but not for a membership change.
     let schedule = Schedule::new(3, Duration::from_secs(6), &[Kind::Kill, Kind::Members]);
     for seed in 0..100 {
         let plan = schedule.plan(seed).unwrap();
@@ -130,17 +134,17 @@ fn a_chosen_target_replaces_the_decks() {
 }
 
 #[test]
-fn changes_of_the_cluster_are_planned_only_when_asked_for_and_show_every_way() {
+fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
     let plan = Schedule::new(5, Duration::from_secs(60), &[Kind::Transfer, Kind::Members])
         .plan(42)
         .unwrap();
-    let ways: BTreeSet<String> = plan
+    let variants_seen: BTreeSet<String> = plan
         .faults
         .iter()
         .map(|fault| format!("{} {}", fault.title(), fault.target))
         .collect();
     assert_eq!(
-        ways.into_iter().collect::<Vec<_>>(),
+        variants_seen.into_iter().collect::<Vec<_>>(),
         [
             "members remove-add follower",
             "members remove-add leader",

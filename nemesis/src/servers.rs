@@ -1,4 +1,4 @@
-//! The server processes that one fault has taken hold of, signalled together.
+//! Signals the server processes that one fault targets, and waits for servers to respond.
 
 use crate::{Aim, Context, Effect, Error, Result, View, impact};
 use futures::future::{try_join, try_join_all};
@@ -7,19 +7,19 @@ use std::time::Duration;
 use testbed::{NodeId, Process, ProcessState, Signal};
 use tokio::time::Instant;
 
-/// Of the kernel, to do what a signal says.
-pub(crate) const STATE_LIMIT: Duration = Duration::from_secs(5);
+/// Maximum time for a signal to take effect.
+pub(crate) const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-const ANSWER_PAUSE: Duration = Duration::from_millis(20);
-pub(crate) const STATUS_LIMIT: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// See the module. Noted before anything is done to them.
+/// The server processes that one fault targets. They are recorded before any of them is signalled.
 #[derive(Default)]
 pub(crate) struct Servers(Vec<Process>);
 
-/// What taking these nodes down means.
+/// Returns the [`Aim`] for taking these nodes down, with its impact.
 pub(crate) fn aim_at(nodes: Vec<NodeId>, view: &View) -> Aim {
-    let impact = impact::of(&view.nodes(), view.leader(), &nodes, &[]);
+    let impact = impact::compute(&view.nodes(), view.leader(), &nodes, &[]);
     Aim {
         leader: view.leader().cloned(),
         hit_leader: impact.leader,
@@ -30,8 +30,8 @@ pub(crate) fn aim_at(nodes: Vec<NodeId>, view: &View) -> Aim {
 }
 
 impl Servers {
-    /// Those that run on these nodes.
-    pub(crate) fn of(ctx: &Context, nodes: &[NodeId]) -> Result<Self> {
+    /// Returns the server processes of these nodes.
+    pub(crate) fn on_nodes(ctx: &Context, nodes: &[NodeId]) -> Result<Self> {
         let servers = nodes.iter().map(|node| ctx.server(node));
         Ok(Self(servers.collect::<Result<_>>()?))
     }
@@ -52,42 +52,42 @@ impl Servers {
         self.0.clear();
     }
 
-    /// Signals all, as close together as a loop of system calls comes, and waits for all; when the last was in that state.
-    /// Both are asked for at once: on another machine each takes its time.
-    pub(crate) async fn turn(
+    /// Signals all servers as simultaneously as possible, and returns the time at which the last one reached `state`.
+    /// The signal and the wait are requested concurrently, because each takes a round trip on a remote machine.
+    pub(crate) async fn signal_all(
         &self,
         ctx: &Context,
         signal: Signal,
         state: ProcessState,
     ) -> Result<u64> {
-        let turns = self.0.iter().map(|process| async move {
+        let signals = self.0.iter().map(|process| async move {
             let node = ctx.node(&process.node)?;
-            let reached = node.await_state(process, state, STATE_LIMIT);
+            let reached = node.await_state(process, state, STATE_TIMEOUT);
             let ((), at) = try_join(node.signal(process, signal), reached).await?;
             Ok::<_, Error>(at)
         });
-        let last = try_join_all(turns).await?.into_iter().max();
+        let last = try_join_all(signals).await?.into_iter().max();
         Ok(last.map_or_else(|| ctx.clock.now(), |moment| ctx.clock.time_of(moment)))
     }
 
-    /// Has those go on that were stopped. One that has ended meanwhile has nothing to continue; its end is noticed elsewhere.
-    pub(crate) async fn go_on(&mut self, ctx: &Context) -> Result<Effect> {
-        let mut living = Vec::new();
+    /// Resumes the suspended servers. Those that have exited are skipped; the supervisor reports them.
+    pub(crate) async fn resume(&mut self, ctx: &Context) -> Result<Effect> {
+        let mut live = Vec::new();
         for process in &self.0 {
             if ctx.node(&process.node)?.state(process).await? != ProcessState::Gone {
-                living.push(process.clone());
+                live.push(process.clone());
             }
         }
-        self.0 = living;
+        self.0 = live;
         let at = self
-            .turn(ctx, Signal::Continue, ProcessState::Running)
+            .signal_all(ctx, Signal::Continue, ProcessState::Running)
             .await?;
-        let effect = self.effect(at, "runs");
+        let effect = self.effect(at, "is running");
         self.clear();
         Ok(effect)
     }
 
-    /// That this is so of each since then.
+    /// Returns an effect whose proof states `what` about each process.
     pub(crate) fn effect(&self, at: u64, what: &str) -> Effect {
         let lines = self.0.iter().map(|process| {
             let text = json!(format!("process {} {what}", process.pid));
@@ -100,12 +100,12 @@ impl Servers {
     }
 }
 
-/// Waits until a server answers, and says how long that took.
-pub(crate) async fn answer(ctx: &Context, node: &NodeId) -> Result<Duration> {
+/// Waits until a server responds, and returns how long that took.
+pub(crate) async fn await_response(ctx: &Context, node: &NodeId) -> Result<Duration> {
     let start = Instant::now();
     let limit = ctx.servers()?.answers_within();
     loop {
-        let error = match ctx.status(node, STATUS_LIMIT).await {
+        let error = match ctx.status(node, STATUS_TIMEOUT).await {
             Ok(_) => return Ok(start.elapsed()),
             Err(error) => error,
         };
@@ -114,9 +114,9 @@ pub(crate) async fn answer(ctx: &Context, node: &NodeId) -> Result<Duration> {
         if gone || start.elapsed() >= limit {
             let waited = start.elapsed().as_millis();
             return Err(Error::Failed(format!(
-                "{node}: no answer {waited} ms after its restart: {error}"
+                "{node}: no response {waited} ms after its restart: {error}"
             )));
         }
-        tokio::time::sleep(ANSWER_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

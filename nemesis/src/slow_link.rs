@@ -1,17 +1,18 @@
-//! Slow link: what a node exchanges with the others is delayed, lost or doubled on its way, and nothing is cut.
+//! The `slow-link` fault: delays, drops or duplicates the packets between a node and its peers, without blocking any
+//! link.
 //!
-//! Proof, of every link by itself: a probe is under way as long as it is to be; or some of many are lost, or come
-//! twice. Afterwards, probes arrive sooner than that.
+//! Proof, for each link: a probe takes at least the configured delay, or some of many probes are lost or duplicated.
+//! After healing, probes arrive quickly again.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
 use crate::partition::{network, reopen, with_peers};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -21,16 +22,17 @@ use std::time::Duration;
 use testbed::{LinkQuality, Network};
 use tokio::time::Instant;
 
-/// A probe that is not lost has arrived by then, whatever the link.
-const ARRIVES_WITHIN: Duration = Duration::from_secs(2);
-/// So short that a lost probe is not sent again.
-const ONE_PROBE: Duration = Duration::from_millis(40);
-/// Probes on each link that show loss or doubling: of a link that loses a fifth, one in 700,000 times none is lost.
+/// Maximum time for a probe to arrive on any degraded link.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// A probe timeout that is too short for a lost probe to be sent again.
+const SINGLE_PROBE_TIMEOUT: Duration = Duration::from_millis(40);
+/// Number of probes per link for verifying loss or duplication. At 20% loss, all of them arrive about once in 700,000
+/// attempts.
 const PROBES: usize = 60;
 
 pub static DEFINITION: Definition = Definition {
     name: "slow-link",
-    description: "what a node sends and hears is delayed, lost or doubled on its way (netns, ssh and vagrant)",
+    description: "packets to and from a node are delayed, lost or duplicated (netns, ssh and vagrant)",
     least_nodes: 2,
     needs: &[Need::ShapedLinks],
     rhythm: Rhythm::Rounds(1),
@@ -38,32 +40,32 @@ pub static DEFINITION: Definition = Definition {
     overhead_ms: 500,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
-        deck::of_ways(seed, "slow-link", Quality::ALL, &targets)
+        deck::for_variants(seed, "slow-link", Quality::ALL, &targets)
     }),
-    traits: |_| servers_live(FaultColor::Amber),
-    create: |fault| Box::new(SlowLink::new(fault.way().unwrap_or_default())),
+    traits: |_| servers_survive(FaultColor::Amber),
+    create: |fault| Box::new(SlowLink::new(fault.variant_as().unwrap_or_default())),
 };
 
 named! {
-    /// What becomes of the packets.
+    /// The variants of the `slow-link` fault.
     #[derive(Default)]
     pub enum Quality {
-        /// All are under way for 50 ms.
+        /// All packets are delayed by 50 ms.
         #[default]
         Delay = "delay",
-        /// They are under way for 10 to 90 ms and overtake each other.
+        /// Packets are delayed by 10 to 90 ms, and so reordered.
         Jitter = "jitter",
-        /// A fifth is lost.
+        /// A fifth of the packets are lost.
         Loss = "loss",
-        /// A third comes twice.
+        /// A third of the packets are duplicated.
         Duplicates = "duplicates",
-        /// What the node sends takes 100 ms; what it hears comes at once.
+        /// Outgoing packets are delayed by 100 ms. Incoming ones are not delayed.
         SlowSending = "slow-sending",
     }
 }
 
 impl Quality {
-    fn of_link(self) -> LinkQuality {
+    fn link_quality(self) -> LinkQuality {
         let (mut delay, mut jitter, mut loss, mut duplicate) = (0, 0, 0.0, 0.0);
         match self {
             Quality::Delay => delay = 50,
@@ -112,60 +114,60 @@ impl Nemesis for SlowLink {
         let links = with_peers(links, &nodes, fault, view, stream)?;
         let names: Vec<String> = links.iter().map(Link::to_string).collect();
         Ok(Aim {
-            shape: proof_of([("links", json!(names.join(" ")))]),
+            shape: proof_from([("links", json!(names.join(" ")))]),
             links,
-            ..Aim::at_serving(nodes, view)
+            ..Aim::for_serving_nodes(nodes, view)
         })
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let network = network(ctx)?;
-        let quality = self.quality.of_link();
+        let quality = self.quality.link_quality();
         let at = self
             .links
             .begin(ctx, &aim.links, Impairment::Quality(quality))
             .await?;
         let (network, impaired) = (network.as_ref(), &self.links);
-        let shown = aim.links.iter().map(|link| async move {
+        let checks = aim.links.iter().map(|link| async move {
             if !impaired.is_disturbed(ctx, link) {
-                let shown = shown(network, link, &quality).await;
+                let verified = verify_quality(network, link, &quality).await;
                 if !impaired.is_disturbed(ctx, link) {
-                    return shown;
+                    return verified;
                 }
             }
             Ok((
                 link.to_string(),
-                json!("not probed: another fault has it too"),
+                json!("not probed: another fault also impairs this link"),
             ))
         });
-        let proof = try_join_all(shown).await?.into_iter().collect();
+        let proof = try_join_all(checks).await?.into_iter().collect();
         Ok(Effect { at, proof })
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        reopen(ctx, &mut self.links, ONE_PROBE, |link| {
-            format!("a probe still takes longer than {ONE_PROBE:?} on {link}")
+        reopen(ctx, &mut self.links, SINGLE_PROBE_TIMEOUT, |link| {
+            format!("a probe still takes longer than {SINGLE_PROBE_TIMEOUT:?} on {link}")
         })
         .await
     }
 }
 
-/// What was seen of this quality on a link; an error if it can't be seen.
-async fn shown(
+/// Verifies that a link has this quality, and returns the proof.
+async fn verify_quality(
     network: &dyn Network,
     link: &Link,
     quality: &LinkQuality,
 ) -> Result<(String, serde_json::Value)> {
     let text = if quality.delay > Duration::ZERO {
         let start = Instant::now();
-        if !network.probe(&link.from, &link.to, ARRIVES_WITHIN).await? {
-            let lost = format!("a probe was lost on {link}, which is only slow");
+        if !network.probe(&link.from, &link.to, ARRIVAL_TIMEOUT).await? {
+            let lost = format!("a probe was lost on {link}, which should only be slow");
             return Err(Error::Failed(lost));
         }
         let took = start.elapsed();
         if took < quality.delay {
             return Err(Error::NoEffect(format!(
-                "a probe took {} ms on {link}, which was to take {} ms at least",
+                "a probe took {} ms on {link}, but should have taken at least {} ms",
                 took.as_millis(),
                 quality.delay.as_millis()
             )));
@@ -173,19 +175,20 @@ async fn shown(
         format!("a probe took {} ms", took.as_millis())
     } else {
         let before = network.counters(&link.from, &link.to).await?;
-        let probes = (0..PROBES).map(|_| network.probe(&link.from, &link.to, ONE_PROBE));
+        let probes = (0..PROBES).map(|_| network.probe(&link.from, &link.to, SINGLE_PROBE_TIMEOUT));
         let arrived = join_all(probes).await.into_iter();
         let arrived: Vec<bool> = arrived.collect::<testbed::Result<_>>()?;
         let after = network.counters(&link.from, &link.to).await?;
         let lost = arrived.iter().filter(|arrived| !**arrived).count();
         let doubled = after.doubled.saturating_sub(before.doubled);
-        let (count, seen) = match quality.loss > 0.0 {
-            true => (lost as u64, format!("{lost} of {PROBES} probes were lost")),
-            false => (doubled, format!("{doubled} packets came twice")),
+        let (count, seen) = if quality.loss > 0.0 {
+            (lost as u64, format!("{lost} of {PROBES} probes were lost"))
+        } else {
+            (doubled, format!("{doubled} packets were duplicated"))
         };
         if count == 0 || lost == PROBES {
             return Err(Error::NoEffect(format!(
-                "of {PROBES} probes on {link}, {lost} were lost and {doubled} came twice"
+                "of {PROBES} probes on {link}, {lost} were lost and {doubled} were duplicated"
             )));
         }
         seen

@@ -49,7 +49,7 @@ impl SnapshotCounter {
         self.total
     }
 
-    /// An uptime of zero means that it is unknown.
+    /// Returns whether the server has restarted since the last status. An uptime of zero means that it is unknown.
     fn has_restarted(&self, status: &ServerStatus) -> bool {
         let gap_ms = self.last_seen.elapsed().as_millis() as u64;
         (1..self.last_uptime_ms.max(gap_ms)).contains(&status.uptime_ms)

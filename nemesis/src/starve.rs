@@ -1,10 +1,10 @@
-//! Starve: servers get a fifth of their time. They are stopped and continued in short turns, as on a machine that has
-//! too much to do; that needs no rights and works everywhere.
+//! The `starve` fault: limits servers to a fifth of their CPU time, as on an overloaded machine. It suspends and
+//! resumes them in short cycles, which needs no privileges and works in every environment.
 //!
-//! Proof: over some turns a server was continued as often as stopped, and the kernel counted no more processor time for
-//! it than its turns had. Afterwards it runs.
+//! Proof: over several cycles, a server was allowed to run for at most half of the time, and the kernel counted no more
+//! CPU time than that allows. After healing it is running.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
 use crate::servers::Servers;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
@@ -18,18 +18,18 @@ use testbed::{Node, Process, Signal};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// How long a server runs in one turn, and how many times as long it stands still then.
-const RUNS: Duration = Duration::from_millis(10);
-const STANDS: u32 = 4;
-/// How long the turns are watched for the proof, and how long at the most until it is there.
-const WATCHED: Duration = Duration::from_millis(500);
-const WATCHED_MOST: Duration = Duration::from_secs(5);
-/// The kernel counts processor time in ticks, which it gives to whoever runs when they end.
-const TICKS: Duration = Duration::from_millis(50);
+/// How long a server runs in each cycle. It is then suspended for `SUSPEND_FACTOR` times as long.
+const RUN_TIME: Duration = Duration::from_millis(10);
+const SUSPEND_FACTOR: u32 = 4;
+/// Interval between attempts to verify the effect, and the maximum total time for that.
+const VERIFY_INTERVAL: Duration = Duration::from_millis(500);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Tolerance for CPU time. The kernel counts it in ticks, and charges each to the process that is running when it ends.
+const TICK_TOLERANCE: Duration = Duration::from_millis(50);
 
 pub static DEFINITION: Definition = Definition {
     name: "starve",
-    description: "servers get a fifth of their time, in turns of 50 ms",
+    description: "servers run for only a fifth of the time, in cycles of 50 ms",
     least_nodes: 1,
     needs: &[],
     rhythm: Rhythm::Rounds(1),
@@ -41,21 +41,21 @@ pub static DEFINITION: Definition = Definition {
         Target::Follower,
         Target::Minority,
     ]),
-    traits: |_| servers_live(FaultColor::Pink),
+    traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Starve::default()),
 };
 
 #[derive(Default)]
 pub struct Starve {
-    /// Noted before the first turn.
+    /// Recorded before the first cycle.
     starved: Servers,
-    /// They end with the fault, however that ends.
-    turns: JoinSet<()>,
-    /// Turns true when the server is to go on after its turn.
+    /// The tasks that send the signals. They are aborted when the fault is dropped.
+    cycles: JoinSet<()>,
+    /// Set to end the tasks after their current cycle.
     over: Arc<AtomicBool>,
 }
 
-/// How long a server was let run so far, in nanoseconds.
+/// Total time for which a server has been allowed to run, in nanoseconds.
 type Granted = Arc<AtomicU64>;
 
 #[async_trait]
@@ -65,19 +65,19 @@ impl Nemesis for Starve {
     }
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
-        self.starved = Servers::of(ctx, &aim.nodes)?;
+        self.starved = Servers::on_nodes(ctx, &aim.nodes)?;
         let mut watched = Vec::new();
         for server in self.starved.iter() {
             let granted = Granted::default();
             let node = ctx.node(&server.node)?;
-            let turns = turns(
+            let cycles = cycles(
                 node.clone(),
                 server.clone(),
                 granted.clone(),
                 self.over.clone(),
             );
-            self.turns.spawn(turns);
-            watched.push(received(node, server.clone(), granted));
+            self.cycles.spawn(cycles);
+            watched.push(verify_cpu_time(node, server.clone(), granted));
         }
         let at = ctx.clock.now();
         let proof = try_join_all(watched).await?.into_iter().collect();
@@ -85,35 +85,35 @@ impl Nemesis for Starve {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        // To its end, so that no signal is still on its way when the server is told to go on.
+        // Wait for the tasks to finish, so that no SIGSTOP is in flight when the server is resumed.
         self.over.store(true, Relaxed);
-        while self.turns.join_next().await.is_some() {}
-        self.starved.go_on(ctx).await
+        while self.cycles.join_next().await.is_some() {}
+        self.starved.resume(ctx).await
     }
 }
 
-/// Until they are over or the process has ended.
-async fn turns(node: Arc<dyn Node>, server: Process, granted: Granted, over: Arc<AtomicBool>) {
-    let mut ran = RUNS;
+/// Suspends and resumes a server until `over` is set or the process has exited.
+async fn cycles(node: Arc<dyn Node>, server: Process, granted: Granted, over: Arc<AtomicBool>) {
+    let mut ran = RUN_TIME;
     while !over.load(Relaxed) {
         if node.signal(&server, Signal::Stop).await.is_err() {
             return;
         }
-        // A busy machine wakes us late: what a turn had too much, the next one is kept waiting for.
-        sleep(ran * STANDS).await;
+        // A busy machine wakes this task late, so the suspension is scaled to the actual running time.
+        sleep(ran * SUSPEND_FACTOR).await;
         let began = Instant::now();
         if node.signal(&server, Signal::Continue).await.is_err() {
             return;
         }
-        sleep(RUNS).await;
+        sleep(RUN_TIME).await;
         ran = began.elapsed();
         granted.fetch_add(ran.as_nanos() as u64, Relaxed);
     }
 }
 
-/// Compares what a server received with what it was let have. On a busy machine some turns are long and the next ones wait
-/// for it, so the shares are right only over several.
-async fn received(
+/// Verifies a server's CPU time against the time that it was allowed to run. On a busy machine, cycles vary in length,
+/// so the ratio only holds over several of them.
+async fn verify_cpu_time(
     node: Arc<dyn Node>,
     server: Process,
     granted: Granted,
@@ -122,22 +122,22 @@ async fn received(
     let already = granted.load(Relaxed);
     let threads = std::thread::available_parallelism().map_or(1, usize::from) as u32;
     loop {
-        sleep(WATCHED).await;
+        sleep(VERIFY_INTERVAL).await;
         let used = node.processor_time(&server).await?.saturating_sub(before);
         let watched = start.elapsed();
-        let let_run = Duration::from_nanos(granted.load(Relaxed) - already);
-        let told = format!(
-            "ran for {} of {} ms and received {} ms of processor time",
-            let_run.as_millis(),
+        let allowed = Duration::from_nanos(granted.load(Relaxed) - already);
+        let text = format!(
+            "ran for {} of {} ms and received {} ms of CPU time",
+            allowed.as_millis(),
             watched.as_millis(),
             used.as_millis()
         );
-        // The turn that is under way has not been counted yet.
-        if let_run * 2 <= watched && used <= (let_run + RUNS) * threads + TICKS {
-            return Ok((server.node.to_string(), json!(told)));
+        // The current cycle has not been counted yet.
+        if allowed * 2 <= watched && used <= (allowed + RUN_TIME) * threads + TICK_TOLERANCE {
+            return Ok((server.node.to_string(), json!(text)));
         }
-        if watched >= WATCHED_MOST {
-            return Err(Error::NoEffect(format!("{}: {told}", server.node)));
+        if watched >= VERIFY_TIMEOUT {
+            return Err(Error::NoEffect(format!("{}: {text}", server.node)));
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Random choices that are the same on every machine.
+//! Deterministic random number streams that are identical on every machine.
 //!
-//! Every part of a run draws from a stream of its own, derived from the run's seed and the part's name,
-//! so that adding a fault does not change what another one hits. The drawing is written out here, because
-//! a library may change how it turns random bits into a number below n, and with it every stored plan.
+//! Each component of a run has its own stream, derived from the run's seed and the component's name, so that adding a
+//! fault does not change the targets of another. Sampling is implemented here because a library may change how it maps
+//! random bits to a range, which would change every stored plan.
 
 use rand::Rng;
 use rand_pcg::Pcg64;
@@ -17,9 +17,9 @@ impl Stream {
         Self(Pcg64::new(a << 64 | b, c << 64 | d))
     }
 
-    /// Uniform over `0..n`; `n` must not be 0.
+    /// Returns a uniformly distributed number in `0..n`. `n` must not be 0.
     pub fn below(&mut self, n: u64) -> u64 {
-        assert!(n > 0, "nothing is below 0");
+        assert!(n > 0, "the range must not be empty");
         // Multiply and shift, rejecting the few draws that would favour small numbers (Lemire 2019).
         let unfair = n.wrapping_neg() % n;
         loop {
@@ -30,16 +30,16 @@ impl Stream {
         }
     }
 
-    /// Uniform over `least..=most`.
-    pub fn between(&mut self, least: u64, most: u64) -> u64 {
-        least + self.below(most - least + 1)
+    /// Returns a uniformly distributed number in `min..=max`.
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+        low + self.below(high - low + 1)
     }
 
     pub fn coin(&mut self) -> bool {
         self.below(2) == 1
     }
 
-    /// One of these; nothing of none.
+    /// Returns a random item, or `None` if there are none.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         match items.len() {
             0 => None,
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shuffle_keeps_every_item_and_reaches_every_place() {
+    fn a_shuffle_keeps_every_item_and_reaches_every_position() {
         let mut stream = Stream::derive(1, "shuffle");
         let mut firsts = std::collections::BTreeSet::new();
         for _ in 0..200 {

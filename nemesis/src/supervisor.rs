@@ -1,10 +1,10 @@
 //! Restarts servers that exit unexpectedly, as a service manager would.
 //!
-//! The first restart is immediate. A server that exits again soon is in a [`CrashLoop`]: its restarts back off, and the loop
-//! is journaled once instead of once per exit. The [`runner`](crate::runner) polls the supervisor while it follows a plan,
-//! and whoever waits for the cluster afterwards takes over.
+//! The first restart is immediate. A server that exits again soon is in a [`CrashLoop`]: its restarts back off, and the
+//! loop is journaled once instead of once per exit. The [`runner`](crate::runner) polls the supervisor while it
+//! executes a plan. After that, the code that waits for the cluster must poll it.
 
-use crate::servers::STATUS_LIMIT;
+use crate::servers::STATUS_TIMEOUT;
 use crate::{Context, FaultJournal, Result, UnexpectedExit, kill};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
@@ -50,7 +50,7 @@ struct Supervised {
     crash_loop: CrashLoop,
     /// The process whose exit was seen last.
     exited: Option<Process>,
-    /// When its successor is due, or was started.
+    /// When the next restart is due, or when the last one happened.
     restart_at: u64,
     /// Longest uptime of the failed starts in this loop.
     longest_uptime: u64,
@@ -99,7 +99,7 @@ impl Supervisor {
         server.is_some_and(|server| server.exited.as_ref() == Some(process))
     }
 
-    /// Has the next poll kill and restart a running server.
+    /// Makes the next poll kill and restart a running server.
     pub fn request_restart(&self, node: &NodeId) {
         self.restarts_requested.lock().insert(node.clone());
     }
@@ -113,7 +113,7 @@ impl Supervisor {
         self.abandoned.load(Ordering::Relaxed)
     }
 
-    /// Takes note of a step of a planned fault.
+    /// Records a step of a planned fault.
     pub(crate) fn note_fault(&self, record: &FaultRecord) {
         let mut servers = self.servers.lock();
         for (node, server) in servers.iter_mut() {
@@ -125,7 +125,7 @@ impl Supervisor {
         self.last_number.fetch_max(last, Ordering::Relaxed);
     }
 
-    /// Returns a fault number that nothing in the journal has.
+    /// Returns a fault number that is not used in the journal.
     pub(crate) fn next_fault_number(&self) -> u32 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
@@ -184,10 +184,10 @@ impl Supervisor {
 
     async fn restart_requested(&self, ctx: &Context, watched: &(dyn Fn(&NodeId) -> bool + Sync)) {
         let mut nodes = std::mem::take(&mut *self.restarts_requested.lock());
-        // A fault that has the node restarts it anyway.
+        // A fault that is active on the node restarts it anyway.
         nodes.retain(|node| watched(node));
         for process in nodes.iter().filter_map(|node| ctx.process(node)) {
-            match kill::end(ctx, &process).await {
+            match kill::ensure_dead(ctx, &process).await {
                 Ok(()) => start(ctx, &process.node).await,
                 Err(error) => {
                     tracing::warn!(node = %process.node, %error, "cannot stop the server")
@@ -221,10 +221,10 @@ async fn describe_exit(ctx: &Context, process: &Process) -> UnexpectedExit {
     let host = ctx.node(node).ok();
     let host_lost = host.and_then(|host| host.taken_down(process));
     let error = match &host_lost {
-        Some(why) => format!("{node}: process {pid} has ended: {why}"),
-        None => match ctx.status(node, STATUS_LIMIT).await {
+        Some(why) => format!("{node}: process {pid} has exited: {why}"),
+        None => match ctx.status(node, STATUS_TIMEOUT).await {
             Err(error) => error.to_string(),
-            Ok(_) => format!("{node}: process {pid} has ended"),
+            Ok(_) => format!("{node}: process {pid} has exited"),
         },
     };
     UnexpectedExit {

@@ -1,7 +1,7 @@
-//! Whom a fault hits: by role, by count or by name.
+//! The targets of faults, given by role, by count or by name.
 //!
-//! A plan names roles, because who leads is known only when the time has come; [`Target::resolve`] turns
-//! a role into nodes with the fault's own random stream.
+//! A plan names roles, because the leader is only known at injection time. [`Target::resolve`] turns a role into nodes,
+//! using the fault's own random stream.
 
 use crate::stream::Stream;
 use crate::{Error, Result, View};
@@ -15,22 +15,22 @@ pub enum Target {
     /// Any one node.
     One,
     Leader,
-    /// Any one node that does not lead.
+    /// Any one node other than the leader.
     Follower,
-    /// As many nodes as can fail while the cluster goes on.
+    /// The largest number of nodes that can fail while a majority remains.
     Minority,
-    /// One more than half.
+    /// The smallest majority.
     Majority,
     All,
     Node(NodeId),
-    /// One helper on those nodes, without their servers: `leader/taskmanager`.
+    /// One helper process on the given nodes, without their servers: `leader/taskmanager`.
     Helper(Box<Target>, String),
     Nodes(Vec<NodeId>),
-    /// Those that the fault before it hit.
+    /// The nodes that the previous fault targeted.
     Same,
-    /// Those that the fault before it did not hit.
+    /// The nodes that the previous fault did not target.
     Others,
-    /// The node on which the state was seen that the fault has waited for.
+    /// The node that satisfied the fault's `when` condition.
     Matched,
 }
 
@@ -64,7 +64,7 @@ impl From<Target> for Written {
 }
 
 impl Target {
-    /// Every target that a look at the cluster resolves.
+    /// The targets that can be resolved from the current state of the cluster.
     pub const ROLES: [Target; 6] = [
         Target::One,
         Target::Leader,
@@ -74,10 +74,10 @@ impl Target {
         Target::All,
     ];
 
-    /// Those that depend on what has happened in the run.
+    /// The targets that depend on earlier events in the run.
     pub(crate) const RELATIVE: [Target; 3] = [Target::Same, Target::Others, Target::Matched];
 
-    /// The nodes that it calls by their names.
+    /// Returns the nodes that this target names explicitly.
     pub(crate) fn named(&self) -> &[NodeId] {
         match self {
             Target::Node(node) => std::slice::from_ref(node),
@@ -86,7 +86,7 @@ impl Target {
         }
     }
 
-    /// Whether a cluster of so many nodes can have it; a node is looked up by its name.
+    /// Returns whether a cluster of this size has such a target. Node names are not checked.
     pub fn exists_among(&self, nodes: usize) -> bool {
         match self {
             Target::Follower => nodes > 1,
@@ -95,7 +95,7 @@ impl Target {
         }
     }
 
-    /// The helper that it names.
+    /// Returns the name of the helper, if this target is one.
     pub fn helper(&self) -> Option<&str> {
         match self {
             Target::Helper(_, name) => Some(name),
@@ -103,7 +103,7 @@ impl Target {
         }
     }
 
-    /// Without that helper.
+    /// Returns the target without its helper.
     pub(crate) fn nodes(&self) -> &Target {
         match self {
             Target::Helper(nodes, _) => nodes,
@@ -111,7 +111,7 @@ impl Target {
         }
     }
 
-    /// Whether it says which node, and not only how many.
+    /// Returns whether the target identifies specific nodes, and not only their number.
     pub(crate) fn is_particular(&self) -> bool {
         !matches!(
             self,
@@ -137,7 +137,7 @@ impl Target {
         name.to_owned()
     }
 
-    /// The nodes, in the cluster's order. A role that nobody has now is an error.
+    /// Resolves the target to nodes, in the cluster's order. Fails if no node currently has the role.
     pub fn resolve(&self, view: &View, stream: &mut Stream) -> Result<Vec<NodeId>> {
         let nodes = view.nodes();
         let leader = || {
@@ -151,7 +151,7 @@ impl Target {
             drawn
         };
         let mut chosen = match self {
-            // Nobody knows who has that role.
+            // The system does not report roles, so any node will do.
             Target::Leader | Target::Follower if !view.tells_leader() => some(1, stream),
             Target::One => some(1, stream),
             Target::Leader => vec![leader()?.clone()],
@@ -160,7 +160,7 @@ impl Target {
                 let followers: Vec<_> = nodes.iter().filter(|node| *node != leader).collect();
                 let one = stream.pick(&followers).copied();
                 vec![one.cloned().ok_or_else(|| {
-                    Error::Failed(format!("{leader} is alone: there is no follower"))
+                    Error::Failed(format!("{leader} is the only node: there is no follower"))
                 })?]
             }
             Target::Minority => some((nodes.len() - 1) / 2, stream),
@@ -173,9 +173,11 @@ impl Target {
                     None => self.named().to_vec(),
                 }
             }
-            // The runner puts nodes in their place, if there are any.
+            // The runner replaces these with nodes, unless there are none.
             Target::Same | Target::Others | Target::Matched => {
-                return Err(Error::Failed(format!("the target `{self}` is no node now")));
+                return Err(Error::Failed(format!(
+                    "the target `{self}` currently matches no node"
+                )));
             }
         };
         chosen.sort_by_key(|node| nodes.iter().position(|other| other == node));
@@ -226,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn roles_become_as_many_nodes_as_they_say() {
+    fn roles_resolve_to_the_right_number_of_nodes() {
         for (target, count) in [
             (Target::One, 1),
             (Target::Leader, 1),
@@ -250,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_nobody_has_is_an_error_that_says_what_is_known() {
+    fn an_unfilled_role_is_an_error_that_describes_the_cluster() {
         let error = |target, n| resolve(target, n, None).unwrap_err().to_string();
         assert_eq!(
             error(Target::Leader, 2),

@@ -1,13 +1,14 @@
-//! Transfer: the leader is told to hand over, to a server that is named or to whom it likes.
+//! The `transfer` fault: asks the leader to transfer leadership, either to a given server or to one of its choice.
 //!
-//! Takes effect when it is ordered, because from then on the leader takes no more writes; so the hand-over
-//! itself is part of the outage that is measured. Proof: another server leads. There is nothing to undo;
-//! healing shows that all follow one leader.
+//! The fault takes effect at the time of the request, because the leader accepts no more writes from then on. The
+//! transfer itself is therefore part of the measured outage.
+//!
+//! Proof: another server is the leader. There is nothing to undo; healing verifies that all servers follow one leader.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_live};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_of,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -15,30 +16,30 @@ use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
 
-/// For the leader to agree, a lost election and another try included.
-const ORDER_LIMIT: Duration = Duration::from_secs(12);
-/// Bounds the wait for another leader, and the one for a cluster that follows it.
-const WAIT_LIMIT: Duration = Duration::from_secs(5);
+/// Maximum time for the leader to accept the request, including a lost election and a retry.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(12);
+/// Maximum time to wait for a new leader, and then for the cluster to follow it.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
-const POLL_PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub static DEFINITION: Definition = Definition {
     name: "transfer",
-    description: "the leader is told to hand over to another server",
+    description: "the leader transfers leadership to another server",
     least_nodes: 2,
     needs: &[Need::Admin],
     rhythm: Rhythm::Rounds(1),
     lasts: Lasts::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::Leader),
-    traits: |_| servers_live(FaultColor::Blue),
+    traits: |_| servers_survive(FaultColor::Blue),
     create: |_| Box::new(Transfer::default()),
 };
 
 #[derive(Default)]
 pub struct Transfer {
-    /// Noted before it is ordered.
-    ordered: bool,
+    /// Set before the transfer is requested.
+    requested: bool,
 }
 
 #[async_trait]
@@ -65,7 +66,7 @@ impl Nemesis for Transfer {
         }
         let to = heir.as_ref().map_or("any", NodeId::as_str);
         Ok(Aim {
-            shape: proof_of([("to", json!(to))]),
+            shape: proof_from([("to", json!(to))]),
             leader: nodes.first().cloned(),
             hit_leader: true,
             nodes,
@@ -76,32 +77,32 @@ impl Nemesis for Transfer {
 
     async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
         let old = &aim.nodes[0];
-        self.ordered = true;
+        self.requested = true;
         let began = tokio::time::Instant::now();
-        // An order that was refused did nothing, so it is no part of the outage.
+        // A refused request has no effect, so it is not part of the outage.
         let at = loop {
             let at = ctx.clock.now();
             match ctx
                 .admin()?
-                .try_transfer(aim.heir.as_ref(), ORDER_LIMIT)
+                .try_transfer(aim.heir.as_ref(), REQUEST_TIMEOUT)
                 .await?
             {
                 None => break at,
-                Some(refusal) if began.elapsed() > ORDER_LIMIT => {
+                Some(refusal) if began.elapsed() > REQUEST_TIMEOUT => {
                     return Err(Error::Failed(refusal));
                 }
                 Some(_) => tokio::time::sleep(REFUSAL_PAUSE).await,
             }
         };
-        let handed_over = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
+        let handed_over = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
             let Some(leader) = view.leader().filter(|leader| *leader != old) else {
                 return Err(Error::NoEffect(format!(
-                    "{WAIT_LIMIT:?} after {old} was told to hand over, no other server leads: {}",
+                    "no other server is the leader {WAIT_TIMEOUT:?} after the transfer from {old}: {}",
                     view.summary()
                 )));
             };
             let waited = (ctx.clock.now() - at) / 1_000_000;
-            Ok(proof_of([
+            Ok(proof_from([
                 ("before", json!(old.as_str())),
                 ("leader", json!(leader.as_str())),
                 ("term", json!(view.status(leader).map(|status| status.term))),
@@ -113,19 +114,22 @@ impl Nemesis for Transfer {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        if !self.ordered {
+        if !self.requested {
             return Ok(Effect::nothing(ctx));
         }
-        let whole = View::until(ctx, WAIT_LIMIT, POLL_PAUSE, |view| {
+        let whole = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
             match view.why_not_whole() {
                 None => Ok(view.leader().map(NodeId::to_string)),
                 Some(why_not_whole) => Err(Error::Failed(format!(
-                    "the cluster is not whole {WAIT_LIMIT:?} after a hand-over: {why_not_whole}"
+                    "the cluster is not healthy {WAIT_TIMEOUT:?} after a leadership transfer: {why_not_whole}"
                 ))),
             }
         });
         let leader = whole.await?;
-        self.ordered = false;
-        Ok(Effect::now(ctx, proof_of([("all_follow", json!(leader))])))
+        self.requested = false;
+        Ok(Effect::now(
+            ctx,
+            proof_from([("all_follow", json!(leader))]),
+        ))
     }
 }

@@ -1,11 +1,11 @@
-//! Upgrade: a server is asked to stop, and started again from the other release.
+//! The `upgrade` fault: stops a server gracefully, and restarts it with the other release.
 //!
-//! A plan takes all servers to the new release one by one, then back, and so on, each time in another order.
+//! A plan upgrades all servers one by one, then downgrades them, and so on, each time in a different order.
 //!
-//! Proof: as of a kill, with the release that each server runs afterwards.
+//! Proof: as for `kill`, plus the release that each server runs afterwards.
 
 use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::schedule::Schedule;
@@ -18,15 +18,15 @@ use testbed::{NodeId, Process, ProcessState, Signal};
 
 pub static DEFINITION: Definition = Definition {
     name: "upgrade",
-    description: "servers change to another release one by one, and back (--upgrade-to)",
+    description: "servers are upgraded to another release one by one, and downgraded again (--upgrade-to)",
     least_nodes: 1,
     needs: &[Need::Release],
     rhythm: Rhythm::Rounds(2),
     lasts: Lasts::AsDrawn,
     overhead_ms: 500,
-    targets: Targets::Own(deal),
-    traits: |_| servers_end(FaultColor::Green),
-    create: |fault| Box::new(Upgrade::new(fault.way().unwrap_or_default())),
+    targets: Targets::Own(create_deck),
+    traits: |_| servers_may_exit(FaultColor::Green),
+    create: |fault| Box::new(Upgrade::new(fault.variant_as().unwrap_or_default())),
 };
 
 named! {
@@ -38,28 +38,28 @@ named! {
     }
 }
 
-/// Passes over all nodes, there and back in turns.
-fn deal(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+/// Returns a source that alternates between upgrading and downgrading all nodes.
+fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let nodes = (1..=schedule.nodes).map(|number| Target::Node(NodeId::numbered(number)));
     let mut order = Deck::new(seed, "upgrade", nodes.collect());
-    let passes = Direction::ALL.map(|way| vec![Variant::from(way); schedule.nodes]);
+    let passes = Direction::ALL.map(|variant| vec![Variant::from(variant); schedule.nodes]);
     let mut directions = passes.concat().into_iter().cycle();
-    deck::by(move |_| (directions.next(), order.draw().unwrap_or(Target::One)))
+    deck::from_fn(move |_| (directions.next(), order.draw().unwrap_or(Target::One)))
 }
 
 impl Plan {
-    /// Whether a server returns to the old release.
+    /// Returns whether any server is downgraded to the old release.
     pub fn downgrades(&self) -> bool {
         self.faults
             .iter()
-            .any(|fault| fault.way() == Some(Direction::ToOld))
+            .any(|fault| fault.variant_as() == Some(Direction::ToOld))
     }
 
-    /// Leaves out all changes of release from the first return to the old one on.
+    /// Removes the first downgrade and all later `upgrade` faults.
     pub fn upgrade_once(&mut self) {
         let mut is_over = false;
         self.faults.retain(|fault| {
-            is_over |= fault.way() == Some(Direction::ToOld);
+            is_over |= fault.variant_as() == Some(Direction::ToOld);
             !is_over || fault.kind != Kind::Upgrade
         });
         (1..)
@@ -70,7 +70,7 @@ impl Plan {
 
 pub struct Upgrade {
     direction: Direction,
-    /// Starts the servers again.
+    /// Restarts the servers.
     restart: Kill,
 }
 
@@ -94,8 +94,8 @@ impl Nemesis for Upgrade {
             .servers()?
             .releases()
             .ok_or_else(|| Error::Refused("there is no other release".into()))?;
-        self.restart.killed = Servers::of(ctx, &aim.nodes)?;
-        // Clients may notice from the signal on.
+        self.restart.killed = Servers::on_nodes(ctx, &aim.nodes)?;
+        // The signal may affect clients immediately.
         let at = ctx.clock.now();
         try_join_all(self.restart.killed.iter().map(|server| stop(ctx, server))).await?;
         for node in &aim.nodes {
@@ -119,7 +119,7 @@ impl Nemesis for Upgrade {
     }
 }
 
-/// As a service manager does it: SIGTERM, and SIGKILL if that takes too long.
+/// Stops a server as a service manager does: with SIGTERM, and with SIGKILL if that takes too long.
 async fn stop(ctx: &Context, server: &Process) -> Result<()> {
     let node = ctx.node(&server.node)?;
     ctx.forget(&server.node);
@@ -129,7 +129,7 @@ async fn stop(ctx: &Context, server: &Process) -> Result<()> {
         .await
     {
         Ok(_) => Ok(()),
-        Err(_) => kill::end(ctx, server).await,
+        Err(_) => kill::ensure_dead(ctx, server).await,
     }
 }
 
@@ -140,7 +140,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn each_pass_takes_all_servers_one_way_and_every_order_comes() {
+    fn each_pass_changes_all_servers_in_one_direction_and_every_order_occurs() {
         let mut plan = Schedule::new(3, Duration::from_secs(600), &[Kind::Upgrade])
             .plan(1)
             .unwrap();
@@ -151,7 +151,7 @@ mod tests {
             assert!(
                 faults
                     .iter()
-                    .all(|fault| fault.way() == Some(Direction::ALL[pass % 2]))
+                    .all(|fault| fault.variant_as() == Some(Direction::ALL[pass % 2]))
             );
             orders.insert(order);
         }

@@ -1,4 +1,4 @@
-//! What is known of the cluster at one moment: every server's own words, asked for all at once.
+//! The state of the cluster at one moment, from concurrent status queries to all servers.
 
 use crate::Context;
 use futures::future::join_all;
@@ -6,8 +6,8 @@ use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
 
-/// One answer; a server that takes longer does not answer.
-const ANSWER_LIMIT: Duration = Duration::from_millis(500);
+/// Timeout of a status query. A slower server counts as not responding.
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub struct View {
@@ -15,79 +15,85 @@ pub struct View {
 }
 
 impl View {
-    /// Asks every server.
+    /// Queries every server.
     pub async fn take(ctx: &Context) -> Self {
         Self::without(ctx, &[]).await
     }
 
-    /// Does not wait for those that are known to be down.
+    /// Queries every server except those that are known to be down.
     pub(crate) async fn without(ctx: &Context, down: &[NodeId]) -> Self {
-        let asked = ctx.env.nodes().iter().map(|node| async {
+        let queries = ctx.env.nodes().iter().map(|node| async {
             if down.contains(node.id()) {
                 return (node.id().clone(), Err("a fault keeps it down".to_owned()));
             }
-            let answer = ctx.status(node.id(), ANSWER_LIMIT).await;
-            (node.id().clone(), answer.map_err(|error| error.to_string()))
+            let response = ctx.status(node.id(), STATUS_TIMEOUT).await;
+            (
+                node.id().clone(),
+                response.map_err(|error| error.to_string()),
+            )
         });
         Self {
-            servers: join_all(asked).await,
+            servers: join_all(queries).await,
         }
     }
 
-    /// Takes views until one shows what is looked for; after the limit, why the last does not.
+    /// Queries the cluster every `interval` until `check` succeeds. Returns its last error after `timeout`.
     pub(crate) async fn until<T: Send>(
         ctx: &Context,
-        limit: Duration,
-        pause: Duration,
-        look: impl Fn(&View) -> crate::Result<T> + Sync,
+        timeout: Duration,
+        interval: Duration,
+        check: impl Fn(&View) -> crate::Result<T> + Sync,
     ) -> crate::Result<T> {
-        crate::until(limit, pause, || async { look(&Self::take(ctx).await) }).await
+        crate::until(timeout, interval, || async {
+            check(&Self::take(ctx).await)
+        })
+        .await
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
         self.servers.iter().map(|(node, _)| node.clone()).collect()
     }
 
-    /// With the servers in this order, by which targets are drawn.
+    /// Reorders the servers. The order determines which targets are drawn.
     pub(crate) fn ordered(mut self, order: &[NodeId]) -> Self {
         self.servers
             .sort_by_key(|(node, _)| order.iter().position(|other| other == node));
         self
     }
 
-    /// Of the servers that have answered.
+    /// Returns the statuses of the servers that responded.
     pub(crate) fn answers(&self) -> impl Iterator<Item = (&NodeId, &ServerStatus)> {
         self.servers
             .iter()
-            .filter_map(|(node, answer)| Some((node, answer.as_ref().ok()?)))
+            .filter_map(|(node, response)| Some((node, response.as_ref().ok()?)))
     }
 
     pub fn status(&self, node: &NodeId) -> Option<&ServerStatus> {
-        let (_, answer) = self.servers.iter().find(|(other, _)| other == node)?;
-        answer.as_ref().ok()
+        let (_, response) = self.servers.iter().find(|(other, _)| other == node)?;
+        response.as_ref().ok()
     }
 
-    /// The server that says it leads, in the highest term of those that say so.
+    /// Returns the server that reports itself as the leader. If several do, the one with the highest term wins.
     pub fn leader(&self) -> Option<&NodeId> {
         let leading = self.answers().filter(|(_, status)| status.role == "leader");
         Some(leading.max_by_key(|(_, status)| status.term)?.0)
     }
 
-    /// What the leader has committed; 0 if that is not known.
+    /// Returns the leader's commit index, or 0 if it is unknown.
     pub(crate) fn committed(&self) -> u64 {
         let leader = self.leader().and_then(|leader| self.status(leader));
         leader.and_then(|status| status.commit).unwrap_or_default()
     }
 
-    /// Whether servers say who leads. Some systems have no leader, or keep it to themselves.
+    /// Returns whether servers report their roles. Some systems have no leader, or do not expose it.
     pub fn tells_leader(&self) -> bool {
         self.answers().next().is_none() || self.answers().any(|(_, status)| !status.role.is_empty())
     }
 
-    /// Why the cluster is not whole; nothing when every server answers and follows the one leader.
+    /// Returns why the cluster is not healthy, or `None` if every server responds and follows the same leader.
     pub fn why_not_whole(&self) -> Option<String> {
-        for (node, answer) in &self.servers {
-            if let Err(error) = answer {
+        for (node, response) in &self.servers {
+            if let Err(error) = response {
                 let first = error.lines().next().unwrap_or_default();
                 return Some(if first.starts_with(node.as_str()) {
                     first.to_owned()
@@ -100,7 +106,7 @@ impl View {
             return None;
         }
         let Some(leader) = self.leader() else {
-            return Some(format!("no server leads: {}", self.summary()));
+            return Some(format!("no server is the leader: {}", self.summary()));
         };
         self.answers()
             .find_map(|(node, status)| match &status.leader {
@@ -110,14 +116,14 @@ impl View {
             })
     }
 
-    /// One line: every server with its role.
+    /// Returns one line that lists every server with its role.
     pub fn summary(&self) -> String {
         let roles: Vec<_> = self
             .servers
             .iter()
-            .map(|(node, answer)| match answer {
+            .map(|(node, response)| match response {
                 Ok(status) => format!("{node} {}", status.role),
-                Err(_) => format!("{node} silent"),
+                Err(_) => format!("{node} unresponsive"),
             })
             .collect();
         roles.join(", ")
@@ -130,12 +136,12 @@ pub(crate) mod tests {
     use crate::{Stream, Target};
 
     impl View {
-        pub(crate) fn of_node(&mut self, number: usize) -> &mut ServerStatus {
+        pub(crate) fn status_mut(&mut self, number: usize) -> &mut ServerStatus {
             self.servers[number - 1].1.as_mut().unwrap()
         }
     }
 
-    /// A cluster of `n` that follows this node.
+    /// Returns the view of a cluster of `n` nodes that follow `leader`.
     pub(crate) fn led_by(n: usize, leader: Option<usize>) -> View {
         let server = |i: usize| {
             let status = ServerStatus {
@@ -158,10 +164,10 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn where_nobody_says_who_leads_anyone_can_be_hit() {
+    fn without_reported_roles_any_node_can_be_the_target() {
         let mut view = led_by(3, None);
-        for (_, answer) in &mut view.servers {
-            *answer = Ok(ServerStatus::default());
+        for (_, response) in &mut view.servers {
+            *response = Ok(ServerStatus::default());
         }
         assert_eq!(view.why_not_whole(), None);
         let hit = Target::Leader.resolve(&view, &mut Stream::derive(1, "hit"));
@@ -169,11 +175,11 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_whole_cluster_has_no_blemish_and_others_say_theirs() {
+    fn an_unhealthy_cluster_reports_the_reason() {
         assert_eq!(led_by(3, Some(2)).why_not_whole(), None);
         assert_eq!(
             led_by(2, None).why_not_whole().unwrap(),
-            "no server leads: n1 follower, n2 follower"
+            "no server is the leader: n1 follower, n2 follower"
         );
         let mut silent = led_by(3, Some(2));
         silent.servers[2].1 = Err("connection refused".into());
@@ -184,7 +190,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn of_two_that_say_they_lead_the_higher_term_does() {
+    fn of_two_leaders_the_one_with_the_higher_term_wins() {
         let mut view = led_by(3, Some(1));
         let newer = view.servers[2].1.as_mut().unwrap();
         (newer.role, newer.term) = ("leader".into(), 4);

@@ -1,4 +1,4 @@
-//! States of a cluster that a fault can wait for, seen in what servers say of themselves and in their logs.
+//! The conditions that a fault can wait for, which are evaluated on the servers' statuses and logs.
 
 use crate::details::outside;
 use crate::snapshots::installed;
@@ -10,25 +10,25 @@ use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
 
-const WITHIN_MS: u64 = 30_000;
-/// A replay waits so long for each state of the run that it repeats.
-const REPLAY_WITHIN_MS: u64 = 2_000;
-/// A follower that lacks fewer entries is merely busy.
+const DEFAULT_TIMEOUT_MS: u64 = 30_000;
+/// Maximum time that a replay waits for each cluster state of the original run.
+const REPLAY_TIMEOUT_MS: u64 = 2_000;
+/// Minimum lag in entries that a replay waits for. A follower with less is merely busy.
 const NOTABLY_BEHIND: u64 = 100;
-/// Of one log at one look.
-const LOG_BYTES: u64 = 1 << 20;
+/// Maximum number of bytes read from one log per poll.
+const MAX_LOG_BYTES: u64 = 1 << 20;
 
-/// All that is given must hold at once.
+/// The condition that triggers a fault. All fields that are set must hold at the same time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
     /// A server has logged this text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<String>,
-    /// A follower has received so much of the leader's checkpoint, and has not installed it yet.
+    /// A follower has received this percentage of the leader's snapshot, and has not installed it yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_percent: Option<u64>,
-    /// A server has so many of the committed entries still to apply.
+    /// A server has at least this many committed entries left to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
     /// An election has begun.
@@ -37,25 +37,25 @@ pub struct When {
     /// The log is committed up to this index.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub committed: Option<u64>,
-    /// How long it is waited for.
+    /// Maximum time to wait for the condition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within_ms: Option<u64>,
-    /// Whether the fault hits all the same after that time, instead of failing.
+    /// Whether the fault is injected anyway after the timeout, instead of failing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
 }
 
-/// On which node a state was seen and what was seen there, or what is missing.
-pub(crate) type Sighting = Result<(NodeId, String), String>;
+/// The node that satisfies a condition with a description of the observation, or else what is missing.
+pub(crate) type Observation = Result<(NodeId, String), String>;
 
 impl When {
-    /// Whether it may be over by the time that the cluster is whole.
+    /// Returns whether the condition may no longer hold once the cluster is healthy.
     pub(crate) fn is_transient(&self) -> bool {
         self.election || self.log.is_some() || self.image_percent.or(self.behind).is_some()
     }
 
     pub(crate) fn within(&self) -> Duration {
-        Duration::from_millis(self.within_ms.unwrap_or(WITHIN_MS))
+        Duration::from_millis(self.within_ms.unwrap_or(DEFAULT_TIMEOUT_MS))
     }
 
     pub(crate) fn why_not(&self) -> Option<String> {
@@ -67,23 +67,24 @@ impl When {
         (self.log.as_deref() == Some(""))
             .then(|| "when.log: the text is empty".to_owned())
             .or(outside("when.image_percent", self.image_percent, 1, 99))
-            .or(self.wrong_timeout())
+            .or(self.validate_timeout())
     }
 
-    pub(crate) fn wrong_timeout(&self) -> Option<String> {
+    pub(crate) fn validate_timeout(&self) -> Option<String> {
         outside("when.within_ms", self.within_ms, 1, 3_600_000)
     }
 
-    /// What a replay waits for to find the cluster as it is now. `disturbed`: other faults are in force.
+    /// Returns the condition under which a replay finds the cluster in its current state. `disturbed` is whether other
+    /// faults are active.
     pub(crate) fn like(view: &View, disturbed: bool) -> Option<Self> {
-        let mut watch = Watch::default();
+        let mut watch = ConditionWatcher::default();
         watch.note(view);
-        let behind = watch.most_behind().map(|(entries, _)| entries);
+        let behind = watch.max_lag().map(|(entries, _)| entries);
         let when = Self {
             committed: watch.committed().map(|(index, _)| index),
             election: disturbed && view.leader().is_none() && watch.election(view).is_ok(),
             behind: behind.filter(|entries| disturbed && *entries >= NOTABLY_BEHIND),
-            within_ms: Some(REPLAY_WITHIN_MS),
+            within_ms: Some(REPLAY_TIMEOUT_MS),
             optional: true,
             ..Self::default()
         };
@@ -91,22 +92,22 @@ impl When {
     }
 }
 
-/// Remembers what it takes to tell a state from one look to the next.
+/// Evaluates a condition, and keeps the state that this needs between polls.
 #[derive(Default)]
-pub(crate) struct Watch {
-    /// The last words of each server: one that is down falls behind, too.
+pub(crate) struct ConditionWatcher {
+    /// The last status of each server. It is kept because a server that is down also falls behind.
     known: BTreeMap<NodeId, ServerStatus>,
-    /// The highest at the first look.
+    /// The highest term at the first poll.
     term: Option<u64>,
-    /// Bytes of images that each had received before the one that it gets now.
+    /// Snapshot bytes that each server had received before its current transfer.
     received: BTreeMap<NodeId, u64>,
-    /// Up to where each log was searched.
+    /// The offset up to which each log has been searched.
     logs: Vec<(NodeId, PathBuf, u64)>,
     logged: Option<(NodeId, String)>,
 }
 
-impl Watch {
-    /// Lines that are in the logs by now don't count.
+impl ConditionWatcher {
+    /// Starts watching. Lines that are already in the logs are ignored.
     pub async fn begin(ctx: &Context, when: &When, before: &View) -> Self {
         let mut watch = Self::default();
         watch.note(before);
@@ -121,48 +122,53 @@ impl Watch {
         watch
     }
 
-    pub async fn look(&mut self, ctx: &Context, when: &When, view: &View) -> Sighting {
+    pub async fn poll(&mut self, ctx: &Context, when: &When, view: &View) -> Observation {
         if let (Some(text), None) = (&when.log, &self.logged) {
             self.logged = self.search(ctx, text).await;
         }
-        self.judge(when, view)
+        self.evaluate(when, view)
     }
 
-    fn judge(&mut self, when: &When, view: &View) -> Sighting {
+    fn evaluate(&mut self, when: &When, view: &View) -> Observation {
         self.note(view);
         self.term = self
             .term
             .or(view.answers().map(|(_, status)| status.term).max());
-        let at_least = |least: u64, found: Option<(u64, &NodeId)>, what: &str| match found {
-            Some((count, node)) if count >= least => {
+        let at_least = |threshold: u64, found: Option<(u64, &NodeId)>, what: &str| match found {
+            Some((count, node)) if count >= threshold => {
                 Ok((node.clone(), format!("{node} has {count} {what}")))
             }
-            Some((count, node)) => Err(format!("{node} has {count} {what}, not {least}")),
-            None => Err(format!("no server tells of {what}")),
+            Some((count, node)) => Err(format!("{node} has {count} {what}, not {threshold}")),
+            None => Err(format!("no server reports {what}")),
         };
-        let sightings = [
+        let observations = [
             when.log.as_ref().map(|text| {
                 self.logged
                     .clone()
                     .ok_or_else(|| format!("no server has logged `{text}`"))
             }),
-            when.image_percent
-                .map(|least| at_least(least, self.image(view), "percent of an image")),
+            when.image_percent.map(|threshold| {
+                at_least(
+                    threshold,
+                    self.snapshot_percent(view),
+                    "percent of a snapshot",
+                )
+            }),
             when.behind
-                .map(|least| at_least(least, self.most_behind(), "entries to catch up on")),
+                .map(|threshold| at_least(threshold, self.max_lag(), "entries to catch up on")),
             when.election.then(|| self.election(view)),
             when.committed
-                .map(|least| at_least(least, self.committed(), "committed entries")),
+                .map(|threshold| at_least(threshold, self.committed(), "committed entries")),
         ];
-        let both = |first: Sighting, second: Sighting| {
+        let both = |first: Observation, second: Observation| {
             let (node, seen) = first?;
             Ok((node, format!("{seen}; {}", second?.1)))
         };
-        sightings
+        observations
             .into_iter()
             .flatten()
             .reduce(both)
-            .unwrap_or_else(|| Err("no state is named".into()))
+            .unwrap_or_else(|| Err("no condition is given".into()))
     }
 
     fn note(&mut self, view: &View) {
@@ -170,7 +176,7 @@ impl Watch {
             let bytes = now.snapshot_bytes_received;
             let earlier = match self.known.insert(node.clone(), now.clone()) {
                 Some(was) if installed(&was) != installed(now) => bytes,
-                // It was started anew, and counts from there.
+                // The server has restarted, which reset its counter.
                 Some(was) if bytes < was.snapshot_bytes_received => 0,
                 Some(_) => continue,
                 None => bytes,
@@ -186,7 +192,7 @@ impl Watch {
             .max()
     }
 
-    fn most_behind(&self) -> Option<(u64, &NodeId)> {
+    fn max_lag(&self) -> Option<(u64, &NodeId)> {
         let (commit, _) = self.committed()?;
         self.known
             .iter()
@@ -199,7 +205,7 @@ impl Watch {
             .max()
     }
 
-    fn image<'v>(&self, view: &'v View) -> Option<(u64, &'v NodeId)> {
+    fn snapshot_percent<'v>(&self, view: &'v View) -> Option<(u64, &'v NodeId)> {
         let whole = view.status(view.leader()?)?.checkpoint_chain_bytes;
         let parts = view.answers().filter_map(|(node, status)| {
             let bytes = status
@@ -210,8 +216,8 @@ impl Watch {
         parts.max()
     }
 
-    /// A quick election is over between two looks, and is known by its term.
-    fn election(&self, view: &View) -> Sighting {
+    /// Looks for an election. One that completes between two polls is detected by its term.
+    fn election(&self, view: &View) -> Observation {
         let signs = view.answers().filter_map(|(node, status)| {
             let is_new = self.term.is_some_and(|term| status.term > term);
             let (rank, sign) = match status.role.as_str() {
@@ -236,7 +242,7 @@ impl Watch {
             let Ok(new) = ctx
                 .node(node)
                 .ok()?
-                .read(log, Some(*searched), LOG_BYTES)
+                .read(log, Some(*searched), MAX_LOG_BYTES)
                 .await
             else {
                 continue;
@@ -250,7 +256,7 @@ impl Watch {
                     format!("{node} has logged: {}", text::shown::short(line, 200)),
                 ));
             }
-            // The text may be half written.
+            // Search the tail again, because the text may be only partly written.
             *searched += new.len().saturating_sub(text.len()) as u64;
         }
         None
@@ -263,23 +269,23 @@ mod tests {
     use crate::view::tests::led_by;
 
     #[test]
-    fn only_the_image_that_is_under_way_counts() {
+    fn only_the_snapshot_in_transfer_counts() {
         let when = When {
             image_percent: Some(50),
             ..When::default()
         };
-        let (mut watch, mut view) = (Watch::default(), led_by(3, Some(1)));
-        view.of_node(1).checkpoint_chain_bytes = 1_000;
-        for (images, bytes, holds) in [
+        let (mut watch, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
+        view.status_mut(1).checkpoint_chain_bytes = 1_000;
+        for (installed_count, bytes, holds) in [
             (1, 900, false),
             (1, 1_399, false),
             (1, 1_400, true),
             (2, 1_900, false),
             (2, 600, true),
         ] {
-            view.of_node(3).snapshots_installed_total = Some(images);
-            view.of_node(3).snapshot_bytes_received = bytes;
-            assert_eq!(watch.judge(&when, &view).is_ok(), holds, "{bytes}");
+            view.status_mut(3).snapshots_installed_total = Some(installed_count);
+            view.status_mut(3).snapshot_bytes_received = bytes;
+            assert_eq!(watch.evaluate(&when, &view).is_ok(), holds, "{bytes}");
         }
     }
 
@@ -290,16 +296,21 @@ mod tests {
             committed: Some(11),
             ..When::default()
         };
-        let (mut watch, mut view) = (Watch::default(), led_by(3, Some(1)));
+        let (mut watch, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
         assert!(
             watch
-                .judge(&when, &view)
+                .evaluate(&when, &view)
                 .unwrap_err()
                 .starts_with("no election")
         );
-        view.of_node(2).role = "candidate".into();
-        assert!(watch.judge(&when, &view).unwrap_err().ends_with("not 11"));
-        view.of_node(1).commit = Some(11);
-        assert_eq!(watch.judge(&when, &view).unwrap().0.as_str(), "n2");
+        view.status_mut(2).role = "candidate".into();
+        assert!(
+            watch
+                .evaluate(&when, &view)
+                .unwrap_err()
+                .ends_with("not 11")
+        );
+        view.status_mut(1).commit = Some(11);
+        assert_eq!(watch.evaluate(&when, &view).unwrap().0.as_str(), "n2");
     }
 }

@@ -1,14 +1,15 @@
-//! Wipe: one server crashes and loses its disk. It returns as the store prescribes: by a restart without data, or by being
-//! removed from the cluster and added again.
+//! The `wipe` fault: one server crashes and loses its disk. It returns as the store prescribes: by a restart without
+//! data, or by being removed from the cluster and added again.
 //!
-//! A server that has led stays away until another one leads. Otherwise it could come back as an empty leader, and have the others
-//! copy that.
+//! A former leader stays down until another server is the leader. Otherwise it could return as an empty leader, and the
+//! others would copy its empty state.
 //!
-//! Proof: its process is gone and its data directory is empty; afterwards it has caught up, and is a member if it was removed.
+//! Proof: the process has exited and its data directory is empty. After healing, the server has caught up, and is a
+//! member again if it was removed.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_end};
+use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::Kill;
-use crate::rejoin::{self, Absent};
+use crate::rejoin::{self, AbsentServer};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     catch_up, servers,
@@ -34,7 +35,7 @@ pub static DEFINITION: Definition = Definition {
     traits: |_| FaultTraits {
         keeps_away: true,
         removes_data: true,
-        ..servers_end(FaultColor::Ink)
+        ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(Wipe::default()),
 };
@@ -42,8 +43,8 @@ pub static DEFINITION: Definition = Definition {
 #[derive(Default)]
 struct Wipe {
     kill: Kill,
-    absent: Option<Absent>,
-    /// Whether the others have been seen to have a leader without it.
+    absent: Option<AbsentServer>,
+    /// Whether the other servers are known to have a leader among themselves.
     has_failed_over: bool,
 }
 
@@ -73,7 +74,7 @@ impl Nemesis for Wipe {
         let is_whole = |view: &View| {
             view.why_not_whole().map_or(Ok(()), |why| {
                 Err(Error::NoEffect(format!(
-                    "the cluster is degraded already: {why}"
+                    "the cluster is already degraded: {why}"
                 )))
             })
         };
@@ -87,11 +88,11 @@ impl Nemesis for Wipe {
         let mut effect = self.kill.inject(ctx, aim).await?;
         let absent = self
             .absent
-            .insert(Absent::new(id.clone(), &ServerStatus::default()));
+            .insert(AbsentServer::new(id.clone(), &ServerStatus::default()));
         let bytes = absent.wipe(ctx).await?;
         crate::disks::check_empty(ctx, id).await?;
-        effect.reword(id.as_str(), |gone| {
-            format!("{gone}, and so are its {bytes} bytes of data")
+        effect.update_text(id.as_str(), |gone| {
+            format!("{gone}; {bytes} bytes of data were deleted")
         });
         Ok(effect)
     }
@@ -130,7 +131,7 @@ impl Nemesis for Wipe {
 
 /// Waits until the other servers agree on a leader among them, if the store has leaders.
 async fn await_other_leader(ctx: &Context, gone: &NodeId) -> Result<()> {
-    let look = || async {
+    let query = || async {
         let view = View::without(ctx, std::slice::from_ref(gone)).await;
         let leader = view.leader().map(NodeId::as_str);
         let agree = leader.is_some()
@@ -148,7 +149,7 @@ async fn await_other_leader(ctx: &Context, gone: &NodeId) -> Result<()> {
     crate::until(
         catch_up::timeout(ctx, FAILOVER_TIMEOUT),
         POLL_INTERVAL,
-        look,
+        query,
     )
     .await
 }

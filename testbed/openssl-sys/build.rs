@@ -1,10 +1,10 @@
-//! Tells libssh2 where the headers of AWS-LC are.
+//! Passes the include directory of AWS-LC on to libssh2.
 
 fn main() {
-    let said = std::env::vars().find_map(|(name, folder)| {
-        let is_it = name.starts_with("DEP_AWS_LC_") && name.ends_with("_INCLUDE");
-        is_it.then_some(folder)
+    let found = std::env::vars().find_map(|(name, dir)| {
+        let is_include_dir = name.starts_with("DEP_AWS_LC_") && name.ends_with("_INCLUDE");
+        is_include_dir.then_some(dir)
     });
-    let folder = said.expect("aws-lc-sys tells its dependants where its headers are");
-    println!("cargo::metadata=include={folder}");
+    let dir = found.expect("aws-lc-sys exports its include directory");
+    println!("cargo::metadata=include={dir}");
 }

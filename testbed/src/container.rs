@@ -1,8 +1,10 @@
-//! Programs in a root folder of their own, such as that of a container image, without an engine and without root.
+//! Runs programs with their own root directory, such as a container image, without a container engine or root
+//! privileges.
 //!
-//! `shakedown` and its agent both have the command [`COMMAND`], which enters a container and then *becomes* the program: it
-//! is signalled and measured like any other. The first program makes the namespaces, later ones join it, and the mounts end
-//! with the last. Network and process numbers are those of the node. This is no sandbox.
+//! `shakedown` and its agent both have the subcommand [`COMMAND`], which enters a container and then *execs* the
+//! program, so that it can be signalled and measured like any other process. The first program creates the namespaces,
+//! later ones join them, and the mounts disappear when the last one exits. The network and pid namespaces are the
+//! node's. This is not a sandbox.
 
 use crate::process::{self, stat};
 use crate::tree::{self, Tree, at, resolve};
@@ -21,29 +23,29 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Followed by a [`Container`] in JSON, `--`, the program and its arguments.
+/// The subcommand's name. Its arguments are a [`Container`] in JSON, `--`, the program and the program's arguments.
 pub const COMMAND: &str = "in-container";
 
-/// Below a container's folder: what it has changed of its root.
+/// Subdirectory of a container's directory that holds the changes to its root.
 pub const STATE: &str = "container";
-/// Below that: the whole root, where there can be no overlay.
+/// Subdirectory of [`STATE`] that holds a full copy of the root where overlayfs is unavailable.
 const COPY: &str = "copy";
 const NONE: Option<&str> = None;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Container {
-    /// Never changed.
+    /// The image's root directory, which is never modified.
     pub root: PathBuf,
-    /// Programs with the same folder share one container.
+    /// The container's directory. Programs with the same directory share one container.
     pub folder: PathBuf,
-    /// User and group. All files appear to be theirs, and there are no others.
+    /// User and group id. They appear to own all files, and no other ids are mapped.
     pub user: (u32, u32),
     pub hostname: String,
     pub hosts: Vec<(IpAddr, String)>,
-    /// Files and folders that have the same path inside.
+    /// Host files and directories that are mounted at the same path inside.
     pub visible: Vec<PathBuf>,
     pub mounts: Vec<Mount>,
-    /// Later ones replace earlier ones.
+    /// Environment variables. Later entries override earlier ones.
     pub variables: Vec<(String, String)>,
     pub workdir: PathBuf,
 }
@@ -51,17 +53,17 @@ pub struct Container {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Mount {
     pub inside: PathBuf,
-    /// If it is not there, it begins as a copy of `original`, or else of what the root has in that place.
+    /// Path on the host. If missing, it is created as a copy of `original`, or else of the image's content at `inside`.
     pub outside: PathBuf,
     pub original: Option<PathBuf>,
 }
 
-/// The path by which other processes of this machine start this program, even if it is built anew meanwhile.
+/// Returns a path by which other processes can start this executable, even if it is rebuilt in the meantime.
 pub fn own_program() -> PathBuf {
     format!("/proc/{}/exe", std::process::id()).into()
 }
 
-/// Does [`COMMAND`], in a process without threads. Returns only if it fails, with the exit code.
+/// Executes [`COMMAND`]. The process must be single-threaded. Returns only on failure, with the exit code.
 pub fn run(container: &str, command: &[String]) -> u8 {
     let container = serde_json::from_str::<Container>(container).map_err(io::Error::from);
     let Err(error) = container.and_then(|container| container.exec(command));
@@ -69,22 +71,24 @@ pub fn run(container: &str, command: &[String]) -> u8 {
     127
 }
 
-/// Removes what the container of this folder needs only while it runs: the kernel's own files, or the copy of its root.
+/// Removes what the container in this directory needs only while it runs: the overlay's work directory, or the copy of
+/// its root.
 pub fn clean_up(folder: &Path) -> io::Result<()> {
     tree::remove(&folder.join(STATE).join("work"))?;
     tree::remove(&folder.join(STATE).join(COPY))
 }
 
 impl Container {
-    /// The command that runs these words in it; without words it only makes it. `runner` has [`COMMAND`].
-    pub fn command(&self, runner: &Path, words: Vec<String>) -> io::Result<Vec<String>> {
+    /// Returns the command line that runs `args` in the container, or only creates it if `args` is empty. `runner` is a
+    /// program that implements [`COMMAND`].
+    pub fn command(&self, runner: &Path, program_args: Vec<String>) -> io::Result<Vec<String>> {
         let own = [
             runner.display().to_string(),
             COMMAND.into(),
             serde_json::to_string(self)?,
             "--".into(),
         ];
-        Ok(own.into_iter().chain(words).collect())
+        Ok(own.into_iter().chain(program_args).collect())
     }
 
     fn exec(&self, command: &[String]) -> io::Result<Infallible> {
@@ -93,7 +97,7 @@ impl Container {
             std::process::exit(0)
         };
         fs::create_dir_all(&self.workdir).map_err(at(&self.workdir))?;
-        // By these, what it leaves behind is found.
+        // These variables identify orphaned processes for cleanup.
         let marks = std::env::vars_os()
             .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SHAKEDOWN_"));
         let error = Command::new(program)
@@ -120,9 +124,9 @@ impl Container {
         let mut list = File::options().create(true).append(true).open(&path)?;
         list.lock()?;
         let boot = process::boot();
-        let (then, mut inside): (String, Vec<Process>) =
+        let (recorded_boot, mut inside): (String, Vec<Process>) =
             serde_json::from_slice(&fs::read(&path)?).unwrap_or_default();
-        inside.retain(|other| then == boot && stat::state(other) != ProcessState::Gone);
+        inside.retain(|other| recorded_boot == boot && stat::state(other) != ProcessState::Gone);
         match inside.iter().find_map(|other| namespaces_of(other).ok()) {
             Some(namespaces) => {
                 for namespace in namespaces {
@@ -154,9 +158,10 @@ impl Container {
             let inside = resolve(&root, &mount.inside)?;
             let original = mount.original.as_ref().unwrap_or(&inside);
             if !mount.outside.exists() {
-                match original.exists() {
-                    true => copy_once(original, &mount.outside)?,
-                    false => fs::create_dir_all(&mount.outside)?,
+                if original.exists() {
+                    copy_once(original, &mount.outside)?
+                } else {
+                    fs::create_dir_all(&mount.outside)?
                 }
                 Tree::of(&mount.outside)?.sync()?;
             }
@@ -177,7 +182,7 @@ impl Container {
         std::env::set_current_dir(&root)?;
         pivot_root(".", ".")
             .and_then(|()| umount2(".", MntFlags::MNT_DETACH))
-            .map_err(failed("change the root folder"))
+            .map_err(failed("change the root directory"))
     }
 
     fn unshare(&self) -> io::Result<()> {
@@ -193,11 +198,12 @@ impl Container {
             fs::write("/proc/self/gid_map", format!("{} {gid} 1", self.user.1))
         };
         as_user().map_err(failed(
-            "an image needs user namespaces (`shakedown doctor` says how to get them)",
+            "an image needs user namespaces (`shakedown doctor` explains how to enable them)",
         ))
     }
 
-    /// With its changes in the current folder. No path stands in the options, where commas and colons mean something.
+    /// Mounts an overlay that keeps its changes in the current directory. The options contain no user paths, because
+    /// commas and colons are separators there.
     fn overlay(&self, on: &Path) -> io::Result<()> {
         fs::create_dir_all("changes")?;
         fs::create_dir_all("work")?;
@@ -213,12 +219,12 @@ impl Container {
             MsFlags::empty(),
             Some(options.as_str()),
         );
-        // The kernel makes it so that not even its owner can remove the run.
+        // The kernel creates this directory without permissions, which would keep even its owner from removing the run.
         fs::set_permissions("work/work", Permissions::from_mode(0o700))?;
         Ok(mounted?)
     }
 
-    /// Adds what images leave to an engine.
+    /// Creates the files that images expect the container engine to provide.
     fn complete(&self, root: &Path) -> io::Result<()> {
         let inside = |path: &str| resolve(root, Path::new(path));
         fs::create_dir_all(inside("etc")?)?;
@@ -254,7 +260,7 @@ impl Container {
     }
 }
 
-/// Those that are not ours, in the order in which they can be entered.
+/// Opens the namespaces of `other` that differ from this process's, in the order in which they can be entered.
 fn namespaces_of(other: &Process) -> io::Result<Vec<File>> {
     let mut namespaces = Vec::new();
     for kind in ["user", "uts", "mnt"] {
@@ -300,12 +306,10 @@ fn copy_once(from: &Path, to: &Path) -> io::Result<()> {
     tree::remove(&part)?;
     let mut copy = Command::new("cp");
     copy.args(["-RH", "--preserve=timestamps,links", "--reflink=auto", "--"]);
-    match copy.arg(from).arg(&part).status()?.success() {
-        true => fs::rename(part, to),
-        false => Err(io::Error::other(format!(
-            "{} was not copied",
-            from.display()
-        ))),
+    if copy.arg(from).arg(&part).status()?.success() {
+        fs::rename(part, to)
+    } else {
+        Err(io::Error::other(format!("cannot copy {}", from.display())))
     }
 }
 

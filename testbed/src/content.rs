@@ -1,4 +1,4 @@
-//! Programs told by what is in them: tens of megabytes that many nodes share.
+//! Identifies programs by a hash of their content. Hashes are cached, because many nodes share one large executable.
 
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
@@ -10,27 +10,27 @@ use std::time::SystemTime;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
-    /// In hexadecimal digits.
+    /// The hash in hexadecimal.
     pub sha256: String,
     pub bytes: u64,
 }
 
-/// What a file was when it was read: one that is built anew in the middle of a sweep is another program.
-type Seen = (PathBuf, u64, Option<SystemTime>);
+/// A file's path, length and modification time, so that a program rebuilt during a sweep is hashed again.
+type FileVersion = (PathBuf, u64, Option<SystemTime>);
 
-static KNOWN: LazyLock<Mutex<HashMap<Seen, Content>>> = LazyLock::new(Mutex::default);
+static CACHE: LazyLock<Mutex<HashMap<FileVersion, Content>>> = LazyLock::new(Mutex::default);
 
-/// Of the file at this path. One that has not changed is read once.
+/// Returns the hash and size of a file. An unchanged file is read only once.
 pub fn of(path: &Path) -> io::Result<Content> {
     let metadata = std::fs::metadata(path)?;
-    let seen = (path.to_owned(), metadata.len(), metadata.modified().ok());
-    // Held while it is read: whoever asks meanwhile wants the same.
-    let mut known = crate::process::lock(&KNOWN);
-    if let Some(content) = known.get(&seen) {
+    let version = (path.to_owned(), metadata.len(), metadata.modified().ok());
+    // Hold the lock while reading, because concurrent callers usually want the same file.
+    let mut cache = crate::process::lock(&CACHE);
+    if let Some(content) = cache.get(&version) {
         return Ok(content.clone());
     }
     let content = read(path)?;
-    known.insert(seen, content.clone());
+    cache.insert(version, content.clone());
     Ok(content)
 }
 
@@ -42,12 +42,12 @@ fn read(path: &Path) -> io::Result<Content> {
     Ok(Content { sha256, bytes })
 }
 
-/// In hexadecimal digits.
+/// Returns the SHA-256 hash of `bytes` in hexadecimal.
 pub fn sha256(bytes: &[u8]) -> String {
     Hashed((), Sha256::new_with_prefix(bytes)).sha256()
 }
 
-/// A reader or a writer that hashes what passes.
+/// A reader or writer that hashes the bytes that pass through it.
 pub struct Hashed<T>(T, Sha256);
 
 impl<T> Hashed<T> {

@@ -1,4 +1,4 @@
-//! Disks of nodes on which things can go wrong: [`faultfs`] over a node's data.
+//! Fault-injecting disks: [`faultfs`] mounted over a node's data directory.
 
 use crate::{Environment, Error, Result};
 use std::collections::BTreeMap;
@@ -11,33 +11,34 @@ pub use faultfs::{
     Activity, Filesystem, Flip, Freeze, ParsePointError, Point, PointAction, Tear, Trouble,
 };
 
-/// Why nodes have no such disks.
-pub const NO_DISKS: &str = "nodes there have no disks on which things can go wrong; those of netns, ssh and vagrant can have them";
+/// The error message for an environment without fault-injecting disks.
+pub const NO_DISKS: &str =
+    "the nodes have no fault-injecting disks; use --env netns, ssh or vagrant";
 
-/// The disk of one node. Its orders wait for files, so they are for threads that serve nobody else.
+/// The fault-injecting disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
-    /// From now on until the next call.
+    /// Sets the disk fault, which lasts until the next call.
     fn set_trouble(&self, trouble: Trouble);
-    /// How many requests of programs have met the trouble since it was set.
+    /// Returns the number of requests that the current fault has affected.
     fn met(&self) -> u64;
-    /// Writes a file that nobody sees, and syncs it: how long that took.
+    /// Writes and syncs an unlinked file, and returns how long that took.
     fn probe(&self) -> io::Result<Duration>;
-    /// Takes what was not synced, in bytes. The node's programs must have ended.
+    /// Discards all unsynced data and returns the number of bytes lost. The node's programs must have exited.
     fn lose_power(&self) -> Result<u64>;
-    /// Takes a part of it: the bytes that were lost, and those that survived.
+    /// Discards part of the unsynced data. Returns the numbers of lost and surviving bytes.
     fn tear(&self, tear: Tear) -> Result<(u64, u64)>;
-    /// Turns over one bit in each of so many places that hold data. The node's programs must have ended.
-    fn corrupt(&self, seed: u64, places: usize) -> Result<Vec<Flip>> {
-        self.corrupt_among(seed, places, &|_| true)
+    /// Flips one bit at each of `count` offsets that hold data. The node's programs must have exited.
+    fn corrupt(&self, seed: u64, count: usize) -> Result<Vec<Flip>> {
+        self.corrupt_among(seed, count, &|_| true)
     }
-    /// The same in some files only, which are chosen by their paths below the disk's folder.
+    /// Like [`Disk::corrupt`], but only in the files whose paths, relative to the disk's root, satisfy `among`.
     fn corrupt_among(
         &self,
         seed: u64,
-        places: usize,
+        count: usize,
         among: &dyn Fn(&Path) -> bool,
     ) -> Result<Vec<Flip>>;
-    /// Turns them back where the data is still the same.
+    /// Reverts the flips, except where the data has been overwritten.
     fn repair(&self, flips: &[Flip]) -> Result<()>;
     /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
     fn finish_setup(&self) -> Result<()> {
@@ -81,7 +82,9 @@ pub trait Disk: Send + Sync {
     }
     /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
     fn set_filesystem(&self, _filesystem: Filesystem, _seed: u64) -> Result<()> {
-        Err(Error::Unsupported("this disk cannot lose names".into()))
+        Err(Error::Unsupported(
+            "this disk cannot undo name operations".into(),
+        ))
     }
     /// Makes all name operations so far durable.
     fn write_back_names(&self) -> Result<()> {
@@ -93,12 +96,12 @@ pub trait Disk: Send + Sync {
     }
 }
 
-/// Why this machine can't have any; nothing if it can.
+/// Returns why this machine cannot have fault-injecting disks, or `None` if it can.
 pub fn unavailable() -> Option<String> {
     faultfs::unavailable()
 }
 
-/// Calls [`Disk::finish_setup`] on every faulty disk of an environment. To be called once the cluster is ready.
+/// Calls [`Disk::finish_setup`] on every fault-injecting disk of an environment. Call it once the cluster is ready.
 pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
     let disks = disks(environment);
     tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
@@ -106,7 +109,7 @@ pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
         .map_err(|error| Error::Failed(format!("write back the disks: {error}")))?
 }
 
-/// Calls [`Disk::set_filesystem`] on every faulty disk of an environment, each with a seed of its own.
+/// Calls [`Disk::set_filesystem`] on every fault-injecting disk of an environment, each with its own seed.
 pub async fn set_filesystem(
     environment: &dyn Environment,
     filesystem: Filesystem,
@@ -121,13 +124,13 @@ pub async fn set_filesystem(
 }
 
 fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
-    let of_nodes = environment.nodes().iter().filter_map(|node| node.disk());
-    of_nodes.chain(environment.shared_disk()).collect()
+    let node_disks = environment.nodes().iter().filter_map(|node| node.disk());
+    node_disks.chain(environment.shared_disk()).collect()
 }
 
-/// Only in a mount namespace that ends with this process.
-pub(crate) fn mount(folder: &Path) -> Result<Arc<dyn Disk>> {
-    Ok(Arc::new(faultfs::Disk::mount(folder)?))
+/// Mounts a disk over a directory. Call it only in a mount namespace that is destroyed with this process.
+pub(crate) fn mount(dir: &Path) -> Result<Arc<dyn Disk>> {
+    Ok(Arc::new(faultfs::Disk::mount(dir)?))
 }
 
 impl From<faultfs::Error> for Error {
@@ -168,10 +171,10 @@ impl Disk for faultfs::Disk {
     fn corrupt_among(
         &self,
         seed: u64,
-        places: usize,
+        count: usize,
         among: &dyn Fn(&Path) -> bool,
     ) -> Result<Vec<Flip>> {
-        Ok(self.corrupt_among(seed, places, among)?)
+        Ok(self.corrupt_among(seed, count, among)?)
     }
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {

@@ -1,5 +1,5 @@
-//! Every kind of environment, with what is known of it before it is made. Lists, refusals and choices are made from
-//! this table.
+//! The table of all kinds of environment and their static properties. Listings, capability checks and the choice of an
+//! environment are derived from it.
 
 use crate::doctor::Ability;
 use crate::{Environment, Error, Result, loopback, netns};
@@ -8,46 +8,45 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// The environment that was asked for.
+/// The requested environment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wanted {
-    /// The first of this machine's that works here.
+    /// The first local environment that works on this machine.
     #[default]
     Auto,
     Netns,
     Loopback,
-    /// Machines of an inventory.
+    /// The machines in an inventory file.
     Ssh,
     /// The virtual machines of a Vagrantfile.
     Vagrant,
 }
 
-/// Why links carry everything at once.
-pub const NO_SHAPES: &str = "links there can only be cut; those of netns can be slowed, and of ssh and vagrant where `tc` has netem";
+/// The error message for an environment whose links cannot be degraded.
+pub const NO_SHAPES: &str = "this environment can only block links; use --env netns, or ssh or vagrant on hosts where `tc` has netem";
 
-/// Why no node has a clock of its own.
-pub const NO_CLOCKS: &str =
-    "nodes there share this machine's clock; those of netns, ssh and vagrant can have their own";
+/// The error message for an environment whose nodes have no clocks of their own.
+pub const NO_CLOCKS: &str = "the nodes share this machine's clock; use --env netns, ssh or vagrant";
 
 /// A kind of environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
     pub wanted: Wanted,
-    /// As in `--env NAME`.
+    /// The name in `--env NAME`.
     pub name: &'static str,
     pub help: &'static str,
-    /// Its nodes are other machines than the one of the controller.
+    /// Whether the nodes run on machines other than the controller's.
     pub elsewhere: bool,
-    /// What this machine must be able to do for it.
+    /// The capabilities that this machine must have.
     pub needs: &'static [Ability],
-    /// Its links can be slowed and made lossy, not only cut.
+    /// Whether links can be delayed and made lossy, in addition to being blocked.
     pub shapes: bool,
-    /// Its nodes can have disks on which things go wrong.
+    /// Whether nodes can have fault-injecting disks.
     pub disks: bool,
 }
 
-/// Those of this machine, the best first; then those elsewhere.
+/// All environments: the local ones in order of preference, then the remote ones.
 pub const ALL: [Description; 4] = [
     Description {
         wanted: Wanted::Netns,
@@ -75,7 +74,7 @@ pub const ALL: [Description; 4] = [
     Description {
         wanted: Wanted::Ssh,
         name: "ssh",
-        help: "machines of an inventory",
+        help: "remote machines listed in an inventory",
         elsewhere: true,
         needs: &[],
         shapes: true,
@@ -92,14 +91,14 @@ pub const ALL: [Description; 4] = [
     },
 ];
 
-/// Makes the environment of this machine that has this name, with nodes `n1`, `n2`, ... and their folders in `dir`. For
-/// `netns` the program must have called [`netns::enter`] first.
+/// Creates the local environment with this name, with nodes `n1`, `n2`, ... whose directories are in `dir`. For
+/// `netns`, the program must have called [`netns::enter`] first.
 pub async fn open(name: &str, nodes: usize, dir: &Path) -> Result<Arc<dyn Environment>> {
     match by_name(name).map(|known| known.wanted) {
         Some(Wanted::Netns) => Ok(netns::Netns::new(nodes, dir).await?),
         Some(Wanted::Loopback) => Ok(loopback::Loopback::new(nodes, dir).await?),
         _ => Err(Error::Unsupported(format!(
-            "no environment {name} on this machine: there are netns, loopback"
+            "unknown local environment {name} (known: netns, loopback)"
         ))),
     }
 }
@@ -108,18 +107,18 @@ pub fn by_name(name: &str) -> Option<&'static Description> {
     ALL.iter().find(|known| known.name == name)
 }
 
-/// All names that `--env` takes, for messages.
+/// Returns all names that `--env` accepts, for error messages.
 pub fn names() -> String {
     format!("auto, {}", ALL.map(|known| known.name).join(", "))
 }
 
 impl Wanted {
-    /// None: it is still to be chosen.
+    /// Returns the environment's description, or `None` for [`Wanted::Auto`].
     pub fn description(self) -> Option<&'static Description> {
         ALL.iter().find(|known| known.wanted == self)
     }
 
-    /// Whether the nodes are to be other machines. What is chosen by itself is never elsewhere.
+    /// Returns whether the nodes run on other machines. [`Wanted::Auto`] always chooses a local environment.
     pub fn elsewhere(self) -> bool {
         self.description().is_some_and(|known| known.elsewhere)
     }
@@ -132,7 +131,7 @@ impl FromStr for Wanted {
         let known = by_name(text).map(|known| known.wanted);
         let auto = (text == "auto").then_some(Self::Auto);
         known.or(auto).ok_or_else(|| {
-            Error::Unsupported(format!("no environment {text}: there are {}", names()))
+            Error::Unsupported(format!("unknown environment {text} (known: {})", names()))
         })
     }
 }

@@ -1,16 +1,16 @@
-//! What a node of this machine does with its files and processes when it is asked to look at them.
+//! File operations and process queries for nodes on this machine.
 
 use crate::{Error, Process, Result};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// With those above it.
+/// Creates a directory and its parents.
 pub fn make_folder(path: &Path) -> Result<()> {
     fs::create_dir_all(path).map_err(at(path))
 }
 
-/// With all that is in it; nothing if there is none. One that a disk is mounted on stays, and is empty then.
+/// Removes a directory recursively, if it exists. A mount point is emptied but stays.
 pub fn remove_folder(path: &Path) -> Result<()> {
     use io::ErrorKind::{NotFound, ResourceBusy};
     match fs::remove_dir_all(path) {
@@ -19,30 +19,30 @@ pub fn remove_folder(path: &Path) -> Result<()> {
     }
 }
 
-/// Bytes of a file, so many at most, from an offset on; without one its last.
-pub fn read(path: &Path, offset: Option<u64>, most: u64) -> Result<Vec<u8>> {
+/// Reads up to `max_bytes` of a file, starting at `offset`, or the end of the file if there is no offset.
+pub fn read(path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {
     // The file may be the log of a running program.
     crate::process::output::flush();
     let read = || {
         let mut file = File::open(path)?;
         let offset = match offset {
             Some(offset) => offset,
-            None => file.metadata()?.len().saturating_sub(most),
+            None => file.metadata()?.len().saturating_sub(max_bytes),
         };
         file.seek(SeekFrom::Start(offset))?;
         let mut bytes = Vec::new();
-        file.take(most).read_to_end(&mut bytes)?;
+        file.take(max_bytes).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
     read().map_err(at(path))
 }
 
-/// Of a file, or of all files in a folder. One that is removed while we look counts nothing.
+/// Returns the size of a file, or of all files in a directory. Files that are removed during the scan are skipped.
 pub fn bytes(path: &Path) -> Result<u64> {
     let inside = |path: &Path| -> io::Result<u64> {
-        let about = path.symlink_metadata()?;
-        if !about.is_dir() {
-            return Ok(about.len());
+        let info = path.symlink_metadata()?;
+        if !info.is_dir() {
+            return Ok(info.len());
         }
         let mut sum = 0;
         for entry in fs::read_dir(path)? {
@@ -61,13 +61,13 @@ pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     fs::write(path, bytes).map_err(at(path))
 }
 
-/// So that it outlasts a loss of power.
+/// Writes and syncs a file, so that it survives a power loss.
 pub fn write_synced(path: &Path, bytes: &[u8]) -> Result<()> {
     let synced = fs::write(path, bytes).and_then(|()| File::open(path)?.sync_all());
     synced.map_err(at(path))
 }
 
-/// Bytes of its memory that are resident, from `/proc/<pid>/status`; 0 if it has ended.
+/// Returns the resident memory of a process in bytes, from `/proc/<pid>/status`, or 0 if it has exited.
 pub fn resident(process: &Process) -> u64 {
     let kib = || {
         let text = fs::read_to_string(format!("/proc/{}/status", process.pid)).ok()?;
@@ -77,7 +77,7 @@ pub fn resident(process: &Process) -> u64 {
     kib().unwrap_or_default() << 10
 }
 
-/// For `map_err`: an error with the path at which it came.
+/// Returns a function for `map_err` that adds a path to an I/O error.
 pub fn at(path: &Path) -> impl FnOnce(io::Error) -> Error + use<> {
     Error::io(path.display().to_string())
 }
@@ -88,23 +88,23 @@ mod tests {
     use crate::NodeId;
 
     #[test]
-    fn a_folder_is_made_weighed_and_removed() {
+    fn a_directory_is_created_measured_and_removed() {
         let root = tempfile::tempdir().unwrap();
-        let folder = root.path().join("a/b");
-        make_folder(&folder).unwrap();
-        make_folder(&folder).unwrap();
-        fs::write(folder.join("x"), [0; 100]).unwrap();
+        let dir = root.path().join("a/b");
+        make_folder(&dir).unwrap();
+        make_folder(&dir).unwrap();
+        fs::write(dir.join("x"), [0; 100]).unwrap();
         fs::write(root.path().join("a/y"), [0; 11]).unwrap();
         assert_eq!(bytes(&root.path().join("a")).unwrap(), 111);
-        remove_folder(&folder).unwrap();
-        remove_folder(&folder).unwrap();
+        remove_folder(&dir).unwrap();
+        remove_folder(&dir).unwrap();
         assert_eq!(bytes(&root.path().join("a")).unwrap(), 11);
-        let error = bytes(&folder).unwrap_err().to_string();
+        let error = bytes(&dir).unwrap_err().to_string();
         assert!(error.contains("a/b"), "{error}");
     }
 
     #[test]
-    fn a_piece_of_a_file_is_what_was_asked_for_and_no_more() {
+    fn a_read_returns_exactly_the_requested_range() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("log");
         fs::write(&path, "one\ntwo\n").unwrap();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_is_resident_and_one_that_is_not_there_is_not() {
+    fn only_an_existing_process_has_resident_memory() {
         let resident_of = |pid| {
             let node = NodeId::new("n1");
             resident(&Process {

@@ -1,27 +1,27 @@
-//! Where systems run: nodes, the network between them, and the processes on them.
+//! The environments in which systems run: nodes, the network between them, and the processes on them.
 //!
-//! An [`Environment`] gives [`Node`]s and, where it can, a [`Network`] whose every directed link can be
-//! cut. Whatever an environment makes (namespaces, links, processes, proxies) ends with the process
-//! that made it, however that process ends.
+//! An [`Environment`] provides [`Node`]s and usually a [`Network`], in which each directed link can be cut (blocked).
+//! Everything that an environment creates (namespaces, links, processes, proxies) is destroyed when the process that
+//! created it exits, for whatever reason.
 //!
-//! | module | what it is |
+//! | module | purpose |
 //! |---|---|
-//! | [`loopback`] | nodes on addresses 127.x.y.z, a proxy per directed pair; needs nothing |
-//! | [`netns`] | nodes in network namespaces, a packet switch of our own; needs root or user namespaces |
-//! | [`environments`] | all kinds of them, in one table |
+//! | [`loopback`] | nodes on addresses 127.x.y.z, with a proxy per directed pair; needs no privileges |
+//! | [`netns`] | nodes in network namespaces, with a user-space packet switch; needs root or user namespaces |
+//! | [`environments`] | the table of all kinds of environment |
 //! | [`process`] | starting, signalling and reaping programs |
-//! | [`disk`] | disks of nodes on which things can go wrong |
-//! | [`files`] | what a node of this machine is asked about its files |
-//! | [`content`] | programs told by what is in them |
-//! | [`tree`], [`container`] | folders packed and unpacked; programs that have one as their root |
+//! | [`disk`] | fault-injecting disks |
+//! | [`files`] | file operations for nodes on this machine |
+//! | [`content`] | content hashes of programs |
+//! | [`tree`], [`container`] | packing and unpacking directory trees; running programs with one as their root |
 //! | [`remote`] | nodes on other machines, through an agent on each |
-//! | [`doctor`] | what this machine can do, and the choice of an environment |
+//! | [`doctor`] | detection of this machine's capabilities, and the choice of an environment |
 
 pub mod container;
 pub mod content;
 pub mod disk;
 pub mod doctor;
-mod ends;
+mod endpoints;
 pub mod environments;
 pub mod files;
 pub mod loopback;
@@ -44,12 +44,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A machine's name: `n1`, `n2`, ...; [`NodeId::controller`] is where the clients are.
+/// A node's name: `n1`, `n2`, ... The clients run on [`NodeId::controller`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct NodeId(Arc<str>);
 
-/// What went wrong, with the node or path it went wrong at.
+/// An error, with the node or path at which it occurred.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{what}: {source}")]
@@ -57,17 +57,18 @@ pub enum Error {
         what: String,
         source: std::io::Error,
     },
-    /// The environment lacks what was asked for; the text says what and how to get it.
+    /// The environment does not support the request. The message names what is missing and how to get it.
     #[error("{0}")]
     Unsupported(String),
-    /// The process has ended (or its id belongs to another by now): there is nothing to signal.
+    /// The process has exited or its pid has been reused, so it cannot be signalled.
     #[error("{}: process {} is gone", .0.node, .0.pid)]
     Gone(Process),
     #[error("{0}")]
     Failed(String),
 }
 
-/// Tells a program that `netns::enter` has started again which part it plays; never handed to nodes.
+/// Environment variable that identifies the stage of a process that `netns::enter` has re-executed. Never passed to
+/// nodes.
 const STAGE_VARIABLE: &str = "TESTBED_STAGE";
 
 pub type Result<T> = std::result::Result<T, Error>;
@@ -82,8 +83,8 @@ pub struct Program {
     pub log: PathBuf,
 }
 
-/// A started program: its process id as seen by the controller, and the time the kernel started it, so
-/// that a process id used again by another program is never mistaken for it.
+/// A started program, identified by its pid as seen by the controller and its start time, so that a process that reuses
+/// the pid is never mistaken for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Process {
     pub node: NodeId,
@@ -101,32 +102,32 @@ pub enum Signal {
     Terminate,
 }
 
-/// What the kernel says of a process.
+/// The state of a process according to the kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessState {
     Running,
-    /// By SIGSTOP.
+    /// Suspended by SIGSTOP.
     Stopped,
     Gone,
 }
 
-/// Counts of one directed link since it was made: the proof that a network fault took effect.
-/// Packets in `netns`; chunks of a byte stream in `loopback`.
+/// Cumulative counters of one directed link, which prove that a network fault took effect. They count packets in
+/// `netns`, and chunks of a byte stream in `loopback`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCounters {
     pub passed: u64,
     /// Dropped (netns) or held back (loopback) because the link was cut.
     pub cut: u64,
-    /// Dropped by the link's quality, or for want of room in a queue. Never in `loopback`.
+    /// Dropped by the configured loss, or because a queue was full. Always 0 in `loopback`.
     #[serde(default)]
     pub lost: u64,
-    /// Sent once more by the link's quality. On other machines only probes are counted that came twice.
+    /// Duplicated by the configured duplication. On remote machines, only duplicate probes are counted.
     #[serde(default)]
     pub doubled: u64,
 }
 
-/// How well a link that is not cut carries packets. The default is perfect.
+/// The loss, duplication and delay of a link that is not cut. The default is a perfect link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkQuality {
@@ -134,23 +135,23 @@ pub struct LinkQuality {
     pub loss: f64,
     /// The probability that a packet arrives twice, from 0 to 1.
     pub duplicate: f64,
-    /// How long every packet is under way.
+    /// The delay of every packet.
     pub delay: Duration,
-    /// The most that is added to the delay, evenly distributed: packets then overtake each other.
+    /// Maximum additional delay, uniformly distributed. Jitter reorders packets.
     pub jitter: Duration,
 }
 
-/// A time in which the controller had no connection to a node on another machine. Its servers and faults go on, unless it
-/// lasts for longer than its agent waits.
+/// An interval in which the controller had no connection to a remote node. The node's servers and faults continue,
+/// unless the interval exceeds the agent's idle timeout.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Gap {
     pub node: NodeId,
     pub lost: Instant,
-    /// `None`: it is not back yet.
+    /// When the connection was restored, or `None` if it is still down.
     pub back: Option<Instant>,
-    /// What was found at last, and what became of the servers and faults there.
+    /// The last connection error, and what happened to the node's servers and faults.
     pub why: String,
-    /// The machine was told to start anew.
+    /// Whether the gap was caused by a requested reboot.
     pub asked_for: bool,
 }
 
@@ -158,78 +159,77 @@ pub struct Gap {
 #[async_trait]
 pub trait Node: Send + Sync {
     fn id(&self) -> &NodeId;
-    /// The address that programs on this node listen on.
+    /// Returns the address that programs on this node listen on.
     fn addr(&self) -> IpAddr;
-    /// The node's own folder: binaries, data, logs.
+    /// Returns the node's directory, which holds its binaries, data and logs.
     fn dir(&self) -> &Path;
-    /// Where a program on this node reaches `port` of `peer`.
+    /// Returns the address at which a program on this node reaches `port` of `peer`.
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr;
-    /// Starts a program; it dies with the controller.
+    /// Starts a program. It is killed when the controller exits.
     async fn spawn(&self, program: &Program) -> Result<Process>;
-    /// Makes a program of the controller's machine available on the node; where it is there.
+    /// Makes a program from the controller's machine available on the node, and returns its path there.
     async fn install(&self, program: &Path) -> Result<PathBuf> {
         Ok(program.to_owned())
     }
-    /// Brings files to a node on another machine, unless it has those of this hash; the folder that they are in there.
+    /// Uploads files to a remote node, unless it already has the files with this hash. Returns their directory there.
     async fn install_tree(
         &self,
         _name: &str,
         _sha256: &str,
         _tree: Arc<tree::Tree>,
     ) -> Result<PathBuf> {
-        Err(Error::no_machine(self.id()))
+        Err(Error::not_a_machine(self.id()))
     }
-    /// The program on the node that has [`container::COMMAND`].
+    /// Returns the program on the node that implements [`container::COMMAND`].
     fn runner(&self) -> PathBuf {
         container::own_program()
     }
-    /// What changes whenever the node's machine starts anew; an error where the node is no machine of its own.
+    /// Returns an id that changes with every boot of the node's machine. Fails if the node is not a separate machine.
     async fn boot(&self) -> Result<String> {
-        Err(Error::no_machine(self.id()))
+        Err(Error::not_a_machine(self.id()))
     }
-    /// Starts the node's machine anew at once, as its reset button does, if it is in this boot still. Returns when it
-    /// answers no more. Never the machine that this runs on.
+    /// Hard-resets the node's machine if its boot id is still `boot`, and returns when it stops responding. Never
+    /// reboots the controller's machine.
     async fn reboot(&self, _boot: &str) -> Result<()> {
-        Err(Error::no_machine(self.id()))
+        Err(Error::not_a_machine(self.id()))
     }
-    /// By how much the wall clock of the node's machine is ahead of the controller's.
+    /// Returns how far the wall clock of the node's machine is ahead of the controller's.
     async fn clock_offset(&self) -> Result<ClockOffset> {
-        // It is the same.
+        // A local node shares the controller's clock.
         Ok(ClockOffset::default())
     }
-    /// Sets the wall clock of the node's machine so far ahead of what it would show otherwise, or behind it; 0 sets it
-    /// right again.
+    /// Sets the node's wall clock `ahead_ms` ahead of the correct time, or behind it if negative. 0 restores it.
     async fn set_clock(&self, _ahead_ms: i64) -> Result<()> {
-        Err(Error::no_machine(self.id()))
+        Err(Error::not_a_machine(self.id()))
     }
-    /// To be called before any program is started on a node whose clock is to be set.
+    /// Prepares the node for [`Node::set_clock`]. Must be called before any program is started on it.
     fn prepare_clock(&self) -> Result<()> {
         Ok(())
     }
-    /// An error if the process would not notice that the clock is set.
+    /// Fails if [`Node::set_clock`] would not affect this process.
     fn check_clock_of(&self, _process: &Process) -> Result<()> {
         Ok(())
     }
-    /// Puts a disk on which things can go wrong under this folder of the node, until the environment ends.
-    async fn mount_disk(&self, _folder: &Path) -> Result<()> {
+    /// Mounts a fault-injecting disk over this directory of the node, until the environment is torn down.
+    async fn mount_disk(&self, _dir: &Path) -> Result<()> {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
-    /// That disk, where there is one.
+    /// Returns the node's fault-injecting disk, if one is mounted.
     fn disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
     }
-    /// Why a process that is gone may not have ended by itself: what the environment had it run in is not there any more.
+    /// Returns the reason if a process has exited because its machine or agent went down, and not by its own fault.
     fn taken_down(&self, _process: &Process) -> Option<String> {
         None
     }
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()>;
-    // The node's processes and files are looked at through it, since they may be on another machine. Those of a node of
-    // this machine are where their ids and paths say.
+    // Processes and files are accessed through the node, since they may be on another machine. The default
+    // implementations are for local nodes.
 
     async fn state(&self, process: &Process) -> Result<ProcessState> {
         Ok(process::state(process))
     }
-    /// Waits until the process is in `state`; an error after `limit`. Returns when it was seen to be.
+    /// Waits until the process is in `state`, and returns when that was observed. Fails after `limit`.
     async fn await_state(
         &self,
         process: &Process,
@@ -239,31 +239,31 @@ pub trait Node: Send + Sync {
         process::await_state(process, state, limit).await
     }
 
-    /// Makes a folder and those above it. Idempotent.
+    /// Creates a directory and its parents. Idempotent.
     async fn make_folder(&self, path: &Path) -> Result<()> {
         files::make_folder(path)
     }
-    /// Removes a folder with all that is in it. Idempotent.
+    /// Removes a directory recursively. Idempotent.
     async fn remove_folder(&self, path: &Path) -> Result<()> {
         files::remove_folder(path)
     }
-    /// Writes a file anew, in a folder that is there.
+    /// Creates or replaces a file in an existing directory.
     async fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
         files::write_synced(path, bytes)
     }
-    /// Bytes of a file, so many at most, from an offset on; without one its last.
-    async fn read(&self, path: &Path, offset: Option<u64>, most: u64) -> Result<Vec<u8>> {
-        files::read(path, offset, most)
+    /// Reads up to `max_bytes` of a file, starting at `offset`, or the end of the file if there is no offset.
+    async fn read(&self, path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {
+        files::read(path, offset, max_bytes)
     }
-    /// Bytes of a file, or of all files in a folder.
+    /// Returns the size in bytes of a file, or of all files in a directory.
     async fn bytes(&self, path: &Path) -> Result<u64> {
         files::bytes(path)
     }
-    /// Bytes of a process's memory that are resident; 0 if it has ended.
+    /// Returns the resident memory of a process in bytes, or 0 if it has exited.
     async fn resident(&self, process: &Process) -> Result<u64> {
         Ok(files::resident(process))
     }
-    /// Processor time that a process has received since its start, in all its threads; an error if it has ended.
+    /// Returns the total CPU time of all threads of a process. Fails if it has exited.
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
         process::stat::processor_time(process)
     }
@@ -276,35 +276,37 @@ pub struct Link {
     pub to: NodeId,
 }
 
-/// The links between nodes. Every directed link (`from`, `to`) is separate; the controller is an end
-/// like any node.
+/// The links between nodes. Every directed link (`from`, `to`) is separate, and the controller is an endpoint like any
+/// node.
 #[async_trait]
 pub trait Network: Send + Sync {
-    /// Nothing passes from `from` to `to` any more. Idempotent. Returns since when.
+    /// Blocks all traffic from `from` to `to` until [`Network::mend`], and returns when that took effect. Idempotent.
     async fn cut(&self, from: &NodeId, to: &NodeId) -> Result<Instant>;
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()>;
-    /// Makes a cut link abort each TCP connection that sends on it, so that no queued data arrive when it is mended.
+    /// Makes a cut link abort each TCP connection that sends on it, so that no queued data arrives when it is restored.
     /// Returns false if the network cannot do that.
     async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> Result<bool> {
         Ok(false)
     }
-    /// Why links can't be given a quality, if they can't.
+    /// Returns why [`Network::shape`] is unsupported, or `None` if it is supported.
     fn no_shapes(&self) -> Option<String> {
         Some(environments::NO_SHAPES.into())
     }
-    /// Sets how well the link carries packets; a cut stays a cut. Refused where links carry no packets.
+    /// Sets the link's loss, duplication and delay. A cut link stays cut. Fails if the network does not work at the
+    /// packet level.
     async fn shape(&self, from: &NodeId, to: &NodeId, _quality: LinkQuality) -> Result<()> {
         Err(Error::Unsupported(format!(
-            "the link from {from} to {to} can be cut, but not slowed or made lossy: that needs the netns environment"
+            "the link from {from} to {to} can be blocked, but not delayed or made lossy: that needs the netns \
+             environment"
         )))
     }
-    /// Has a link keep its packets, or deliver those that it has kept, in their order.
+    /// Makes a link hold its packets, or deliver the held ones in order.
     async fn hold(&self, from: &NodeId, to: &NodeId, _holds: bool) -> Result<()> {
         Err(Error::Unsupported(format!(
             "the link from {from} to {to} can't hold packets back: that needs the netns environment"
         )))
     }
-    /// How many packets it keeps now.
+    /// Returns the number of packets that the link currently holds.
     fn held(&self, _from: &NodeId, _to: &NodeId) -> u64 {
         0
     }
@@ -312,10 +314,10 @@ pub trait Network: Send + Sync {
     fn bytes_carried(&self, _from: &NodeId, _to: &NodeId) -> Option<u64> {
         None
     }
-    /// Mends every link and makes it perfect.
+    /// Restores every link and removes all impairments.
     async fn heal(&self) -> Result<()>;
     async fn counters(&self, from: &NodeId, to: &NodeId) -> Result<LinkCounters>;
-    /// Cuts many links, as close together as can be. Returns since when all are cut.
+    /// Cuts several links as simultaneously as possible, and returns when the last cut took effect.
     async fn cut_all(&self, links: &[Link]) -> Result<Instant> {
         let cuts = links.iter().map(|link| self.cut(&link.from, &link.to));
         let last = try_join_all(cuts).await?.into_iter().max();
@@ -325,89 +327,88 @@ pub trait Network: Send + Sync {
         let mending = links.iter().map(|link| self.mend(&link.from, &link.to));
         try_join_all(mending).await.map(drop)
     }
-    /// Of many links, in their order.
+    /// Returns the counters of several links, in the same order.
     async fn counters_of_all(&self, links: &[Link]) -> Result<Vec<LinkCounters>> {
-        let asking = links.iter().map(|link| self.counters(&link.from, &link.to));
-        try_join_all(asking).await
+        let queries = links.iter().map(|link| self.counters(&link.from, &link.to));
+        try_join_all(queries).await
     }
-    /// Sends something from `from` to `to` and says whether it arrived within `limit`: the proof of a
-    /// cut, and of its healing.
+    /// Sends a probe from `from` to `to`, and returns whether it arrived within `limit`. Used to verify a cut and its
+    /// healing.
     async fn probe(&self, from: &NodeId, to: &NodeId, limit: Duration) -> Result<bool>;
 }
 
-/// Where a run takes place.
+/// The nodes and the network of a run.
 #[async_trait]
 pub trait Environment: Send + Sync {
-    /// `netns` or `loopback`.
+    /// Returns the name: `netns`, `loopback`, `ssh` or `vagrant`.
     fn name(&self) -> &'static str;
     fn nodes(&self) -> &[Arc<dyn Node>];
     fn network(&self) -> Option<Arc<dyn Network>>;
-    /// Where the controller's clients reach `port` of a node (through the link that can be cut).
+    /// Returns the address at which the controller's clients reach `port` of a node, through a link that can be cut.
     fn client_addr(&self, node: &NodeId, port: u16) -> SocketAddr;
-    /// A folder of this machine, for the files of clients.
+    /// Returns a local directory for the clients' files.
     fn client_folder(&self) -> Option<&Path> {
         self.nodes().first()?.dir().parent()
     }
-    /// What the nodes' machines are, and how their clocks have gone so far, by names to show; nothing where that is this
-    /// machine.
+    /// Describes the nodes' machines and their clock offsets, as pairs of label and text. Empty for local environments.
     async fn machines(&self) -> Vec<(String, String)> {
         Vec::new()
     }
-    /// The boots of the machines that the nodes are on: the same of two nodes on one machine, be it in namespaces.
+    /// Returns the boot ids of the nodes' machines. Nodes on one machine share an id, even in different namespaces.
     fn boots(&self) -> Vec<String> {
         vec![process::stat::machine(&process::boot()).to_owned()]
     }
-    /// Whether nodes are machines that can be started anew.
+    /// Returns whether the nodes are machines that can be rebooted.
     fn reboots(&self) -> bool {
         false
     }
-    /// Why the clocks of nodes can't be set wrong, if they can't.
+    /// Returns why the nodes' clocks cannot be skewed, or `None` if they can.
     fn no_clocks(&self) -> Option<String> {
         Some(environments::NO_CLOCKS.into())
     }
-    /// Why nodes can't have disks on which things can go wrong, if they can't.
+    /// Returns why the nodes cannot have fault-injecting disks, or `None` if they can.
     fn no_disks(&self) -> Option<String> {
         Some(disk::NO_DISKS.into())
     }
-    /// Puts a disk on which things can go wrong under a folder that all nodes share, until the environment ends.
-    async fn mount_shared_disk(&self, _folder: &Path) -> Result<()> {
+    /// Mounts a fault-injecting disk over a directory that all nodes share, until the environment is torn down.
+    async fn mount_shared_disk(&self, _dir: &Path) -> Result<()> {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
-    /// That disk, where there is one.
+    /// Returns the shared fault-injecting disk, if one is mounted.
     fn shared_disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
     }
-    /// When a node could not be reached by the controller's own connection, so far.
+    /// Returns the intervals so far in which the controller had no connection to a node.
     fn gaps(&self) -> Vec<Gap> {
         Vec::new()
     }
-    /// Ends every process and undoes everything. Idempotent.
+    /// Kills every process and undoes all changes. Idempotent.
     async fn teardown(&self) -> Result<()>;
 }
 
-/// Makes and returns `<dir>/<node>`, as an absolute path.
-fn node_folder(dir: &Path, node: &NodeId) -> Result<PathBuf> {
-    let folder = dir.join(node.as_str());
-    std::fs::create_dir_all(&folder)
-        .and_then(|()| folder.canonicalize())
-        .map_err(Error::io(folder.display().to_string()))
+/// Creates `<dir>/<node>` and returns its absolute path.
+fn create_node_dir(dir: &Path, node: &NodeId) -> Result<PathBuf> {
+    let node_dir = dir.join(node.as_str());
+    std::fs::create_dir_all(&node_dir)
+        .and_then(|()| node_dir.canonicalize())
+        .map_err(Error::io(node_dir.display().to_string()))
 }
 
 impl Error {
-    /// For `map_err`: an I/O error with what was being done, or the path it was done to.
+    /// Returns a function for `map_err` that adds the operation or path to an I/O error.
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         move |source| Self::Io { what, source }
     }
 
-    /// The same for system calls.
+    /// Like [`Self::io`], for system calls.
     pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(nix::errno::Errno) -> Self {
         let failed = Self::io(what);
         move |errno| failed(errno.into())
     }
 
-    fn no_machine(node: &NodeId) -> Self {
-        Self::Unsupported(format!("{node} is no machine of its own"))
+    fn not_a_machine(node: &NodeId) -> Self {
+        Self::Unsupported(format!("{node} is not a separate machine"))
     }
 
     pub(crate) fn unknown(node: &NodeId) -> Self {
@@ -424,7 +425,7 @@ impl NodeId {
         Self::new("controller")
     }
 
-    /// The name of the `number`-th node, counted from 1.
+    /// Returns the name of the node with this number, starting at 1.
     pub fn numbered(number: usize) -> Self {
         Self::new(format!("n{number}"))
     }

@@ -1,4 +1,4 @@
-//! Trees of files: told by their content, packed as tar, and unpacked as the layers of a container image are.
+//! Directory trees: hashing them, packing them as tar, and unpacking them like the layers of a container image.
 
 use crate::content::Hashed;
 use std::collections::{BTreeMap, HashSet};
@@ -10,60 +10,60 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 use tar::{EntryType, Header, HeaderMode};
 
-/// As many as Linux follows.
-const LINKS_MOST: usize = 40;
+/// Maximum number of symbolic links to follow, as in Linux.
+const MAX_LINKS: usize = 40;
 
-/// Files, folders and links of this machine, by their names in the tree.
+/// Local files, directories and links, by their names in the tree.
 #[derive(Clone, Debug, Default)]
 pub struct Tree(BTreeMap<PathBuf, (PathBuf, fs::Metadata)>);
 
 impl Tree {
-    /// A folder with all that is in it, or one file.
+    /// Creates a tree from a directory and its contents, or from one file.
     pub fn of(path: &Path) -> io::Result<Self> {
         let mut tree = Self::default();
         tree.add(Path::new("."), path)?;
         Ok(tree)
     }
 
-    /// Adds the same under a name. Links below it stay links; devices and sockets are left out.
+    /// Adds a directory or a file under `name`. Links inside it stay links. Devices and sockets are skipped.
     pub fn add(&mut self, name: &Path, path: &Path) -> io::Result<()> {
         let mut left = vec![(name.to_owned(), path.canonicalize().map_err(at(path))?)];
         while let Some((name, path)) = left.pop() {
-            let about = path.symlink_metadata().map_err(at(&path))?;
-            if about.is_dir() {
+            let info = path.symlink_metadata().map_err(at(&path))?;
+            if info.is_dir() {
                 for entry in fs::read_dir(&path).map_err(at(&path))? {
                     let entry = entry?;
                     left.push((name.join(entry.file_name()), entry.path()));
                 }
             }
-            if about.is_dir() || about.is_file() || about.is_symlink() {
-                self.0.insert(name, (path, about));
+            if info.is_dir() || info.is_file() || info.is_symlink() {
+                self.0.insert(name, (path, info));
             }
         }
         Ok(())
     }
 
     pub fn bytes(&self) -> u64 {
-        self.0.values().map(|(_, about)| about.len()).sum()
+        self.0.values().map(|(_, info)| info.len()).sum()
     }
 
-    /// Changes when a file does, and reads none.
+    /// Returns a fingerprint of the metadata, which changes when any file does. It reads no file content.
     pub fn stamp(&self) -> io::Result<String> {
         let mut hashed = Hashed::new(io::sink());
-        for (name, (_, about)) in &self.0 {
-            let state = (about.len(), about.ctime(), about.ctime_nsec());
+        for (name, (_, info)) in &self.0 {
+            let state = (info.len(), info.ctime(), info.ctime_nsec());
             writeln!(hashed, "{name:?} {state:?}")?;
         }
         Ok(hashed.sha256())
     }
 
-    /// Of names and contents, whoever owns the files and however old they are.
+    /// Returns a hash of the names and contents, independent of owners and timestamps.
     pub fn sha256(&self) -> io::Result<String> {
         let hashed = self.tar(Hashed::new(io::sink()), HeaderMode::Deterministic)?;
         Ok(hashed.sha256())
     }
 
-    /// As tar, compressed and with a checksum.
+    /// Writes the tree as a compressed tar archive with a checksum.
     pub fn pack(&self, to: impl Write) -> io::Result<()> {
         let mut packed = zstd::Encoder::new(to, 1)?;
         packed.include_checksum(true)?;
@@ -72,17 +72,15 @@ impl Tree {
 
     fn tar<W: Write>(&self, to: W, mode: HeaderMode) -> io::Result<W> {
         let mut archive = tar::Builder::new(to);
-        // BusyBox is one file with hundreds of names.
+        // Preserve hard links: BusyBox is one file with hundreds of names.
         let mut first_names = BTreeMap::new();
-        for (name, (path, about)) in &self.0 {
+        for (name, (path, info)) in &self.0 {
             let mut header = Header::new_gnu();
-            header.set_metadata_in_mode(about, mode);
-            let first = *first_names
-                .entry((about.dev(), about.ino()))
-                .or_insert(name);
-            if about.is_symlink() {
+            header.set_metadata_in_mode(info, mode);
+            let first = *first_names.entry((info.dev(), info.ino())).or_insert(name);
+            if info.is_symlink() {
                 archive.append_link(&mut header, name, path.read_link()?)?;
-            } else if about.is_dir() {
+            } else if info.is_dir() {
                 archive.append_data(&mut header, name, io::empty())?;
             } else if first != name {
                 header.set_entry_type(EntryType::Link);
@@ -90,25 +88,26 @@ impl Tree {
                 archive.append_link(&mut header, name, first)?;
             } else {
                 let file = File::open(path).map_err(at(path))?;
-                archive.append_data(&mut header, name, file.take(about.len()))?;
+                archive.append_data(&mut header, name, file.take(info.len()))?;
             }
         }
         archive.into_inner()
     }
 
-    /// Makes its files outlast a loss of power.
+    /// Syncs the tree's files, so that they survive a power loss.
     pub(crate) fn sync(&self) -> io::Result<()> {
-        let mut files = self.0.values().filter(|(_, about)| about.is_file());
+        let mut files = self.0.values().filter(|(_, info)| info.is_file());
         files.try_for_each(|(path, _)| File::open(path)?.sync_all())
     }
 }
 
-/// For `map_err`: the same error, with the path at which it came.
+/// Returns a function for `map_err` that adds a path to an I/O error.
 pub fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Where a path leads for a program whose root folder this is: neither `..` nor a link leads out. It need not exist.
+/// Resolves a path as if `root` were the root directory, so that neither `..` nor a link escapes it. The path need not
+/// exist.
 pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
     let (mut reached, mut left, mut links) = (PathBuf::new(), path.to_owned(), 0);
     loop {
@@ -119,7 +118,7 @@ pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
             Some(Component::RootDir) => reached.clear(),
             Some(Component::ParentDir) => drop(reached.pop()),
             Some(Component::Normal(name)) => match root.join(&reached).join(name).read_link() {
-                Ok(_) if links == LINKS_MOST => return Err(nix::errno::Errno::ELOOP.into()),
+                Ok(_) if links == MAX_LINKS => return Err(nix::errno::Errno::ELOOP.into()),
                 Ok(target) => (link, links) = (target, links + 1),
                 Err(_) => reached.push(name),
             },
@@ -129,14 +128,14 @@ pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
     }
 }
 
-/// The same without following the last part; nothing for what has no name of its own.
-fn place(root: &Path, path: &Path) -> io::Result<Option<PathBuf>> {
+/// Like [`resolve`], but does not follow the last component. Returns `None` for a path without a file name.
+fn resolve_parent(root: &Path, path: &Path) -> io::Result<Option<PathBuf>> {
     let parts = path.parent().zip(path.file_name());
-    let place = parts.map(|(folder, name)| Ok(resolve(root, folder)?.join(name)));
-    place.transpose()
+    let resolved = parts.map(|(dir, name)| Ok(resolve(root, dir)?.join(name)));
+    resolved.transpose()
 }
 
-/// What is in a stream that gzip, zstd or nothing has compressed.
+/// Returns a reader that decompresses a gzip or zstd stream, or passes an uncompressed one through.
 pub fn decompressed<'a>(from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut from = BufReader::with_capacity(1 << 17, from);
     Ok(match from.fill_buf()? {
@@ -146,8 +145,9 @@ pub fn decompressed<'a>(from: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> 
     })
 }
 
-/// Lays a tar archive over what is in `root`, and reads it to its end. All files become the caller's, who can read and
-/// remove them; devices are left out. `.wh.NAME` removes what was there under NAME, `.wh..wh..opq` all in its folder.
+/// Unpacks a tar archive over the content of `root`, and reads the stream to its end. The caller owns all files and can
+/// read and remove them. Devices are skipped. The whiteout `.wh.NAME` removes the existing NAME, and `.wh..wh..opq`
+/// everything in its directory.
 pub fn unpack(from: &mut dyn Read, root: &Path) -> io::Result<()> {
     fs::create_dir_all(root).map_err(at(root))?;
     let mut archive = tar::Archive::new(from);
@@ -166,11 +166,11 @@ fn unpack_one(
     root: &Path,
     new: &mut HashSet<PathBuf>,
 ) -> io::Result<()> {
-    let Some(path) = place(root, name)? else {
+    let Some(path) = resolve_parent(root, name)? else {
         return Ok(());
     };
-    let folder = path.parent().unwrap_or(root);
-    fs::create_dir_all(folder)?;
+    let dir = path.parent().unwrap_or(root);
+    fs::create_dir_all(dir)?;
     for made in path.ancestors() {
         if !new.insert(made.to_owned()) {
             break;
@@ -178,13 +178,15 @@ fn unpack_one(
     }
     let last = name.file_name().unwrap_or_default().as_bytes();
     match last.strip_prefix(b".wh.") {
-        Some(b".wh..opq") => return remove_old(folder, new),
-        Some(b"" | b"." | b"..") => return Err(io::Error::other("it names no file to remove")),
-        Some(gone) => return remove_old(&folder.join(OsStr::from_bytes(gone)), new),
+        Some(b".wh..opq") => return remove_old(dir, new),
+        Some(b"" | b"." | b"..") => {
+            return Err(io::Error::other("the whiteout names no file to remove"));
+        }
+        Some(gone) => return remove_old(&dir.join(OsStr::from_bytes(gone)), new),
         None => {}
     }
     let kind = entry.header().entry_type();
-    if !(kind.is_dir() && is_folder(&path)) {
+    if !(kind.is_dir() && is_directory(&path)) {
         remove(&path)?;
     }
     let own = match kind {
@@ -194,7 +196,7 @@ fn unpack_one(
         }
         EntryType::Symlink => return entry.unpack(&path).map(drop),
         EntryType::Link => {
-            let first = place(root, &entry.link_name()?.unwrap_or_default())?;
+            let first = resolve_parent(root, &entry.link_name()?.unwrap_or_default())?;
             return fs::hard_link(first.unwrap_or_default(), &path);
         }
         _ => return Ok(()),
@@ -203,46 +205,47 @@ fn unpack_one(
     fs::set_permissions(&path, Permissions::from_mode(mode))
 }
 
-fn is_folder(path: &Path) -> bool {
-    path.symlink_metadata().is_ok_and(|about| about.is_dir())
+fn is_directory(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|info| info.is_dir())
 }
 
-/// Removes all at and below a path that is not `new`.
+/// Removes everything at and below a path that is not in `new`.
 fn remove_old(path: &Path, new: &HashSet<PathBuf>) -> io::Result<()> {
-    match (new.contains(path), is_folder(path)) {
+    match (new.contains(path), is_directory(path)) {
         (false, _) => remove(path),
         (true, true) => fs::read_dir(path)?.try_for_each(|entry| remove_old(&entry?.path(), new)),
         (true, false) => Ok(()),
     }
 }
 
-/// Whatever is there, if anything is.
+/// Removes a file or a directory tree, if it exists.
 pub fn remove(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
-        Ok(about) if about.is_dir() => fs::remove_dir_all(path),
+        Ok(info) if info.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),
         Err(_) => Ok(()),
     }
 }
 
-/// Makes a folder of what [`Tree::pack`] wrote. It has its name only when it is whole and on the disk.
-pub fn receive(from: impl Read, folder: &Path) -> io::Result<()> {
-    let part = folder.with_extension("part");
+/// Unpacks the output of [`Tree::pack`] into a directory, which gets its final name only when it is complete and
+/// durable.
+pub fn receive(from: impl Read, dir: &Path) -> io::Result<()> {
+    let part = dir.with_extension("part");
     remove(&part)?;
     if let Err(error) = unpack(&mut zstd::Decoder::new(from)?, &part) {
         return remove(&part).and(Err(error));
     }
     nix::unistd::syncfs(File::open(&part)?)?;
-    fs::rename(&part, folder)?;
-    Ok(nix::unistd::syncfs(File::open(folder)?)?)
+    fs::rename(&part, dir)?;
+    Ok(nix::unistd::syncfs(File::open(dir)?)?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Files by their names, links as `name -> target`.
-    fn lay(root: &Path, entries: &[&str]) -> io::Result<()> {
+    /// Unpacks a layer with these entries: files by name, and links as `name -> target`.
+    fn unpack_layer(root: &Path, entries: &[&str]) -> io::Result<()> {
         let mut archive = tar::Builder::new(Vec::new());
         for entry in entries {
             let mut header = Header::new_gnu();
@@ -261,7 +264,7 @@ mod tests {
 
     fn files(root: &Path) -> Vec<String> {
         let all = Tree::of(root).unwrap().0.into_iter();
-        let files = all.filter(|(_, (_, about))| about.is_file());
+        let files = all.filter(|(_, (_, info))| info.is_file());
         files.map(|(name, _)| name.display().to_string()).collect()
     }
 
@@ -269,8 +272,8 @@ mod tests {
     fn a_layer_removes_and_replaces_what_is_below_it_and_nothing_of_its_own() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
-        lay(root, &["a/old", "a/b/old", "c/old", "d/old", "e"]).unwrap();
-        lay(root, &["a/b/new", "a/.wh..wh..opq", ".wh.c", "d"]).unwrap();
+        unpack_layer(root, &["a/old", "a/b/old", "c/old", "d/old", "e"]).unwrap();
+        unpack_layer(root, &["a/b/new", "a/.wh..wh..opq", ".wh.c", "d"]).unwrap();
         assert_eq!(files(root), ["./a/b/new", "./d", "./e"]);
         assert_eq!(root.join("e").metadata().unwrap().mode() & 0o7777, 0o400);
     }
@@ -280,18 +283,18 @@ mod tests {
         let outer = tempfile::tempdir().unwrap();
         let root = outer.path().join("root");
         let whole = format!("whole -> {}", outer.path().display());
-        lay(&root, &["up -> ..", "up/a", &whole, "whole/b"]).unwrap();
+        unpack_layer(&root, &["up -> ..", "up/a", &whole, "whole/b"]).unwrap();
         let inner = format!("./root{}/b", outer.path().display());
         assert_eq!(files(outer.path()), ["./root/a", &inner]);
-        assert!(lay(&root, &["ring -> ring", "ring/a"]).is_err());
-        assert!(lay(&root, &[".wh..."]).is_err());
+        assert!(unpack_layer(&root, &["ring -> ring", "ring/a"]).is_err());
+        assert!(unpack_layer(&root, &[".wh..."]).is_err());
     }
 
     #[test]
     fn a_tree_arrives_whole_or_not_at_all() {
-        let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
-        lay(&from, &["a/b", "link -> /a/b"]).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
+        unpack_layer(&from, &["a/b", "link -> /a/b"]).unwrap();
         fs::write(from.join("c"), "text").unwrap();
         fs::hard_link(from.join("c"), from.join("d")).unwrap();
         let sha256 = |path| Tree::of(path).unwrap().sha256().unwrap();

@@ -26,14 +26,17 @@ fn a_plan_and_its_run_are_rejected_for_the_same_reasons() {
             &["schedule.yaml"],
             &[
                 "fault 1 (pause): there is no target `folower`; did you mean `follower`?",
-                "fault 2 (kill): there is no node `n7` of 3",
-                "fault 4 (kill): it begins at 90 s, when the test of 20 s is over",
+                "fault 2 (kill): there is no node `n7` in a cluster of 3",
+                "fault 4 (kill): it begins at 90 s, but the test ends at 20 s",
             ],
         ),
-        (&["variant.yaml"], &["halves is no variant of kill"]),
+        (&["variant.yaml"], &["halves is not a variant of kill"]),
         (&["latest.yaml"], &["latest"]),
-        (&["--nodes", "2"], &["`lag` can't be had: it needs 3 nodes"]),
-        (&["--nemesis", "reboot"], &["`reboot` can't be had"]),
+        (
+            &["--nodes", "2"],
+            &["cannot inject `lag`: it needs 3 nodes"],
+        ),
+        (&["--nemesis", "reboot"], &["cannot inject `reboot`"]),
         (
             &["--env", "loopback", "--nemesis", "power-loss"],
             &["power-loss"],

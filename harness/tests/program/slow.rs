@@ -37,7 +37,7 @@ fn slow_responses_are_not_an_outage_and_a_fault_hits_only_its_helper() {
     );
     assert_eq!(code, 0, "{output}");
     assert!(
-        output.contains("2 of 2 took effect") && !output.contains("not whole"),
+        output.contains("2 of 2 took effect") && !output.contains("not healthy"),
         "{output}"
     );
     assert!(!output.contains(" 0.00 % of"), "{output}");

@@ -1,7 +1,7 @@
 //! Arms crash points on several disks, and finds the one that freezes first.
 
 use super::REACHED_BY;
-use crate::servers::{STATE_LIMIT, Servers};
+use crate::servers::{STATE_TIMEOUT, Servers};
 use crate::{Aim, Context, Result, disks};
 use futures::future::try_join_all;
 use std::cmp::Reverse;
@@ -19,7 +19,7 @@ const SUGGESTIONS: usize = 5;
 pub(crate) struct Trap<'c> {
     ctx: &'c Context,
     armed: Vec<NodeId>,
-    /// How often a point is passed before it counts as reached.
+    /// Number of passes to allow before a point counts as reached.
     pub skips: u64,
 }
 
@@ -57,33 +57,33 @@ impl<'c> Trap<'c> {
     /// Arms these points on one more node.
     pub async fn arm(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
         let disk = self.add(node).await?;
-        Ok(disks::order(&disk, move |disk| disk.arm(&points)).await??)
+        Ok(disks::run_blocking(&disk, move |disk| disk.arm(&points)).await??)
     }
 
     /// Arms all points but these on one more node.
     pub async fn arm_all_except(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
         let disk = self.add(node).await?;
-        Ok(disks::order(&disk, move |disk| disk.arm_all_except(&points)).await??)
+        Ok(disks::run_blocking(&disk, move |disk| disk.arm_all_except(&points)).await??)
     }
 
-    /// Notes that a node is about to be armed, and returns its disk.
+    /// Records that a node is about to be armed, and returns its disk.
     async fn add(&mut self, node: &NodeId) -> Result<Arc<dyn Disk>> {
-        let (disk, skips) = (disks::of(self.ctx, node)?, self.skips);
+        let (disk, skips) = (disks::for_node(self.ctx, node)?, self.skips);
         self.armed.push(node.clone());
         if skips > 0 {
-            disks::order(&disk, move |disk| disk.skip(skips)).await??;
+            disks::run_blocking(&disk, move |disk| disk.skip(skips)).await??;
         }
         Ok(disk)
     }
 
-    /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and notes that in its aim.
+    /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and records that node in `aim`.
     pub async fn close(&mut self, aim: &mut Aim, reached_by: &NodeId, point: &Point) -> Result<()> {
         let nodes = [&aim.nodes[..], std::slice::from_ref(reached_by)].concat();
         self.skips = 0;
         self.arm_only(&nodes, point).await?;
         // An earlier fault may still be starting some of these servers.
-        let started = || async { Servers::of(self.ctx, &nodes) };
-        crate::until(STATE_LIMIT, POLL_INTERVAL, started).await?;
+        let started = || async { Servers::on_nodes(self.ctx, &nodes) };
+        crate::until(STATE_TIMEOUT, POLL_INTERVAL, started).await?;
         aim.shape
             .insert(REACHED_BY.into(), reached_by.as_str().into());
         Ok(())
@@ -92,7 +92,9 @@ impl<'c> Trap<'c> {
     /// Returns the node that has been frozen longest, if any is.
     pub async fn first_frozen(&self) -> Result<Option<NodeId>> {
         let queries = self.armed.iter().map(|node| async move {
-            let freeze = disks::order(&disks::of(self.ctx, node)?, |disk| disk.frozen()).await??;
+            let freeze =
+                disks::run_blocking(&disks::for_node(self.ctx, node)?, |disk| disk.frozen())
+                    .await??;
             Ok::<_, crate::Error>(freeze.map(|freeze| (freeze.elapsed, node)))
         });
         let frozen = try_join_all(queries).await?.into_iter().flatten();
@@ -100,7 +102,7 @@ impl<'c> Trap<'c> {
     }
 
     /// Waits until a disk is frozen, and returns its node. Cancelling this has no effect on the disks.
-    pub async fn sprung(&self) -> Result<NodeId> {
+    pub async fn await_freeze(&self) -> Result<NodeId> {
         loop {
             if let Some(node) = self.first_frozen().await? {
                 return Ok(node);
@@ -113,8 +115,8 @@ impl<'c> Trap<'c> {
     pub async fn explain_miss(&self, point: &Point, within: Duration) -> Result<String> {
         let mut seen: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for node in self.ctx.node_ids() {
-            let disk = disks::of(self.ctx, &node)?;
-            for (point, count) in disks::order(&disk, |disk| disk.points()).await?? {
+            let disk = disks::for_node(self.ctx, &node)?;
+            for (point, count) in disks::run_blocking(&disk, |disk| disk.points()).await?? {
                 let counts = seen.entry(point.to_string()).or_default();
                 counts.push(format!("{node}: {count}"));
             }
@@ -140,7 +142,7 @@ impl<'c> Trap<'c> {
     }
 }
 
-/// Returns the share of the words in two names that occur in both.
+/// Returns the percentage of the words in two names that occur in both.
 fn similarity_percent(one: &str, other: &str) -> usize {
     let [one, other] = [one, other].map(|name| {
         let words = name.split(|letter: char| !letter.is_alphanumeric());

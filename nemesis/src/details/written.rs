@@ -1,4 +1,4 @@
-//! The form in which schedules contain [`Details`].
+//! The serialized form of [`Details`].
 //!
 //! [`When`] cannot get new fields without breaking struct literals, so those of a crash point are kept in
 //! [`Details::unknown`], under keys of their own, and so is `filler`. These types move them there and back.

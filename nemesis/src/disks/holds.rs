@@ -6,19 +6,19 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use testbed::{NodeId, Process};
 
-/// The reasons not to start servers that are in force.
+/// The active faults that keep servers from being restarted.
 #[derive(Default)]
 pub(crate) struct DiskHolds(Mutex<Holds>);
 
 #[derive(Default)]
 struct Holds {
     without_power: BTreeSet<NodeId>,
-    /// With the server that ran when the fault began.
+    /// Nodes with a disk fault, each with the server that was running when the fault began.
     faulty_disks: BTreeMap<NodeId, Process>,
 }
 
 impl DiskHolds {
-    /// Returns the server that a disk fault hit on this node, if one is in force.
+    /// Records a power loss. Returns the server that an active disk fault on this node has affected, if any.
     pub fn begin_power_loss(&self, node: &NodeId) -> Option<Process> {
         let mut holds = self.0.lock();
         holds.without_power.insert(node.clone());

@@ -1,4 +1,5 @@
-//! Checks that a store keeps its data on the faulty disks. A power loss proves nothing about data that lie elsewhere.
+//! Checks that a store keeps its data on the fault-injecting disks. A power loss proves nothing about data stored
+//! elsewhere.
 //!
 //! The counts cover the whole run, so a server that was idle or down since the previous power loss still passes. So does a
 //! server that has written nothing since the setup, if another one shows that the load reaches the disks.
@@ -32,7 +33,7 @@ pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
     for node in targets {
         match activity(ctx.node(node)?.disk()).await? {
             Some(activity) if activity.data_bytes == 0 => activities.push(activity),
-            // It has written data, or its disk does not count.
+            // The node has written data, or its disk does not track writes.
             _ => return Ok(()),
         }
     }
@@ -51,7 +52,7 @@ pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
 
 async fn activity(disk: Option<Arc<dyn Disk>>) -> Result<Option<Activity>> {
     match disk {
-        Some(disk) => Ok(disks::order(&disk, |disk| disk.activity()).await??),
+        Some(disk) => Ok(disks::run_blocking(&disk, |disk| disk.activity()).await??),
         None => Ok(None),
     }
 }

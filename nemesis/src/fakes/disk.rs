@@ -1,4 +1,4 @@
-//! Disks on which things go wrong by being noted down.
+//! Fake disks that only record the faults applied to them.
 
 use super::{Fault, State};
 use std::io;
@@ -32,13 +32,13 @@ impl FakeDisk {
 impl Disk for FakeDisk {
     fn set_trouble(&self, trouble: Trouble) {
         let mut state = self.note(&format!("disk {trouble:?}"));
-        let ends = state.has(Fault::Delicate) && trouble != Trouble::None;
+        let ends = state.has(Fault::ExitsOnDiskFault) && trouble != Trouble::None;
         if trouble != Trouble::None {
-            state.deaf = state
-                .deaf_for()
+            state.unresponsive_until = state
+                .unresponsive_for()
                 .map(|time| tokio::time::Instant::now() + time);
         }
-        state.troubles.insert(self.id.clone(), trouble);
+        state.disk_faults.insert(self.id.clone(), trouble);
         let server = state.servers.get_mut(&self.id);
         if let (true, Some((_, now))) = (ends, server.and_then(|one| one.process.as_mut())) {
             *now = ProcessState::Gone;
@@ -46,7 +46,7 @@ impl Disk for FakeDisk {
     }
 
     fn met(&self) -> u64 {
-        match self.state.lock().unwrap().troubles.get(&self.id) {
+        match self.state.lock().unwrap().disk_faults.get(&self.id) {
             None | Some(Trouble::None) => 0,
             Some(_) => 7,
         }
@@ -55,7 +55,7 @@ impl Disk for FakeDisk {
     fn probe(&self) -> io::Result<Duration> {
         let state = self.state.lock().unwrap();
         let works = state.has(Fault::GoodDisks);
-        let trouble = state.troubles.get(&self.id).copied();
+        let trouble = state.disk_faults.get(&self.id).copied();
         match trouble.unwrap_or_default() {
             Trouble::Full if !works => Err(io::ErrorKind::StorageFull.into()),
             Trouble::Errors if !works => Err(io::ErrorKind::Other.into()),
@@ -93,7 +93,7 @@ impl Disk for FakeDisk {
     fn corrupt_among(
         &self,
         _seed: u64,
-        places: usize,
+        count: usize,
         among: &dyn Fn(&std::path::Path) -> bool,
     ) -> testbed::Result<Vec<Flip>> {
         let mut state = self.note("corrupt");
@@ -107,14 +107,14 @@ impl Disk for FakeDisk {
             was: 0,
             is: 1,
         };
-        Ok((0..places).map(flip).collect())
+        Ok((0..count).map(flip).collect())
     }
 
     fn repair(&self, _flips: &[Flip]) -> testbed::Result<()> {
         let mut state = self.note("repair");
         if state.has(Fault::NoRepair) && self.id.as_str() == "n2" {
             return Err(testbed::Error::Io {
-                what: "turn bits back".into(),
+                what: "restore flipped bits".into(),
                 source: io::ErrorKind::Other.into(),
             });
         }

@@ -1,5 +1,5 @@
-//! A cluster of numbers for tests: servers are states, links are a set, the log grows by one entry a
-//! millisecond of (virtual) time while a majority is together, and everything done to it is noted down.
+//! A fake cluster for tests. Servers are plain states and blocked links are a set. The log grows by one entry per
+//! millisecond of virtual time while a majority is connected. Every action on the cluster is recorded.
 
 mod disk;
 mod network;
@@ -27,18 +27,18 @@ pub(crate) use disk::DiskUse;
 use disk::FakeDisk;
 use network::FakeNetwork;
 
-/// How the fake misbehaves.
+/// Ways in which the fake can misbehave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Fault {
     NoNetwork,
-    /// Links can be cut and not slowed.
+    /// Links can be blocked but not degraded.
     NoShapes,
-    /// Links that are to be slow carry everything at once.
+    /// Degrading a link has no effect.
     GoodLinks,
-    /// Cut links let everything pass.
+    /// Blocking a link has no effect.
     LeakyCuts,
-    /// Servers compute though they are stopped.
-    Tireless,
+    /// Servers use CPU time although they are stopped.
+    RunsWhileStopped,
     /// A kill changes nothing.
     Unkillable,
     /// The leader keeps its whole log.
@@ -53,51 +53,51 @@ pub(crate) enum Fault {
     FixedMembers,
     /// No server starts.
     NoStarts,
-    /// No link can be mended.
-    NoMends,
-    /// Nobody ever leads.
+    /// No link can be unblocked.
+    NoUnblocking,
+    /// No leader is ever elected.
     NoLeader,
-    /// Whoever is told to hand over keeps leading.
-    NoHandOver,
-    /// The leader says that it can't hand over yet.
-    RefusesHandOver,
-    /// Whoever is removed stays a member.
+    /// A leadership transfer has no effect.
+    IgnoresTransfer,
+    /// The leader rejects leadership transfers.
+    RefusesTransfer,
+    /// A removed server stays a member.
     NoRemovals,
-    /// A server without data is sent only what had changed.
-    FalseDeltas,
-    /// The system can't be told anything.
+    /// A server without data is sent an incremental snapshot.
+    AlwaysSendsDeltas,
+    /// The system supports no administrative requests.
     NoAdmin,
-    /// Nodes are no machines of their own.
+    /// Nodes are not separate machines.
     NoMachines,
-    /// Machines that are told to start anew do nothing.
+    /// A reboot has no effect.
     NoReset,
-    /// Servers that end do so with their machines.
+    /// Server exits are caused by the loss of their machine.
     HostLost,
-    /// Nodes have no clocks of their own.
+    /// Nodes share one clock.
     NoClocks,
-    /// Something sets every clock right at once.
+    /// A time service corrects every clock immediately.
     TimeService,
-    /// Nodes have disks that always work.
+    /// Nodes have no fault-injecting disks.
     NoDisks,
-    /// Disks that are to fail work.
+    /// Disk faults have no effect.
     GoodDisks,
-    /// When n1, and when the other servers, write data to their disks.
+    /// When n1 and the other servers, respectively, write data to their disks.
     DiskUse(DiskUse, DiskUse),
-    /// Servers end when their disks fail.
-    Delicate,
-    /// Servers don't start as long as their data is wrong.
-    Careful,
+    /// Servers exit when their disks fail.
+    ExitsOnDiskFault,
+    /// Servers refuse to start with corrupted data.
+    RefusesCorruptData,
     /// The disk of n2 holds no data.
     EmptyDisk,
-    /// The disk of n2 does not get its bits back.
+    /// Repairing the disk of n2 fails.
     NoRepair,
-    /// Servers may take 100 s to answer, and take so many after their disks have failed.
-    DeafFor(u64),
+    /// Servers have a startup timeout of 100 s, and do not respond for this many seconds after a disk fault.
+    UnresponsiveFor(u64),
     /// The system keeps no archive.
     NoArchive,
-    /// It keeps it outside of the run.
+    /// The archive is outside of the run.
     RemoteArchive,
-    /// The archive never comes near the servers again.
+    /// The archive never catches up.
     StaleArchive,
 }
 
@@ -107,11 +107,11 @@ const TRAILING: u64 = 100;
 
 struct State {
     servers: BTreeMap<NodeId, Server>,
-    /// Of the disks of nodes, and of the one that they share.
-    troubles: BTreeMap<NodeId, Trouble>,
+    /// The current fault of each node's disk and of the shared disk.
+    disk_faults: BTreeMap<NodeId, Trouble>,
     faults: BTreeSet<Fault>,
     cuts: BTreeSet<Link>,
-    /// With the packets that each has kept.
+    /// Held links, each with its number of held packets.
     held: BTreeMap<Link, u64>,
     qualities: BTreeMap<Link, LinkQuality>,
     counters: BTreeMap<Link, LinkCounters>,
@@ -120,26 +120,26 @@ struct State {
     term: u64,
     commit: u64,
     grown: Instant,
-    /// Until when no server answers.
-    deaf: Option<Instant>,
+    /// No server responds before this time.
+    unresponsive_until: Option<Instant>,
     next_pid: i32,
     done: Vec<String>,
-    /// The journal whose last line is noted with the first act after it.
+    /// The fault journal. Its last record is logged before the first action that follows it.
     journal: Option<PathBuf>,
 }
 
 struct Server {
-    /// How often its machine has started.
+    /// Number of times that its machine has booted.
     boots: u64,
-    /// By how much its clock is wrong.
+    /// Skew of its clock.
     ahead_ms: i64,
     is_corrupt: bool,
     process: Option<(Process, ProcessState)>,
-    /// How long it ran before it was last continued, and since when it runs.
+    /// Running time until it was last stopped. `since` is when it was last resumed.
     ran: Duration,
     since: Instant,
     last_index: u64,
-    images: u64,
+    snapshots: u64,
     deltas: u64,
 }
 
@@ -158,7 +158,7 @@ struct FakeNode {
 }
 
 impl FakeCluster {
-    /// Running servers on n1, n2, ...
+    /// Creates a cluster with running servers on n1, n2, ...
     pub(crate) fn new(n: usize) -> Self {
         let ids: Vec<_> = (1..=n).map(|i| NodeId::new(format!("n{i}"))).collect();
         let server = |(id, pid): (&NodeId, i32)| {
@@ -175,14 +175,14 @@ impl FakeCluster {
                 ran: Duration::ZERO,
                 since: Instant::now(),
                 last_index: 0,
-                images: 0,
+                snapshots: 0,
                 deltas: 0,
             };
             (id.clone(), server)
         };
         let state = Arc::new(Mutex::new(State {
             servers: ids.iter().zip(101..).map(server).collect(),
-            troubles: BTreeMap::new(),
+            disk_faults: BTreeMap::new(),
             faults: BTreeSet::new(),
             cuts: BTreeSet::new(),
             held: BTreeMap::new(),
@@ -193,7 +193,7 @@ impl FakeCluster {
             term: 0,
             commit: 0,
             grown: Instant::now(),
-            deaf: None,
+            unresponsive_until: None,
             next_pid: 201,
             done: Vec::new(),
             journal: None,
@@ -225,39 +225,39 @@ impl FakeCluster {
         Arc::new(FakeSystem(self.clone()))
     }
 
-    pub(crate) fn context(&self, folder: &Path) -> Context {
-        self.lock().journal = Some(folder.join(crate::journal::FAULTS_FILE));
+    pub(crate) fn context(&self, run_dir: &Path) -> Context {
+        self.lock().journal = Some(run_dir.join(crate::journal::FAULTS_FILE));
         Context {
             env: self.env(),
             system: self.system(),
             impairments: Arc::default(),
             clock: Clock::new(Instant::now()),
-            processes: Arc::new(ProcessJournal::create(folder, None).unwrap()),
+            processes: Arc::new(ProcessJournal::create(run_dir, None).unwrap()),
         }
     }
 
-    pub(crate) fn break_with(&self, fault: Fault) {
+    pub(crate) fn enable_flaw(&self, fault: Fault) {
         self.lock().faults.insert(fault);
     }
 
-    /// The opposite of [`Self::break_with`].
-    pub(crate) fn mend_with(&self, fault: Fault) {
+    /// Reverts [`Self::enable_flaw`].
+    pub(crate) fn disable_flaw(&self, fault: Fault) {
         self.lock().faults.remove(&fault);
     }
 
-    /// What a bug in the server would do.
+    /// Crashes a server, as a bug in it would.
     pub(crate) fn crash(&self, node: &str) {
         let mut state = self.lock();
         let server = state.servers.get_mut(&NodeId::new(node)).unwrap();
         server.process.as_mut().unwrap().1 = ProcessState::Gone;
     }
 
-    /// Everything that was done, one act a line.
+    /// Returns all recorded actions, one per line.
     pub(crate) fn done(&self) -> String {
         self.lock().done.join("\n")
     }
 
-    /// Whether every link passes and every server runs and is a member.
+    /// Returns whether no link is blocked, and every server is running and a member.
     pub(crate) fn is_whole(&self) -> bool {
         let state = self.lock();
         let runs = |server: &Server| matches!(server.process, Some((_, ProcessState::Running)));
@@ -271,9 +271,9 @@ impl FakeCluster {
 }
 
 impl State {
-    fn deaf_for(&self) -> Option<Duration> {
+    fn unresponsive_for(&self) -> Option<Duration> {
         self.faults.iter().find_map(|fault| match fault {
-            Fault::DeafFor(seconds) => Some(Duration::from_secs(*seconds)),
+            Fault::UnresponsiveFor(seconds) => Some(Duration::from_secs(*seconds)),
             _ => None,
         })
     }
@@ -313,21 +313,21 @@ impl State {
         self.has(Fault::LeakyCuts) || !(self.cuts.contains(&link) || self.held.contains_key(&link))
     }
 
-    /// Those that run and exchange messages with this node, which runs.
-    fn company(&self, node: &NodeId) -> Vec<NodeId> {
+    /// Returns the running members that exchange messages with this running node.
+    fn connected_peers(&self, node: &NodeId) -> Vec<NodeId> {
         let all = self.members.iter();
         let meets =
             |peer: &&NodeId| self.runs(peer) && self.passes(node, peer) && self.passes(peer, node);
         all.filter(meets).cloned().collect()
     }
 
-    /// Lets the cluster do what it would have done since it was last looked at.
+    /// Simulates the elections and replication since the last call.
     fn advance(&mut self) {
         let quorum = self.members.len() / 2 + 1;
         let can_lead = |state: &State, node: &NodeId| {
             state.members.contains(node)
                 && state.runs(node)
-                && state.company(node).len() >= quorum
+                && state.connected_peers(node).len() >= quorum
                 && !state.has(Fault::NoLeader)
         };
         let leads = self.leader.clone().filter(|node| can_lead(self, node));
@@ -343,8 +343,8 @@ impl State {
         };
         self.commit += passed;
         let (commit, first) = (self.commit, self.first_index());
-        for node in self.company(&leader) {
-            let all = self.has(Fault::FalseDeltas);
+        for node in self.connected_peers(&leader) {
+            let all = self.has(Fault::AlwaysSendsDeltas);
             let missing = commit.saturating_sub(self.servers[&node].last_index);
             let covers = |fault: &Fault| matches!(fault, Fault::QueuedAppends(n) if *n >= missing);
             let is_queued = self.faults.iter().any(covers);
@@ -354,7 +354,7 @@ impl State {
                 server.process.as_mut().unwrap().1 = ProcessState::Gone;
                 continue;
             }
-            server.images += u64::from(behind);
+            server.snapshots += u64::from(behind);
             server.deltas += u64::from(behind && (all || server.last_index > 0));
             server.last_index = commit;
         }
@@ -403,11 +403,12 @@ impl Node for FakeNode {
             pid,
             started: pid as u64 * 10,
         };
-        let careful = state.has(Fault::Careful);
+        let careful = state.has(Fault::RefusesCorruptData);
         let server = state.servers.get_mut(&self.id).unwrap();
-        let now = match careful && server.is_corrupt {
-            true => ProcessState::Gone,
-            false => ProcessState::Running,
+        let now = if careful && server.is_corrupt {
+            ProcessState::Gone
+        } else {
+            ProcessState::Running
         };
         server.process = Some((process.clone(), now));
         Ok(process)
@@ -418,7 +419,7 @@ impl Node for FakeNode {
         state.advance();
         state.note(format!("{signal:?} {} {}", process.node, process.pid));
         let unkillable = state.has(Fault::Unkillable);
-        let tireless = state.has(Fault::Tireless);
+        let tireless = state.has(Fault::RunsWhileStopped);
         let server = state.servers.get_mut(&self.id).unwrap();
         if let Some((held, now)) = &mut server.process
             && held == process
@@ -440,7 +441,7 @@ impl Node for FakeNode {
 
     fn taken_down(&self, _process: &Process) -> Option<String> {
         let lost = self.state.lock().unwrap().has(Fault::HostLost);
-        lost.then(|| "its machine has started anew".into())
+        lost.then(|| "its machine has rebooted".into())
     }
 
     async fn boot(&self) -> testbed::Result<String> {
@@ -471,7 +472,7 @@ impl Node for FakeNode {
         state.advance();
         state.note(format!("reboot {}", self.id));
         if state.has(Fault::NoReset) {
-            let text = format!("{}: it answers still", self.id);
+            let text = format!("{}: it still responds", self.id);
             return Err(testbed::Error::Failed(text));
         }
         let server = state.servers.get_mut(&self.id).unwrap();
@@ -492,11 +493,12 @@ impl Node for FakeNode {
         let runs = self.state(process).await? == ProcessState::Running;
         let state = self.state.lock().unwrap();
         let server = &state.servers[&self.id];
-        let now = match runs || state.has(Fault::Tireless) {
-            true => server.since.elapsed(),
-            false => Duration::ZERO,
+        let now = if runs || state.has(Fault::RunsWhileStopped) {
+            server.since.elapsed()
+        } else {
+            Duration::ZERO
         };
-        // Both its threads compute all the time.
+        // The server keeps two threads busy.
         Ok((server.ran + now) * 2)
     }
 

@@ -1,4 +1,4 @@
-//! Links as a set of those that are cut, and probes that follow it.
+//! A fake network that keeps the set of blocked links, and passes or drops probes accordingly.
 
 use super::*;
 
@@ -19,7 +19,7 @@ impl Network for FakeNetwork {
         let mut state = self.0.lock();
         state.advance();
         state.note(format!("mend {from}->{to}"));
-        if state.has(Fault::NoMends) {
+        if state.has(Fault::NoUnblocking) {
             let text = format!("link {from}->{to} can't be mended");
             return Err(testbed::Error::Failed(text));
         }
@@ -61,9 +61,10 @@ impl Network for FakeNetwork {
             if holds { "hold" } else { "release" }
         ));
         let (from, to) = (from.clone(), to.clone());
-        match holds {
-            true => state.held.insert(Link { from, to }, 3),
-            false => state.held.remove(&Link { from, to }),
+        if holds {
+            state.held.insert(Link { from, to }, 3)
+        } else {
+            state.held.remove(&Link { from, to })
         };
         Ok(())
     }
@@ -99,13 +100,14 @@ impl Network for FakeNetwork {
             let passes = state.passes(from, to);
             let (from, to) = (from.clone(), to.clone());
             let link = Link { from, to };
-            let quality = match state.has(Fault::GoodLinks) {
-                true => LinkQuality::default(),
-                false => state.qualities.get(&link).copied().unwrap_or_default(),
+            let quality = if state.has(Fault::GoodLinks) {
+                LinkQuality::default()
+            } else {
+                state.qualities.get(&link).copied().unwrap_or_default()
             };
             let counters = state.counters.entry(link).or_default();
             let seen = counters.passed + counters.lost;
-            // Every so many-th is lost or doubled.
+            // Every n-th probe is lost or duplicated.
             let every = |share: f64| share > 0.0 && seen.is_multiple_of((1.0 / share) as u64);
             let lost = passes && every(quality.loss);
             counters.passed += u64::from(passes && !lost);

@@ -1,4 +1,4 @@
-//! The system on the fake servers, with its status and its administration.
+//! The fake system under test, with status queries and administrative requests.
 
 use super::*;
 
@@ -90,8 +90,8 @@ impl Servers for FakeSystem {
     }
 
     fn answers_within(&self) -> Duration {
-        let deaf = self.0.lock().deaf_for();
-        deaf.map_or(systems::USUALLY_ANSWERS, |_| Duration::from_secs(100))
+        let unresponsive_until = self.0.lock().unresponsive_for();
+        unresponsive_until.map_or(systems::USUALLY_ANSWERS, |_| Duration::from_secs(100))
     }
 
     async fn wipe(&self, node: &NodeId) -> systems::Result<()> {
@@ -99,7 +99,7 @@ impl Servers for FakeSystem {
         assert!(!state.runs(node), "the data of a running server");
         state.note(format!("wipe {node}"));
         let server = state.servers.get_mut(node).unwrap();
-        (server.last_index, server.images, server.deltas) = (0, 0, 0);
+        (server.last_index, server.snapshots, server.deltas) = (0, 0, 0);
         Ok(())
     }
 
@@ -114,14 +114,14 @@ impl Monitor for FakeSystem {
     async fn status(&self, node: &NodeId, _limit: Duration) -> systems::Result<ServerStatus> {
         let mut state = self.0.lock();
         state.advance();
-        if !state.runs(node) || state.deaf > Some(tokio::time::Instant::now()) {
+        if !state.runs(node) || state.unresponsive_until > Some(tokio::time::Instant::now()) {
             let text = format!("{node}: connection refused");
             return Err(systems::Error::Failed(text));
         }
         let with_leader = state
             .leader
             .clone()
-            .filter(|leader| state.company(leader).contains(node));
+            .filter(|leader| state.connected_peers(leader).contains(node));
         let leads = state.leader.as_ref() == Some(node);
         let server = &state.servers[node];
         Ok(ServerStatus {
@@ -132,12 +132,15 @@ impl Monitor for FakeSystem {
             applied: Some(server.last_index),
             first_index: Some(state.first_index().min(server.last_index + 1)),
             last_index: Some(server.last_index),
-            snapshots_installed_total: Some(server.images),
+            snapshots_installed_total: Some(server.snapshots),
             snapshots_installed_delta: server.deltas,
             archive_index: Some(9),
-            archive_lag_ms: leads.then(|| match state.has(Fault::StaleArchive) {
-                true => 60_000,
-                false => 500,
+            archive_lag_ms: leads.then(|| {
+                if state.has(Fault::StaleArchive) {
+                    60_000
+                } else {
+                    500
+                }
             }),
             voters: state.members.iter().map(NodeId::to_string).collect(),
             ..ServerStatus::default()
@@ -162,7 +165,7 @@ impl Admin for FakeSystem {
     ) -> systems::Result<Option<String>> {
         {
             let mut state = self.0.lock();
-            if state.has(Fault::RefusesHandOver) {
+            if state.has(Fault::RefusesTransfer) {
                 state.note("refused".to_owned());
                 return Ok(Some("no standby yet".into()));
             }
@@ -182,7 +185,7 @@ impl Admin for FakeSystem {
         let next = state.members.iter().find(|node| **node != old).cloned();
         let next = heir.or(next).unwrap();
         state.note(format!("transfer {old} to {next}"));
-        if !state.has(Fault::NoHandOver) {
+        if !state.has(Fault::IgnoresTransfer) {
             state.leader = Some(next);
             state.term += 1;
         }

@@ -8,7 +8,7 @@ use systems::ServerStatus;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-/// Maximum time to wait, for a store that starts as fast as most.
+/// Maximum time to wait, for a store with a typical startup time.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which filler is written although the store reports its indexes, because the load alone is too slow.
@@ -16,15 +16,15 @@ const HELP_AFTER: Duration = Duration::from_secs(8);
 /// Minimum interval between two snapshot commands.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Waits for at least `hold`, until no other server's log reaches back to the isolated follower. Returns the follower's status
-/// and the leader's first log index.
+/// Waits for at least `hold`, until all other servers have compacted their logs past the isolated follower. Returns the
+/// follower's status and the leader's first log index.
 pub(super) async fn by_indexes(
     ctx: &Context,
     follower: &NodeId,
     hold: Duration,
 ) -> Result<(ServerStatus, Option<u64>)> {
     let began = Instant::now();
-    // A store that keeps a fixed number of entries compacts its log for certain if enough is written.
+    // A store that keeps a fixed number of entries is certain to compact its log if enough is written.
     let keeps_entries = ctx
         .system
         .monitor()
@@ -38,7 +38,7 @@ pub(super) async fn by_indexes(
         if let (Some(ahead), Some(held)) = (ahead, held)
             && began.elapsed() >= hold
             && has_passed(ahead, held)
-            // The others too: whoever leads when the follower returns must have left it behind.
+            // Check all servers, since any of them may be the leader when the follower returns.
             && view.answers().all(|(node, peer)| node == follower || has_passed(peer, held))
         {
             return Ok((held.clone(), ahead.first_index));
@@ -83,8 +83,8 @@ pub(super) async fn by_indexes(
     }
 }
 
-/// Writes `entropy` bytes of filler, or as much as the time allows, has the other servers take snapshots, and waits for at least
-/// `hold`. Returns what was written.
+/// Writes `entropy` bytes of filler, or as much as time allows, triggers snapshots on the other servers, and waits for
+/// at least `hold`. Returns what was written.
 pub(super) async fn by_writes(
     ctx: &Context,
     follower: &NodeId,
@@ -102,7 +102,7 @@ pub(super) async fn by_writes(
         let _ = timeout_at(began + timeout, filler.fill(ctx, follower, entropy)).await;
         if filler.entropy() == 0 {
             return Err(Error::NoEffect(format!(
-                "in {timeout:?} the other servers took no write without {follower}"
+                "the other servers accepted no write without {follower} within {timeout:?}"
             )));
         }
     }
@@ -111,14 +111,15 @@ pub(super) async fn by_writes(
     Ok(filler)
 }
 
-/// Writes this amount of filler, or as much as the time allows, and has the other servers take snapshots.
+/// Writes this amount of filler, or as much as time allows, and triggers snapshots on the other servers.
 pub(crate) async fn by_amount(ctx: &Context, absent: &NodeId, amount: Amount) {
     let deadline = Instant::now() + TIMEOUT;
     let _ = timeout_at(deadline, Filler::write(ctx, absent, amount)).await;
     take_snapshots(ctx, absent).await;
 }
 
-/// A server may refuse, because it is writing a snapshot or has nothing new. Whether the log was compacted shows later.
+/// Requests a snapshot from each other server. Errors are only logged: a server may be writing one already, or have no
+/// new data.
 async fn take_snapshots(ctx: &Context, follower: &NodeId) {
     let Some(snapshots) = ctx.system.snapshots() else {
         return;
@@ -133,7 +134,7 @@ async fn take_snapshots(ctx: &Context, follower: &NodeId) {
         .into_iter()
         .filter_map(systems::Result::err)
     {
-        tracing::warn!(%error, "a server took no snapshot");
+        tracing::warn!(%error, "a server failed to take a snapshot");
     }
 }
 

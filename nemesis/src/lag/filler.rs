@@ -1,4 +1,4 @@
-//! Writes that make the log grow while a follower is away, and leave the state as small as it was.
+//! Writes that grow the log while a follower is isolated, without growing the state.
 //!
 //! They overwrite a few keys with random text. No encoding can carry that text in fewer bytes than its entropy, which is what
 //! lets the switch prove that a follower has not received them.
@@ -22,7 +22,7 @@ const SMALL_VALUE_WRITERS: usize = 32;
 const SMALL_VALUE_BYTES: u64 = 16;
 /// The load alone soon writes this many log entries.
 const FEW_ENTRIES: u64 = 500;
-/// Bounds of the length of a value. Every store that can be prefilled takes the smaller one.
+/// Minimum and maximum length of a value. Every store that can be prefilled accepts the minimum.
 const VALUE_BYTES: (u64, u64) = (1 << 10, 32 << 10);
 /// Values are made larger if a store retains more than this many of them.
 const MAX_RETAINED_WRITES: u64 = 2_000;
@@ -31,7 +31,7 @@ const ALPHABET: &[u8; 64] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWX
 /// Pause after a failed write, before the next server is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The field `filler` of a scheduled fault: how much the other servers take while its node is away.
+/// The field `filler` of a scheduled fault: how much is written to the other servers while its node is absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Amount {
@@ -77,11 +77,11 @@ pub(super) struct Filler {
     value_bytes: u64,
     writers: usize,
     acknowledged: AtomicU64,
-    /// For each writer with an acknowledged write: the last such value, and the one that it has sent since.
+    /// For each writer with an acknowledged write: the last acknowledged value, and the last value sent.
     last_values: Mutex<BTreeMap<usize, [Value; 2]>>,
 }
 
-/// Returns whether a system takes such writes.
+/// Returns whether a system supports filler writes.
 pub(super) fn is_supported(system: &dyn System) -> bool {
     system.supports(&Op::Write {
         key: key(0),
@@ -120,8 +120,8 @@ impl Filler {
         self.acknowledged.load(Ordering::Relaxed) * self.value_bytes * 6 / 8
     }
 
-    /// Returns whether a server's own copy has the last value of every key. With several logs, its catching up on one says nothing
-    /// about the others. A store without own reads is taken to have one log.
+    /// Returns whether a server's local copy has the last value of every key. In a store with several logs, catching up
+    /// on one does not imply catching up on the others. A store without local reads is assumed to have one log.
     pub async fn is_held_by(&self, ctx: &Context, node: &NodeId) -> bool {
         let Ok(mut client) = ctx.system.connect(node).await else {
             return false;
@@ -139,7 +139,7 @@ impl Filler {
         true
     }
 
-    /// Writes to the servers other than `absent` until the entropy is `goal`.
+    /// Writes to the servers other than `absent` until the entropy reaches `goal`.
     pub async fn fill(&self, ctx: &Context, absent: &NodeId, goal: u64) {
         let mut nodes = ctx.node_ids();
         nodes.retain(|node| node != absent);
@@ -147,7 +147,7 @@ impl Filler {
     }
 
     async fn run_writer(&self, ctx: &Context, nodes: &[NodeId], writer: usize, goal: u64) {
-        // A value that the follower has seen before could be sent as a reference.
+        // Use fresh values, because one that the follower has seen before could be sent as a reference.
         let mut stream = Stream::derive(ctx.clock.now(), &format!("nemesis/filler {writer}"));
         for node in nodes.iter().cycle().skip(writer) {
             if let Ok(mut client) = ctx.system.connect(node).await {

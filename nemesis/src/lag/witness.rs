@@ -1,4 +1,5 @@
-//! What can be seen of a follower's return without its status: the lines that it logs, and the bytes that the switch carries to it.
+//! Observes a returning follower without its status: through the lines that it logs, and the bytes that the switch
+//! forwards to it.
 
 use crate::{Context, Result};
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ pub(super) struct Witness<'a> {
 }
 
 impl<'a> Witness<'a> {
-    /// To be called just before the follower returns.
+    /// Starts observing. Must be called just before the follower returns.
     pub async fn new(ctx: &'a Context, follower: &'a NodeId) -> Result<Self> {
         let mut logs = Vec::new();
         if let Some(snapshots) = ctx.system.snapshots() {
@@ -44,7 +45,8 @@ impl<'a> Witness<'a> {
         })
     }
 
-    /// Returns the bytes that the other nodes have sent to the follower since, if there is no other way for data to reach it.
+    /// Returns the bytes that the other nodes have sent to the follower so far, or `None` if data can reach it in
+    /// another way.
     pub fn bytes_received(&self) -> Option<u64> {
         let before = self
             .bytes_before
@@ -58,7 +60,7 @@ impl<'a> Witness<'a> {
             .await
     }
 
-    /// Waits until the follower logs that it cannot catch up by itself, has it repaired, and returns that line.
+    /// Waits until the follower logs that it cannot catch up by itself, repairs it, and returns that line.
     pub async fn repair_when_stranded(&self) -> Result<String> {
         let Some(snapshots) = self.ctx.system.snapshots() else {
             return std::future::pending().await;

@@ -1,10 +1,10 @@
-//! The moment and the nodes of a fault that waits for a crash point.
+//! Determines when and where a fault that waits for a crash point is injected.
 //!
-//! The point is armed before the earlier faults that end by then are healed, so that the start of a killed server cannot
-//! outrun it. When this module returns an aim, the disk that reached the point is still frozen.
+//! The point is armed before the earlier faults that end by then are healed, so that a restarting server cannot pass it
+//! first. When this module returns an [`Aim`], the disk that reached the point is still frozen.
 
 use super::group::Group;
-use super::{Go, Run, SETTLE_PAUSE};
+use super::{Flow, Run, SETTLE_POLL_INTERVAL};
 use crate::crash_point::trap::Trap;
 use crate::{Aim, Error, PlannedFault, Result, Target, View, disks};
 use futures::future::join_all;
@@ -17,18 +17,20 @@ use tokio::time::{Instant, sleep};
 const ROLE_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
-    /// Waits until a node reaches the point, and takes the fault's nodes. Returns `None` if the fault has failed or is left
-    /// out, or the run is to stop.
+    /// Waits until a node reaches the point, and reserves the fault's nodes. Returns `None` if the fault has failed or
+    /// is skipped, or the run is stopping.
     pub(super) async fn aim_at_point(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
         point: Point,
     ) -> Result<Option<Aim>> {
-        self.until(|| group.may_arm(place)).await;
+        self.until(|| group.may_arm(fault_index)).await;
         let mut trap = Trap::new(self.ctx);
-        trap.skips = group.faults[place].details.when_skip().unwrap_or(0);
-        let result = self.await_point(group, place, &point, &mut trap).await;
+        trap.skips = group.faults[fault_index].details.when_skip().unwrap_or(0);
+        let result = self
+            .await_point(group, fault_index, &point, &mut trap)
+            .await;
         if !matches!(result, Ok(Some(_)))
             && let Err(error) = trap.keep_only(&[]).await
         {
@@ -38,8 +40,12 @@ impl Run<'_> {
             return result;
         };
         self.last_hit.lock().clear();
-        self.fail(&group.faults[place], &Aim::default(), error.to_string())
-            .await?;
+        self.fail(
+            &group.faults[fault_index],
+            &Aim::default(),
+            error.to_string(),
+        )
+        .await?;
         Ok(None)
     }
 
@@ -57,27 +63,27 @@ impl Run<'_> {
     async fn await_point(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
         point: &Point,
         trap: &mut Trap<'_>,
     ) -> Result<Option<Aim>> {
-        let fault = &group.faults[place];
+        let fault = &group.faults[fault_index];
         let when = fault.details.when.clone().unwrap_or_default();
         let within = when.within();
-        let look = || async { View::without(self.ctx, &group.down()).await };
-        let mut view = match place {
+        let query = || async { View::without(self.ctx, &group.down()).await };
+        let mut view = match fault_index {
             0 => group.before.clone(),
-            _ => look().await,
+            _ => query().await,
         };
         let mut deadline = None;
         loop {
-            let (mut named, ordered) = self.name_targets(group, place, &view, None);
+            let (mut named, ordered) = self.name_targets(group, fault_index, &view, None);
             let mut candidates = self.candidates(&named, &ordered)?;
             trap.arm_only(&candidates, point).await?;
-            group.note_armed(place);
-            self.until(|| group.may_begin(place)).await;
+            group.note_armed(fault_index);
+            self.until(|| group.may_begin(fault_index)).await;
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + within);
-            if self.wait(Instant::now(), Some(group)).await? == Go::Stop {
+            if self.wait(Instant::now(), Some(group)).await? == Flow::Stop {
                 return Ok(None);
             }
             if Instant::now() >= deadline && trap.first_frozen().await?.is_none() {
@@ -88,13 +94,13 @@ impl Run<'_> {
             }
             let refresh = async {
                 sleep(ROLE_INTERVAL).await;
-                look().await
+                query().await
             };
-            // A slow machine may need longer than the interval to answer, so this query is never cancelled.
+            // A slow machine may need longer than the interval to respond, so this query is never cancelled.
             let node = match trap.first_frozen().await? {
                 Some(node) => node,
                 None => tokio::select! {
-                    node = trap.sprung() => node?,
+                    node = trap.await_freeze() => node?,
                     newer = refresh => {
                         view = newer;
                         continue;
@@ -102,19 +108,26 @@ impl Run<'_> {
                 },
             };
             named.target = victims(&named, &candidates, &node);
-            match self.draw(group, place, &named, &ordered) {
+            match self.draw(group, fault_index, &named, &ordered) {
                 Ok(mut aim) => {
                     trap.close(&mut aim, &node, point).await?;
                     let seen = format!("{node} reached `{point}`");
-                    self.begin(group, place, Instant::now(), &view, &mut aim, Some(seen));
+                    self.begin(
+                        group,
+                        fault_index,
+                        Instant::now(),
+                        &view,
+                        &mut aim,
+                        Some(seen),
+                    );
                     return Ok(Some(aim));
                 }
                 Err(error) if Instant::now() >= deadline => return Err(error),
-                // Another fault has one of the nodes, so this occurrence of the point passes.
+                // Another fault is active on one of the nodes, so this occurrence of the point is skipped.
                 Err(_) => {
                     candidates.retain(|other| *other != node);
                     trap.keep_only(&candidates).await?;
-                    sleep(SETTLE_PAUSE).await;
+                    sleep(SETTLE_POLL_INTERVAL).await;
                 }
             }
         }
@@ -140,7 +153,7 @@ impl Run<'_> {
     }
 }
 
-/// Returns whom a fault hits when `reached_by`, one of the `candidates`, has reached its point.
+/// Returns the target of a fault when `reached_by`, one of the `candidates`, has reached its point.
 fn victims(fault: &PlannedFault, candidates: &[NodeId], reached_by: &NodeId) -> Target {
     if fault.details.when_on().is_some() && fault.target != Target::Matched {
         return fault.target.clone();

@@ -1,7 +1,7 @@
-//! How far each of some overlapping faults has come, and so whose turn it is.
+//! Tracks the progress of a group of overlapping faults, and decides which step is next.
 //!
-//! Beginnings and healings keep the order of their planned times, however long each takes: on a busy machine the same faults
-//! meet as on an idle one.
+//! Injections and healings keep the order of their planned times, however long each takes, so the same faults overlap
+//! on a busy machine as on an idle one.
 
 use crate::{Aim, Kind, PlannedFault, View, impact};
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Planned,
-    /// Its target can't be had while other faults are in force, so their healing does not wait for it.
+    /// Other faults occupy this fault's target, so their healing does not wait for it.
     Blocked,
     Injecting,
     InForce,
@@ -22,12 +22,12 @@ pub(super) enum Stage {
 
 pub(super) struct Group<'a> {
     pub faults: &'a [PlannedFault],
-    /// The cluster before the first of them.
+    /// The state of the cluster before the first fault.
     pub before: View,
-    lives: Mutex<Vec<Life<'a>>>,
+    states: Mutex<Vec<FaultState<'a>>>,
 }
 
-struct Life<'a> {
+struct FaultState<'a> {
     fault: &'a PlannedFault,
     stage: Stage,
     began: Instant,
@@ -36,15 +36,16 @@ struct Life<'a> {
     is_unarmed: bool,
 }
 
-impl Life<'_> {
-    /// Maintenance has its proof when it is done, and is there to be hit before that.
+impl FaultState<'_> {
+    /// Returns whether the fault has taken effect. Maintenance counts from its start, because other faults are meant to
+    /// hit while it runs.
     fn has_hit(&self) -> bool {
         self.stage >= Stage::InForce
             || (self.stage, self.fault.kind) == (Stage::Injecting, Kind::Maintenance)
     }
 
-    /// Whether later steps need not wait for its healing to begin.
-    fn has_let_go(&self) -> bool {
+    /// Returns whether later steps no longer need to wait for this fault's healing to begin.
+    fn is_released(&self) -> bool {
         self.stage >= Stage::Healing || self.fault.kind == Kind::Maintenance
     }
 
@@ -52,7 +53,7 @@ impl Life<'_> {
         matches!(self.stage, Stage::Injecting | Stage::InForce)
     }
 
-    /// Returns whether it is starting the servers that it has killed.
+    /// Returns whether the fault is restarting the servers that it has killed.
     fn is_restarting(&self) -> bool {
         self.stage == Stage::Healing && matches!(self.fault.kind, Kind::Kill | Kind::PowerLoss)
     }
@@ -64,7 +65,7 @@ impl Life<'_> {
 
 impl<'a> Group<'a> {
     pub fn new(faults: &'a [PlannedFault], before: View) -> Self {
-        let lives = faults.iter().map(|fault| Life {
+        let states = faults.iter().map(|fault| FaultState {
             fault,
             stage: Stage::Planned,
             began: Instant::now(),
@@ -74,93 +75,96 @@ impl<'a> Group<'a> {
         Self {
             faults,
             before,
-            lives: Mutex::new(lives.collect()),
+            states: Mutex::new(states.collect()),
         }
     }
 
-    pub fn reach(&self, place: usize, stage: Stage) {
-        self.lives.lock()[place].stage = stage;
+    pub fn reach(&self, fault_index: usize, stage: Stage) {
+        self.states.lock()[fault_index].stage = stage;
     }
 
-    /// Its time: as long after the beginning of the fault before it as planned. Nothing until that one has begun.
-    pub fn due(&self, place: usize) -> Option<Instant> {
-        let before = &self.lives.lock()[place.checked_sub(1)?];
-        let later = self.faults[place]
+    /// Returns the start time of a fault: the planned delay after the actual start of the previous one. `None` until
+    /// that one has begun.
+    pub fn due(&self, fault_index: usize) -> Option<Instant> {
+        let before = &self.states.lock()[fault_index.checked_sub(1)?];
+        let later = self.faults[fault_index]
             .start_ms
             .saturating_sub(before.fault.start_ms);
         (before.stage >= Stage::Injecting).then(|| before.began + Duration::from_millis(later))
     }
 
-    pub fn may_begin(&self, place: usize) -> bool {
-        let start_ms = self.faults[place].start_ms;
-        self.lives.lock()[..place].iter().all(|other| {
+    pub fn may_begin(&self, fault_index: usize) -> bool {
+        let start_ms = self.faults[fault_index].start_ms;
+        self.states.lock()[..fault_index].iter().all(|other| {
             (other.has_hit() || other.fault.start_ms == start_ms)
-                && (other.has_let_go() || other.fault.end_ms() > start_ms)
+                && (other.is_released() || other.fault.end_ms() > start_ms)
         })
     }
 
     /// Returns whether the crash point of a fault may be armed. A disk serves the point of one fault at a time.
-    pub fn may_arm(&self, place: usize) -> bool {
-        self.lives.lock()[..place].iter().all(Life::has_hit)
+    pub fn may_arm(&self, fault_index: usize) -> bool {
+        self.states.lock()[..fault_index]
+            .iter()
+            .all(FaultState::has_hit)
     }
 
-    pub fn note_armed(&self, place: usize) {
-        self.lives.lock()[place].is_unarmed = false;
+    pub fn note_armed(&self, fault_index: usize) {
+        self.states.lock()[fault_index].is_unarmed = false;
     }
 
-    pub fn may_heal(&self, place: usize) -> bool {
-        let (lives, end_ms) = (self.lives.lock(), self.faults[place].end_ms());
+    pub fn may_heal(&self, fault_index: usize) -> bool {
+        let (states, end_ms) = (self.states.lock(), self.faults[fault_index].end_ms());
         // The next fault's crash point may lie in the recovery that this healing starts.
-        let next = lives.iter().find(|other| !other.has_hit());
+        let next = states.iter().find(|other| !other.has_hit());
         if next.is_some_and(|next| next.is_unarmed && next.fault.start_ms <= end_ms) {
             return false;
         }
-        lives.iter().any(|other| other.stage == Stage::Blocked)
-            || lives.iter().all(|other| {
+        states.iter().any(|other| other.stage == Stage::Blocked)
+            || states.iter().all(|other| {
                 (other.has_hit() || other.fault.start_ms >= end_ms)
-                    && (other.has_let_go() || other.fault.end_ms() >= end_ms)
+                    && (other.is_released() || other.fault.end_ms() >= end_ms)
             })
     }
 
-    /// Whether any fault is between its beginning and the end of its healing.
+    /// Returns whether any fault is being injected, is active, or is being healed.
     pub fn is_busy(&self) -> bool {
-        self.lives
+        self.states
             .lock()
             .iter()
             .any(|life| (Stage::Injecting..Stage::Over).contains(&life.stage))
     }
 
     pub fn has(&self, node: &NodeId) -> bool {
-        self.lives.lock().iter().any(|life| life.has(node))
+        self.states.lock().iter().any(|life| life.has(node))
     }
 
-    /// Whether the end of this node's server may be the doing of a fault.
+    /// Returns whether a fault may be the cause of an exit of this node's server.
     pub fn may_end(&self, node: &NodeId) -> bool {
-        self.lives.lock().iter().any(|life| {
+        self.states.lock().iter().any(|life| {
             life.has(node) && (life.stage != Stage::InForce || life.fault.traits().ends_servers)
         })
     }
 
-    /// The nodes whose servers can't answer.
+    /// Returns the nodes whose servers cannot respond because of an active fault.
     pub fn down(&self) -> Vec<NodeId> {
-        let lives = self.lives.lock();
-        let silencing = lives
+        let states = self.states.lock();
+        let silencing = states
             .iter()
-            .filter(|life| life.is_in_force() && life.fault.kind.silences());
+            .filter(|life| life.is_in_force() && life.fault.kind.stops_servers());
         silencing.flat_map(|life| life.aim.nodes.clone()).collect()
     }
 
-    /// The stage of a fault that keeps the one in this place from these nodes.
-    pub fn in_the_way(&self, place: usize, nodes: &[NodeId]) -> Option<Stage> {
-        let (lives, kind) = (self.lives.lock(), self.faults[place].kind);
-        let is_at_point = self.faults[place].crash_point().is_some();
-        let clashing = lives.iter().filter(|other| {
+    /// Returns the stage of a fault that prevents the fault at this index from targeting these nodes, if any.
+    pub fn conflicting_stage(&self, fault_index: usize, nodes: &[NodeId]) -> Option<Stage> {
+        let (states, kind) = (self.states.lock(), self.faults[fault_index].kind);
+        let is_at_point = self.faults[fault_index].crash_point().is_some();
+        let clashing = states.iter().filter(|other| {
             // The interrupted healing is completed when the group is over.
             if is_at_point && other.is_restarting() {
                 return false;
             }
-            // Two signals that are under way at once leave one without its proof.
-            let both_signal = kind.silences() && other.fault.kind.silences();
+            // If two signals are in flight at once, one of the faults cannot prove its effect.
+            let both_signal = kind.stops_servers() && other.fault.kind.stops_servers();
             let races = (both_signal || kind.cuts_power_during(other.fault.kind))
                 && other.stage != Stage::InForce;
             (races || kind.clashes_with(other.fault.kind))
@@ -169,17 +173,18 @@ impl<'a> Group<'a> {
         clashing.map(|other| other.stage).min()
     }
 
-    /// Gives a fault its nodes. It has hit the leader or the majority also if it takes that away together with the others.
-    pub fn begin(&self, place: usize, began: Instant, aim: &mut Aim) {
+    /// Assigns a fault its nodes. It also counts as hitting the leader or the majority if it does so in combination
+    /// with the other active faults.
+    pub fn begin(&self, fault_index: usize, began: Instant, aim: &mut Aim) {
         let leader = aim.leader.clone();
         let impact = || {
             let down = self.down();
-            let lives = self.lives.lock();
-            let cuts = lives
+            let states = self.states.lock();
+            let cuts = states
                 .iter()
                 .filter(|life| life.is_in_force())
                 .flat_map(|life| life.aim.cuts.clone());
-            impact::of(
+            impact::compute(
                 &self.before.nodes(),
                 leader.as_ref(),
                 &down,
@@ -187,8 +192,8 @@ impl<'a> Group<'a> {
             )
         };
         let without = impact();
-        self.lives.lock()[place] = Life {
-            fault: &self.faults[place],
+        self.states.lock()[fault_index] = FaultState {
+            fault: &self.faults[fault_index],
             stage: Stage::Injecting,
             began,
             aim: aim.clone(),
@@ -196,7 +201,7 @@ impl<'a> Group<'a> {
         };
         let with = impact();
         aim.hit_leader |= with.leader && !without.leader;
-        aim.hit_majority |=
-            with.majority && (self.faults[place].kind.silences() || !aim.cuts.is_empty());
+        aim.hit_majority |= with.majority
+            && (self.faults[fault_index].kind.stops_servers() || !aim.cuts.is_empty());
     }
 }

@@ -1,6 +1,6 @@
-//! One fault from its intention to its healing, with a record of each step.
+//! Takes one fault from the intent to inject it through to its healing, and records each step.
 
-use super::{Group, NOT_UNDONE, Run, Stage, aiming, stopped};
+use super::{Group, NOT_UNDONE, Run, Stage, stopped, targeting};
 use crate::definition::Lasts;
 use crate::{Aim, Effect, Error, Nemesis, PlannedFault, Result};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
@@ -9,7 +9,7 @@ use systems::USUALLY_ANSWERS;
 use testbed::NodeId;
 use tokio::time::{Instant, timeout};
 
-/// A fault that has begun, until it is healed.
+/// A fault that has begun and has not been healed.
 pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
     pub fault: PlannedFault,
@@ -23,28 +23,28 @@ impl Injection {
 }
 
 impl Run<'_> {
-    /// Returns the fault if it took effect and could not be healed.
+    /// Injects and heals a fault. Returns it if it took effect and could not be healed.
     pub(super) async fn run_fault(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
     ) -> Result<Option<(Injection, Error)>> {
-        let fault = &group.faults[place];
-        let Some(aim) = self.aim(group, place).await? else {
+        let fault = &group.faults[fault_index];
+        let Some(aim) = self.aim(group, fault_index).await? else {
             return Ok(None);
         };
-        let in_force = || group.reach(place, Stage::InForce);
+        let in_force = || group.reach(fault_index, Stage::InForce);
         let Some((begun, end)) = self.start(fault, aim, in_force).await? else {
             return Ok(None);
         };
         self.write_filler(&begun).await;
-        // A stop ends the wait, not the healing.
+        // The stop signal cuts the wait short, but the fault is still healed.
         if fault.kind.definition().lasts == Lasts::AsDrawn {
             self.wait(end, Some(group)).await?;
         }
-        self.until(|| group.may_heal(place)).await;
+        self.until(|| group.may_heal(fault_index)).await;
         self.announce_healing(&begun).await?;
-        group.reach(place, Stage::Healing);
+        group.reach(fault_index, Stage::Healing);
         self.heal(begun, None).await
     }
 
@@ -70,7 +70,7 @@ impl Run<'_> {
             Ok(effect) => effect,
             Err(error) => {
                 let (mut error, aim) = (error.to_string(), begun.aim.clone());
-                // Half an injection must be undone before the record says that nothing is left of it.
+                // Undo a partial injection first, because the `failed` record implies that nothing remains of it.
                 if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
                     error = format!("{error}; and {NOT_UNDONE}: {unhealed}");
                     self.unhealed.lock().push(begun);
@@ -80,15 +80,15 @@ impl Run<'_> {
         };
         self.summary.lock().effective += 1;
         in_force();
-        if let Some(seen) = begun.aim.shape.get(aiming::WHEN) {
-            effect.proof.insert(aiming::WHEN.into(), seen.clone());
+        if let Some(seen) = begun.aim.shape.get(targeting::WHEN) {
+            effect.proof.insert(targeting::WHEN.into(), seen.clone());
         }
         let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
         self.note(&begun.record(Step::Effective, effect)).await?;
         Ok(Some((begun, end)))
     }
 
-    /// Writes the `filler` of a fault that is in force, if it has any. A stop of the run ends this early.
+    /// Writes the `filler` of an active fault, if it has any. The stop signal cancels this.
     pub(super) async fn write_filler(&self, begun: &Injection) {
         if let (Some(amount), [absent, ..]) = (begun.fault.details.filler(), &begun.aim.nodes[..]) {
             tokio::select! {
@@ -98,7 +98,7 @@ impl Run<'_> {
         }
     }
 
-    /// Records that a fault is about to be healed, and gives the servers the settings that it brings.
+    /// Records that a fault is about to be healed, and applies its settings to the servers.
     pub(super) async fn announce_healing(&self, begun: &Injection) -> Result<()> {
         let (ctx, fault) = (self.ctx, &begun.fault);
         self.note(&begun.record(Step::Heal, Effect::nothing(ctx)))
@@ -107,13 +107,13 @@ impl Run<'_> {
             && let Some(servers) = ctx.system.servers()
             && let Err(error) = servers.set(&fault.settings)
         {
-            // Refused before the run where it can be known.
-            tracing::error!(fault = fault.number, %error, "servers keep their settings");
+            // Settings that can be validated in advance were rejected before the run.
+            tracing::error!(fault = fault.number, %error, "cannot apply the fault's settings; the servers keep their old ones");
         }
         Ok(())
     }
 
-    /// Records that a fault could not be healed, and keeps it for another try.
+    /// Records that a fault could not be healed, and keeps it for another attempt.
     pub(super) async fn leave_unhealed(&self, left: Injection, error: &Error) -> Result<()> {
         self.fail(&left.fault, &left.aim, format!("not healed: {error}"))
             .await?;
@@ -121,7 +121,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns the fault if it is not healed. An error only when the journal can't be written.
+    /// Heals a fault, and returns it if that fails. Returns an error only if the journal cannot be written.
     pub(super) async fn heal(
         &self,
         mut begun: Injection,
@@ -136,7 +136,7 @@ impl Run<'_> {
         Ok(None)
     }
 
-    /// Bounded, and given up when the run is to stop.
+    /// Injects a fault with a timeout. The stop signal cancels the injection.
     async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &Aim) -> Result<Effect> {
         let limit = nemesis.limit();
         let injection = timeout(limit, nemesis.inject(self.ctx, aim));
@@ -149,7 +149,7 @@ impl Run<'_> {
         }
     }
 
-    /// Within this limit if there is one, and never longer than the nemesis's own.
+    /// Heals a fault within `limit`, if given, and within the nemesis's own timeout.
     async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
         let servers = self.ctx.system.servers();
         let answers = servers.map_or(USUALLY_ANSWERS, |servers| servers.answers_within());

@@ -1,9 +1,9 @@
-//! One round of an exploration: episode after episode, until the time is over or the run is to stop.
+//! One round of an exploration: a sequence of episodes, until time runs out or the run is stopped.
 //!
-//! Each episode injects its faults, waits until the servers have recovered and their data are checked, and then brings damage
-//! to light that may still be hidden. `chain` injects at crash points, `window` waits for them, `absence` leaves a follower
-//! behind, `membership` removes one and `rejoin` wipes one.
-//! Every fault is also written down as a schedule, which repeats it without the explorer.
+//! Each episode injects its faults, waits until the servers have recovered and their data is checked, and then tries to
+//! expose latent damage. `chain` injects at crash points, `window` waits for them, `absence` makes a follower lag,
+//! `membership` removes one and `rejoin` wipes one. A site is a crash point together with a phase and a role. Every
+//! fault is also recorded in a schedule, which replays it without the explorer.
 
 mod absence;
 mod chain;
@@ -13,7 +13,7 @@ mod unsynced;
 mod window;
 
 use super::injection::Injection;
-use super::{Go, Run};
+use super::{Flow, Run};
 use crate::explore::scenario::Scenario;
 use crate::explore::{Action, Episode, Explorer, Phase, Role, fault};
 use crate::{Kind, PlannedFault, Result, Stream, Surroundings, Target, View, disks};
@@ -24,17 +24,18 @@ use tokio::time::Instant;
 use unsynced::CaughtUp;
 use window::Window;
 
-/// How long the steady phase is observed before the first injection of a search, and left alone by [`Scenario::Idle`].
+/// How long the steady phase is observed before the first injection of a search. `IDLE_TIME` is the same for
+/// [`Scenario::Idle`].
 const FIRST_OBSERVATION: Duration = Duration::from_millis(1_500);
 const IDLE_TIME: Duration = Duration::from_secs(4);
 const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// A round ends if an episode is neither verified nor found wrong within this time, on top of a server's start.
+/// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
-/// Added to the pauses of a replay, for a slower machine.
+/// Margin added to the pauses of a replay, in case it runs on a slower machine.
 const PAUSE_MARGIN_MS: u64 = 300;
 /// Long enough for the observer of a replay to notice a stuck server, and to postpone the next fault.
 const MAX_PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(8);
-/// One in so many of the other faults lasts this many times as long.
+/// One in this many of the plan's own faults is extended by `LONG_FAULT_FACTOR`.
 const LONG_FAULT_ODDS: u64 = 6;
 const LONG_FAULT_FACTOR: u64 = 5;
 
@@ -48,14 +49,14 @@ pub(super) struct Round<'r, 'a> {
     omitted: Vec<Kind>,
     can_transfer: bool,
     episode: Mutex<Episode>,
-    /// The nodes that have got an I/O error, at which a server may stop.
+    /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
-    /// The last catch-up of this episode that was not interrupted, and the one that a power loss has followed.
+    /// The last uninterrupted catch-up of this episode. `lost_after` is the one that a power loss has followed.
     caught_up: Mutex<Option<CaughtUp>>,
     lost_after: Mutex<Option<CaughtUp>>,
 }
 
-/// The last fault of an episode that was injected at a site.
+/// The target of the last fault of an episode that was injected at a site.
 struct Victim {
     node: NodeId,
     /// Whether its server got an I/O error and kept running.
@@ -139,7 +140,7 @@ impl<'r, 'a> Round<'r, 'a> {
     fn next_scenario(&self) -> Scenario {
         let (state, ctx) = (self.explorer.state(), self.run.ctx);
         let mut possible = vec![Scenario::Steady];
-        // The other phases are told apart by what is known of these two.
+        // The other phases are defined by their differences from the start and steady phases, so these come first.
         if state.sites.has_seen(Phase::Steady) && state.injections > 0 {
             possible.extend((ctx.env.nodes().len() >= 3).then_some(Scenario::CatchUp));
             possible
@@ -153,7 +154,8 @@ impl<'r, 'a> Round<'r, 'a> {
         state.scenarios.next(&possible)
     }
 
-    /// Injects at the first armed site that any server reaches. With `idle`, only rare sites are armed, for so long.
+    /// Injects at the first armed site that any server reaches. With `idle`, only rare sites are armed, for that
+    /// duration.
     async fn steady(&self, view: &View, idle: Option<Duration>) -> Result<Option<Victim>> {
         let has_seen = self.explorer.state().sites.has_seen(Phase::Steady);
         let idle = idle.or((!has_seen).then_some(FIRST_OBSERVATION));
@@ -193,7 +195,7 @@ impl<'r, 'a> Round<'r, 'a> {
         {
             if self.stream.lock().below(LONG_FAULT_ODDS) == 0 {
                 fault.duration_ms *= LONG_FAULT_FACTOR;
-            } else if fault.kind.silences() && fault.kind != Kind::Pause {
+            } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
                 fault.duration_ms = 0;
             }
             self.run
@@ -228,8 +230,8 @@ impl<'r, 'a> Round<'r, 'a> {
             .any(|exit| !exit.with_host && !errors.contains(&exit.node))
     }
 
-    /// Crashes a victim that has swallowed an error, has the servers checked, and makes the victim lead, so that clients see
-    /// its data. Returns whether all was verified.
+    /// Crashes a victim that has swallowed an error, waits for the servers to be checked, and makes the victim the
+    /// leader, so that clients see its data. Returns whether everything was verified.
     async fn expose(&self, victim: Option<Victim>) -> Result<bool> {
         let Some(victim) = victim else {
             return self.verify().await;
@@ -289,10 +291,10 @@ impl<'r, 'a> Round<'r, 'a> {
                 } else {
                     VERIFICATION_POLL_INTERVAL
                 };
-            let is_over = run.wait(until, None).await? == Go::Stop || began.elapsed() >= timeout;
+            let is_over = run.wait(until, None).await? == Flow::Stop || began.elapsed() >= timeout;
             if is_verified || is_over {
                 if let Some(last) = self.episode.lock().faults.last_mut() {
-                    // The time that it took to prove a failure says nothing about a repetition that passes.
+                    // The time that it took to prove a failure is no guide for a replay that passes.
                     let pause = if is_over {
                         began.elapsed().min(MAX_PAUSE_AFTER_FAILURE)
                     } else {
@@ -311,8 +313,8 @@ impl<'r, 'a> Round<'r, 'a> {
         }
     }
 
-    /// Gives a fault its number and its start, and adds it to the episode. With `interrupts` it starts at the end of the one
-    /// before it, which makes a replay arm its crash point before that one is healed.
+    /// Assigns a fault its number and start time, and adds it to the episode. With `interrupts` it starts at the end of
+    /// the previous fault, which makes a replay arm its crash point before that fault is healed.
     fn schedule(&self, mut fault: PlannedFault, interrupts: bool) -> PlannedFault {
         let mut episode = self.episode.lock();
         let summary = self.run.summary.lock();

@@ -1,6 +1,6 @@
 //! Power losses during disk faults, and the proof that a power loss has hit the store's data.
 
-use super::schedules::{followed, written};
+use super::schedules::{run_successfully, written};
 use super::*;
 use serde_json::json;
 
@@ -13,8 +13,8 @@ async fn the_fault_that_is_healed_last_restarts_the_server() {
                 ["power-loss", "all", 500, power_loss_ms]
             ]));
             plan.check().unwrap();
-            // With the flaw, the server has exited before the power loss.
-            for flaws in [&[][..], &[Fault::Delicate]] {
+            // With `Fault::ExitsOnDiskFault`, the server has exited before the power loss.
+            for flaws in [&[][..], &[Fault::ExitsOnDiskFault]] {
                 let trial = trial(&plan, flaws, None).await;
                 let done = trial.cluster.done();
                 assert_eq!(trial.summary.failed, [], "{done}");
@@ -49,7 +49,7 @@ async fn random_plans_put_power_losses_into_disk_errors() {
     plan.overlap(2);
     let is_both = |group: &&[PlannedFault]| group.iter().map(|fault| fault.kind).eq(kinds);
     assert!(plan.groups().iter().any(is_both), "{plan}");
-    followed(&plan).await;
+    run_successfully(&plan).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,9 +1,9 @@
-//! What each kind of fault does, shows and undoes; and that it fails where it has no effect.
+//! Tests that each kind of fault is injected, verified and healed, and that it fails if it has no effect.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn a_kill_is_written_down_done_shown_and_undone() {
+async fn a_kill_is_journaled_injected_verified_and_healed() {
     let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -23,12 +23,12 @@ async fn a_kill_is_written_down_done_shown_and_undone() {
     );
     assert_eq!(
         trial.proof(Step::Healed),
-        r#"{"n1":"process 201 took the place of 101, answered after 0 ms"}"#
+        r#"{"n1":"process 201 replaced 101 and responded after 0 ms"}"#
     );
     let effective = trial.script.records[1].time;
     assert_eq!(trial.script.records[2].time - effective, 1_000_000_000);
     assert!(trial.cluster.is_whole());
-    let processes = trial.folder.path().join(crate::journal::PROCESSES_FILE);
+    let processes = trial.dir.path().join(crate::journal::PROCESSES_FILE);
     let noted = std::fs::read_to_string(processes).unwrap();
     assert!(
         noted.contains(r#"{"node":"n1","pid":201,"started":2010}"#),
@@ -37,7 +37,7 @@ async fn a_kill_is_written_down_done_shown_and_undone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_pause_of_a_majority_stops_three_servers_and_lets_them_go_on() {
+async fn a_pause_of_a_majority_suspends_and_resumes_three_servers() {
     let plan = plan(vec![fault(1, Kind::Pause, Target::Majority)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -54,12 +54,12 @@ async fn a_pause_of_a_majority_stops_three_servers_and_lets_them_go_on() {
     );
     assert_eq!(
         trial.proof(Step::Healed),
-        r#"{"n1":"process 101 runs","n3":"process 103 runs","n5":"process 105 runs"}"#
+        r#"{"n1":"process 101 is running","n3":"process 103 is running","n5":"process 105 is running"}"#
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_is_intended_on_disk_before_the_first_link_is_cut() {
+async fn a_partition_is_journaled_before_the_first_link_is_cut() {
     let plan = plan(vec![partition(Shape::LeaderAlone, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -103,7 +103,7 @@ async fn every_variant_of_a_partition_takes_effect_and_is_healed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lagging_follower_is_held_until_the_log_has_passed_it_and_comes_back_by_an_image() {
+async fn a_lagging_follower_is_isolated_until_compaction_and_catches_up_from_a_snapshot() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -155,7 +155,7 @@ async fn a_lag_does_not_wait_for_a_follower_that_has_crashed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hand_over_is_shown_by_another_leader_and_needs_no_undoing() {
+async fn a_transfer_is_proved_by_a_new_leader_and_needs_no_undoing() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -177,21 +177,23 @@ async fn a_hand_over_is_shown_by_another_leader_and_needs_no_undoing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_does_not_hand_over_fails_the_fault() {
+async fn a_transfer_without_a_new_leader_fails() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::NoHandOver], None).await;
+    let trial = trial(&plan, &[Fault::IgnoresTransfer], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
-        error.starts_with("no effect: 5s after n1 was told to hand over, no other server leads: "),
+        error.starts_with(
+            "no effect: no other server is the leader 5s after the transfer from n1: "
+        ),
         "{error}"
     );
     assert_eq!(trial.summary.unhealed.len(), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_refuses_to_hand_over_is_asked_again_for_a_while() {
+async fn a_refused_transfer_is_retried_until_a_timeout() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::RefusesHandOver], None).await;
+    let trial = trial(&plan, &[Fault::RefusesTransfer], None).await;
     assert!(trial.cluster.done().matches("refused").count() > 1);
     assert_eq!(trial.summary.failed[0].1, "no standby yet");
 }
@@ -204,7 +206,7 @@ fn slow_link(quality: Quality, target: Target) -> PlannedFault {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_quality_of_a_slow_link_is_shown_by_probes_and_undone() {
+async fn every_slow_link_variant_is_verified_by_probes_and_healed() {
     for quality in Quality::ALL {
         let plan = plan(vec![slow_link(quality, Target::Leader)]);
         let trial = trial(&plan, &[], None).await;
@@ -228,7 +230,7 @@ async fn every_quality_of_a_slow_link_is_shown_by_probes_and_undone() {
             Quality::Delay => "a probe took 50 ms",
             Quality::Jitter => "a probe took 10 ms",
             Quality::Loss => "12 of 60 probes were lost",
-            Quality::Duplicates => "20 packets came twice",
+            Quality::Duplicates => "20 packets were duplicated",
             Quality::SlowSending => "a probe took 100 ms",
         };
         assert!(
@@ -240,7 +242,7 @@ async fn every_quality_of_a_slow_link_is_shown_by_probes_and_undone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn links_that_stay_quick_fail_the_fault() {
+async fn links_that_stay_fast_fail_the_fault() {
     for quality in Quality::ALL {
         let plan = plan(vec![slow_link(quality, Target::Leader)]);
         let trial = trial(&plan, &[Fault::GoodLinks], None).await;
@@ -258,7 +260,7 @@ fn clock(jump: Jump) -> Plan {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_is_set_wrong_and_right_again() {
+async fn a_clock_is_skewed_and_restored() {
     for jump in Jump::ALL {
         let trial = trial(&clock(jump), &[], None).await;
         assert_eq!(
@@ -275,7 +277,7 @@ async fn a_clock_is_set_wrong_and_right_again() {
             Jump::MinuteBehind => ("-60000", 1),
             Jump::HalfSecondAhead => ("+500", 1),
             Jump::HalfSecondBehind => ("-500", 1),
-            // Every other fifth of a second.
+            // The clock jumps every 200 ms.
             Jump::BackAndForth => ("+2000", 3),
         };
         let done = trial.cluster.done();
@@ -287,25 +289,25 @@ async fn a_clock_is_set_wrong_and_right_again() {
         assert!(done.ends_with("clock n1 +0"), "{done}");
         let proof = trial.proof(Step::Effective);
         assert!(
-            proof.contains(&format!("is {first} ms from where it was")),
+            proof.contains(&format!("has moved by {first} ms")),
             "{proof}"
         );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clock_that_is_set_right_by_others_fails_the_fault() {
+async fn a_clock_that_a_time_service_corrects_fails_the_fault() {
     let trial = trial(&clock(Jump::MinuteAhead), &[Fault::TimeService], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
-        error.starts_with("no effect: n1: ") && error.ends_with("does a time service set it?"),
+        error.starts_with("no effect: n1: ") && error.ends_with("a time service corrects it"),
         "{error}"
     );
     assert!(trial.summary.unhealed.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_starved_server_runs_in_turns_and_goes_on_afterwards() {
+async fn a_starved_server_runs_in_cycles_and_is_resumed_afterwards() {
     let plan = plan(vec![fault(1, Kind::Starve, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -313,13 +315,13 @@ async fn a_starved_server_runs_in_turns_and_goes_on_afterwards() {
         "1 starve of n1: intend\n1 starve of n1: effective\n1 starve of n1: heal\n1 starve of n1: healed"
     );
     let done = trial.cluster.done();
-    // A second, in turns of 50 ms.
+    // One second in cycles of 50 ms.
     let stops = done.matches("Stop n1 101").count();
     assert!((19..=21).contains(&stops), "{done}");
     assert!(done.ends_with("Continue n1 101"), "{done}");
     assert_eq!(
         trial.proof(Step::Effective),
-        r#"{"n1":"ran for 90 of 500 ms and received 200 ms of processor time"}"#
+        r#"{"n1":"ran for 90 of 500 ms and received 200 ms of CPU time"}"#
     );
     assert!(trial.cluster.is_whole());
 }
@@ -327,7 +329,7 @@ async fn a_starved_server_runs_in_turns_and_goes_on_afterwards() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_computes_while_it_is_stopped_fails_the_fault() {
     let plan = plan(vec![fault(1, Kind::Starve, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::Tireless], None).await;
+    let trial = trial(&plan, &[Fault::RunsWhileStopped], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(error.starts_with("no effect: n1: ran for "), "{error}");
     assert!(trial.summary.unhealed.is_empty());
@@ -335,7 +337,7 @@ async fn a_server_that_computes_while_it_is_stopped_fails_the_fault() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_is_removed_goes_on_outside_and_is_added_again_with_its_data() {
+async fn a_removed_leader_keeps_running_and_is_added_again_with_its_data() {
     let plan = plan(vec![members(Change::RemoveAdd, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -360,7 +362,7 @@ async fn a_leader_that_is_removed_goes_on_outside_and_is_added_again_with_its_da
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_is_replaced_loses_its_data_and_comes_back_by_a_whole_image() {
+async fn a_replaced_server_loses_its_data_and_catches_up_from_a_full_snapshot() {
     let plan = plan(vec![members(Change::Replace, Target::Follower)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
@@ -395,34 +397,34 @@ async fn a_wiped_server_is_removed_only_after_it_is_dead() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_of_the_members_that_changes_nothing_is_no_fault() {
+async fn a_membership_change_without_effect_fails() {
     let faults = plan(vec![members(Change::RemoveAdd, Target::Follower)]);
     let kept = trial(&faults, &[Fault::NoRemovals], None).await;
     assert_eq!(
         kept.summary.failed[0].1,
-        "no effect: n3 was removed and is a member: n1 says that n1 n2 n3 n4 n5 vote"
+        "no effect: n3 was removed but is still a member: n1 reports the voters n1 n2 n3 n4 n5"
     );
     assert!(kept.cluster.is_whole());
 
     let faults = plan(vec![members(Change::Replace, Target::Follower)]);
     let whole = trial(&faults, &[Fault::NeverCompacts], None).await;
     let error = &whole.summary.failed[0].1;
-    assert!(error.starts_with("no effect: in 20s n1 did not discard any of its log"));
+    assert!(error.starts_with("no effect: n1 did not compact its log within 20s"));
     assert_eq!(whole.cluster.done(), "", "nothing was touched");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_server_without_data_that_is_sent_only_changes_is_not_healed() {
     let plan = plan(vec![members(Change::Replace, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::FalseDeltas], None).await;
+    let trial = trial(&plan, &[Fault::AlwaysSendsDeltas], None).await;
     assert_eq!(
         trial.summary.failed[0].1,
-        "not healed: n3 had no data and was sent only what had changed since index 0"
+        "not healed: n3 had no data but was sent an incremental snapshot based on index 0"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_can_t_be_killed_fails_the_fault_within_its_bound() {
+async fn a_server_that_cannot_be_killed_fails_the_fault_after_a_timeout() {
     let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
     let trial = trial(&plan, &[Fault::Unkillable], None).await;
     assert_eq!(
@@ -434,7 +436,7 @@ async fn a_server_that_can_t_be_killed_fails_the_fault_within_its_bound() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_machine_that_starts_anew_is_seen_in_another_boot_with_another_server() {
+async fn a_rebooted_machine_has_a_new_boot_id_and_a_new_server() {
     let faults = plan(vec![fault(1, Kind::Reboot, Target::Follower)]);
     let trial = trial(&faults, &[], None).await;
     assert_eq!(
@@ -447,25 +449,25 @@ async fn a_machine_that_starts_anew_is_seen_in_another_boot_with_another_server(
     let healed = &trial.script.records.last().unwrap().proof["n3"];
     assert_eq!(
         healed,
-        "boot 2 took the place of 1; process 201 answered after 0 ms"
+        "boot 2 replaced 1; process 201 responded after 0 ms"
     );
     assert!(trial.cluster.is_whole());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_machine_that_does_not_start_anew_fails_the_fault_and_keeps_its_server() {
+async fn a_machine_that_does_not_reboot_fails_the_fault_and_keeps_its_server() {
     let faults = plan(vec![fault(1, Kind::Reboot, Target::Follower)]);
     let trial = trial(&faults, &[Fault::NoReset], None).await;
     assert_eq!(
         trial.script(),
         "1 reboot of n3: intend\n\
-         1 reboot of n3: failed: n3: it answers still"
+         1 reboot of n3: failed: n3: it still responds"
     );
     assert!(trial.cluster.is_whole());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lag_that_never_comes_about_says_what_it_waited_for() {
+async fn a_lag_without_effect_reports_what_it_waited_for() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
     let trial = trial(&plan, &[Fault::NeverCompacts], None).await;
     let error = &trial.summary.failed[0].1;
@@ -477,7 +479,7 @@ async fn a_lag_that_never_comes_about_says_what_it_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_power_loss_takes_what_the_disks_had_not_written() {
+async fn a_power_loss_discards_unsynced_data() {
     let plan = plan(vec![fault(1, Kind::PowerLoss, Target::All)]);
     let trial = trial(&plan, &[], None).await;
     let done = trial.cluster.done();
@@ -488,7 +490,7 @@ async fn a_power_loss_takes_what_the_disks_had_not_written() {
     assert!(started.contains("start n5"));
     let proof = trial.proof(Step::Effective);
     assert!(
-        proof.contains(r#""n1":"process 101 is gone, and 4096 bytes that were not synced""#),
+        proof.contains(r#""n1":"process 101 is gone; 4096 unsynced bytes were lost""#),
         "{proof}"
     );
 }
@@ -508,32 +510,32 @@ async fn servers_that_lost_everything_are_restored_before_they_start() {
     );
     let lost = trial.proof(Step::Effective);
     assert!(
-        lost.contains(r#""n1":"process 101 is gone, and so are its 0 bytes of data""#),
+        lost.contains(r#""n1":"process 101 is gone; 0 bytes of data were deleted""#),
         "{lost}"
     );
     let back = trial.proof(Step::Healed);
     assert!(
-        back.contains("restored index 9; process 201 took the place of 101"),
+        back.contains("restored index 9; process 201 replaced 101"),
         "{back}"
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_trouble_with_a_disk_is_shown_by_a_file_and_ends() {
-    for (kind, met) in [
-        (Kind::DiskFull, "no file can be made: "),
+async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
+    for (kind, expected_text) in [
+        (Kind::DiskFull, "no file can be created: "),
         (Kind::DiskError, "no file can be synced: "),
         (Kind::DiskSlow, "a file was synced after 100 ms"),
     ] {
         let plan = plan(vec![fault(1, kind, Target::Leader)]);
-        let well = trial(&plan, &[], None).await;
-        let proof = well.proof(Step::Effective);
-        assert!(proof.contains(met), "{kind}: {proof}");
+        let outcome = trial(&plan, &[], None).await;
+        let proof = outcome.proof(Step::Effective);
+        assert!(proof.contains(expected_text), "{kind}: {proof}");
         assert_eq!(
-            well.proof(Step::Healed),
-            r#"{"n1":"7 requests of programs had met it; process 101 answers"}"#
+            outcome.proof(Step::Healed),
+            r#"{"n1":"requests affected: 7; process 101 responds"}"#
         );
-        let leader_hit = well.script.records[1].hit_leader;
+        let leader_hit = outcome.script.records[1].hit_leader;
         assert_eq!(leader_hit, kind != Kind::DiskSlow, "{kind}");
 
         let without = trial(&plan, &[Fault::GoodDisks], None).await;
@@ -551,26 +553,29 @@ fn archive(mishap: Mishap) -> PlannedFault {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_archive_in_trouble_hits_no_server() {
-    for (mishap, met) in [
+async fn an_archive_fault_affects_no_server() {
+    for (mishap, expected_text) in [
         (Mishap::Unreachable, "no file can be synced: "),
-        (Mishap::Full, "no file can be made: "),
+        (Mishap::Full, "no file can be created: "),
         (Mishap::Slow, "a file was synced after 50 ms"),
     ] {
         let plan = plan(vec![archive(mishap)]);
-        let well = trial(&plan, &[], None).await;
-        assert!(well.proof(Step::Effective).contains(met), "{mishap}");
-        assert!(!well.script.records[1].hit_leader && !well.cluster.done().contains("Kill"));
+        let outcome = trial(&plan, &[], None).await;
+        assert!(
+            outcome.proof(Step::Effective).contains(expected_text),
+            "{mishap}"
+        );
+        assert!(!outcome.script.records[1].hit_leader && !outcome.cluster.done().contains("Kill"));
         assert_eq!(
-            well.proof(Step::Healed),
-            r#"{"archive":"7 requests of servers had met it; 500 ms behind by now"}"#
+            outcome.proof(Step::Healed),
+            r#"{"archive":"server requests affected: 7; the archive now lags by 500 ms"}"#
         );
         let without = trial(&plan, &[Fault::GoodDisks], None).await;
         let why = &without.summary.failed[0].1;
         assert!(why.contains("no effect: the archive"), "{mishap}: {why}");
         let stale = trial(&plan, &[Fault::StaleArchive], None).await;
         let why = &stale.summary.failed[0].1;
-        assert!(why.contains("stays 60000 ms behind"), "{mishap}: {why}");
+        assert!(why.contains("still lags by 60000 ms"), "{mishap}: {why}");
         assert!(
             !stale.cluster.done().contains("disk"),
             "nothing was touched"
@@ -579,7 +584,7 @@ async fn an_archive_in_trouble_hits_no_server() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_lost_while_the_archive_is_in_trouble_comes_back() {
+async fn data_lost_during_an_archive_fault_is_restored() {
     for (mishap, first) in [
         (Mishap::LostWhileUnreachable, "disk None archive"),
         (Mishap::LostWhileSlow, "restore n1"),
@@ -590,37 +595,37 @@ async fn what_is_lost_while_the_archive_is_in_trouble_comes_back() {
         assert!(lost.contains("archive\nKill n1 101\n"), "{lost}");
         assert!(back.starts_with(first), "{mishap}: {back}");
         assert!(trial.script.records[1].hit_leader && trial.cluster.is_whole());
-        // Two seconds after the archive was last well.
+        // The data is lost two seconds after the archive fault.
         let hit = trial.script.records[1].time - trial.script.records[0].time;
         assert!(hit >= 2_000_000_000, "{hit}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_ends_for_want_of_its_disk_is_started_again() {
+async fn a_server_that_exits_on_a_disk_fault_is_restarted() {
     let plan = plan(vec![fault(1, Kind::DiskError, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::Delicate], None).await;
+    let trial = trial(&plan, &[Fault::ExitsOnDiskFault], None).await;
     assert!(trial.summary.unexpected_exits.is_empty());
     let proof = trial.proof(Step::Healed);
     assert!(
-        proof.contains("process 103 had ended, and 201 took its place"),
+        proof.contains("process 103 had exited and was replaced by 201"),
         "{proof}"
     );
     assert!(trial.cluster.is_whole());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_with_wrong_bits_serves_or_gets_them_back() {
+async fn a_corrupted_server_either_serves_or_is_repaired_and_restarted() {
     let plan = plan(vec![fault(1, Kind::Corrupt, Target::Leader)]);
     let serves = trial(&plan, &[], None).await;
     let proof = serves.proof(Step::Effective);
     assert!(
-        proof.contains("process 101 is gone; bits turned over: log at 0, log at 1"),
+        proof.contains("process 101 is gone; bits flipped: log at 0, log at 1"),
         "{proof}"
     );
     assert!(serves.cluster.done().ends_with("start n1\nrepair n1"));
 
-    let refuses = trial(&plan, &[Fault::Careful], None).await;
+    let refuses = trial(&plan, &[Fault::RefusesCorruptData], None).await;
     assert_eq!(refuses.summary.healed, 1);
     assert!(refuses.cluster.done().ends_with("repair n1\nstart n1"));
     assert!(refuses.proof(Step::Healed).contains("refused"));
@@ -635,7 +640,7 @@ async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
     assert!(done.contains("corrupt n2\nrepair n1\nstart n1"), "{done}");
     assert!(half.cluster.is_whole());
 
-    let stuck = trial(&plan, &[Fault::NoRepair, Fault::Careful], None).await;
+    let stuck = trial(&plan, &[Fault::NoRepair, Fault::RefusesCorruptData], None).await;
     let done = stuck.cluster.done();
     let (_, after) = done.split_once("repair n5").expect(&done);
     assert!(
@@ -646,17 +651,17 @@ async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_slow_server_gets_its_own_time_twice_and_every_try_knows_what_met_the_fault() {
+async fn a_slow_server_is_awaited_twice_and_retries_keep_the_count_of_affected_requests() {
     let plan = plan(vec![fault(1, Kind::DiskError, Target::Leader)]);
     for (seconds, failed_tries) in [(190, 0), (250, 1)] {
-        let trial = trial(&plan, &[Fault::DeafFor(seconds)], None).await;
+        let trial = trial(&plan, &[Fault::UnresponsiveFor(seconds)], None).await;
         assert_eq!(
             trial.summary.failed.len(),
             failed_tries,
             "{}",
             trial.script()
         );
-        assert!(trial.proof(Step::Healed).contains("7 requests"));
+        assert!(trial.proof(Step::Healed).contains("requests affected: 7"));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Plans that are followed on a cluster that is made up, and what is written down of it.
+//! Tests that execute plans on a fake cluster and check the resulting records.
 
 mod disks;
 mod each_fault;
@@ -19,13 +19,13 @@ use crate::{FaultJournal, Stream, Target};
 use checker::history::faults::Step;
 use serde_json::Value;
 
-/// Keeps every record as a line: `1 kill n1 effective leader`.
+/// An observer that formats every record as a line: `1 kill of n1: effective, leader hit`.
 #[derive(Default)]
 struct Script {
     lines: Vec<String>,
     records: Vec<FaultRecord>,
     waits: usize,
-    /// How often it is still to say that clients are not served as before.
+    /// Countdown of calls until `is_steady` returns true.
     unsteady: usize,
 }
 
@@ -66,7 +66,7 @@ impl Observer for Script {
 
 struct Trial {
     cluster: FakeCluster,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     script: Script,
     summary: Summary,
 }
@@ -76,7 +76,7 @@ impl Trial {
         self.script.lines.join("\n")
     }
 
-    /// What the record of this step has seen.
+    /// Returns the proof in the first record of this step.
     fn proof(&self, step: Step) -> String {
         let record = self
             .script
@@ -131,11 +131,11 @@ async fn observed(
 ) -> Trial {
     let cluster = FakeCluster::new(5);
     for flaw in flaws {
-        cluster.break_with(*flaw);
+        cluster.enable_flaw(*flaw);
     }
-    let folder = tempfile::tempdir().unwrap();
-    let ctx = cluster.context(folder.path());
-    let journal = FaultJournal::create(folder.path()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
+    let journal = FaultJournal::create(dir.path()).unwrap();
     let (sender, stop) = watch::channel(false);
     let signal = async {
         if let Some(after) = stop_after {
@@ -147,7 +147,7 @@ async fn observed(
     let (summary, ()) = tokio::join!(running, signal);
     Trial {
         cluster,
-        folder,
+        dir,
         script,
         summary,
     }

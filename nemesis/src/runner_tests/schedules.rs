@@ -1,9 +1,9 @@
-//! What only schedules say: faults that overlap, wait for states, or are told how hard to hit.
+//! Tests of features that only schedules use: overlapping faults, `when` conditions and fault parameters.
 
 use super::*;
 use serde_json::json;
 
-/// Each fault as kind, target, start, duration and further fields.
+/// Builds a plan from rows of kind, target, start, duration and further fields.
 pub(super) fn written(faults: Value) -> Plan {
     let faults = faults.as_array().unwrap().iter().map(|row| {
         let mut fault = row.get(4).cloned().unwrap_or(json!({}));
@@ -18,8 +18,8 @@ pub(super) fn written(faults: Value) -> Plan {
     Plan::of(42, 5, Duration::from_secs(60), &Vec::from_iter(faults))
 }
 
-/// Follows a plan of which every fault must take effect and be healed.
-pub(super) async fn followed(plan: &Plan) -> Trial {
+/// Executes a plan, and asserts that every fault takes effect and is healed.
+pub(super) async fn run_successfully(plan: &Plan) -> Trial {
     plan.check().unwrap();
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), *plan);
     let trial = trial(plan, &[], None).await;
@@ -42,7 +42,7 @@ impl Trial {
         self.record(fault, Step::Effective).targets.join(" ")
     }
 
-    /// What was done to the cluster, in one line.
+    /// Returns the actions on the cluster as one line.
     fn acts(&self) -> String {
         Vec::from_iter(
             self.cluster
@@ -61,7 +61,7 @@ async fn overlapping_faults_keep_their_order_and_take_a_majority_together() {
         ["power-loss", "n3", 1100, 3],
         ["pause", ["n1", "n2"], 1101, 1000],
     ]));
-    let trial = followed(&plan).await;
+    let trial = run_successfully(&plan).await;
     assert_eq!(
         trial.acts(),
         "Stop n4 104, Stop n5 105, Kill n3 103, lose power n3, Stop n1 101, Stop n2 102, \
@@ -74,7 +74,7 @@ async fn overlapping_faults_keep_their_order_and_take_a_majority_together() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_heals_all_that_are_in_force_and_begins_no_other() {
+async fn a_stop_heals_all_active_faults_and_starts_no_other() {
     let plan = written(json!([
         ["pause", "n1", 100, 9000],
         ["kill", "n2", 200, 9000],
@@ -93,7 +93,7 @@ async fn a_link_of_two_faults_is_open_when_both_are_healed() {
         ("hold", "release"),
         ("slow-link", "smooth"),
     ] {
-        let trial = followed(&written(json!([
+        let trial = run_successfully(&written(json!([
             [kind, "n1", 100, 1000],
             [kind, "n2", 500, 2000]
         ])))
@@ -116,7 +116,7 @@ async fn targets_refer_to_the_fault_before_and_to_the_name_of_the_leader() {
         ["kill", "same", 200, 100],
         ["pause", "others", 400, 100],
     ]));
-    let trial = followed(&plan).await;
+    let trial = run_successfully(&plan).await;
     assert_eq!(
         [1, 2, 3].map(|fault| trial.hit(fault)),
         ["n5 n2", "n5 n2", "n3 n4 n1"]
@@ -124,7 +124,7 @@ async fn targets_refer_to_the_fault_before_and_to_the_name_of_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_a_seed_overlaps_can_be_followed_and_replayed() {
+async fn generated_overlaps_can_be_executed_and_replayed() {
     for seed in 0..4 {
         let mut kinds = Kind::DEFAULT.to_vec();
         kinds.extend([
@@ -141,7 +141,7 @@ async fn what_a_seed_overlaps_can_be_followed_and_replayed() {
         plan.overlap(1);
         assert_eq!(plan, apart);
         plan.overlap(3);
-        let first = followed(&plan).await;
+        let first = run_successfully(&plan).await;
         let in_force = first.script.records.iter().scan(0, |count, record| {
             *count +=
                 i32::from(record.step == Step::Effective) - i32::from(record.step == Step::Healed);
@@ -150,7 +150,7 @@ async fn what_a_seed_overlaps_can_be_followed_and_replayed() {
         assert_eq!(in_force.max(), Some(3), "{plan}");
         plan.faults = first.summary.replay;
         assert_eq!(plan.faults[0].details.led_by, Some(NodeId::numbered(1)));
-        followed(&plan).await;
+        run_successfully(&plan).await;
     }
 }
 
@@ -160,7 +160,7 @@ async fn a_fault_waits_for_its_state_and_fails_without_it() {
         ["pause", "n4", 100, 200],
         ["kill", "matched", 200, 500, {"when": {"behind": 500}}],
     ]));
-    let came = followed(&plan).await;
+    let came = run_successfully(&plan).await;
     assert!(came.acts().starts_with("Stop n4 104, Kill n4 104"));
     let seen = came.record(2, Step::Effective).proof["when"]
         .as_str()
@@ -175,22 +175,22 @@ async fn a_fault_waits_for_its_state_and_fails_without_it() {
     let failed = trial(&never(false), &[], None).await;
     assert_eq!(
         failed.summary.failed[0].1,
-        "its state did not come within 50ms: no server has logged `x`"
+        "its `when` condition was not met within 50ms: no server has logged `x`"
     );
     assert_eq!(failed.acts(), "");
-    followed(&never(true)).await;
+    run_successfully(&never(true)).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn details_say_how_hard_a_fault_hits() {
+async fn details_set_the_parameters_of_a_fault() {
     let rows = json!([
         ["hold", {"variant": "incoming", "peers": "n3"}, "hold n3->n1, release n3->n1", "packets_held"],
-        ["corrupt", {"variant": "stay", "bits": 1, "files": "l*"}, "corrupt n1, start n1", "over: log at 0\""],
-        ["power-loss", {"variant": "torn"}, "tear n1, start n1", "512 others survived"],
+        ["corrupt", {"variant": "stay", "bits": 1, "files": "l*"}, "corrupt n1, start n1", "flipped: log at 0\""],
+        ["power-loss", {"variant": "torn"}, "tear n1, start n1", "512 other bytes survived"],
         ["disk-slow", {"delay_ms": 20}, "disk None n1", "after 20 ms"],
     ]);
     for row in rows.as_array().unwrap() {
-        let trial = followed(&written(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
+        let trial = run_successfully(&written(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
         assert!(
             trial.acts().ends_with(row[2].as_str().unwrap()),
             "{}",
@@ -229,7 +229,7 @@ async fn maintenance_is_tried_again_while_another_fault_hinders_it() {
         )
     };
     assert_eq!(
-        followed(&during(2_000)).await.acts(),
+        run_successfully(&during(2_000)).await.acts(),
         "Kill n1 101, start n1, backup"
     );
     let failed = trial(&during(40_000), &[], None).await.summary.failed;
@@ -248,7 +248,7 @@ fn wrong_details_are_refused_by_name() {
         ["kill", "others", {}, "needs a fault before"],
         ["kill", [], {}, "empty"],
         ["kill", ["n1", "leader"], {}, "not `leader`"],
-        ["lag", ["n1", "n2"], {}, "can't be aimed"],
+        ["lag", ["n1", "n2"], {}, "cannot target"],
     ]);
     for row in rows.as_array().unwrap() {
         let refusal = written(json!([[row[0], row[1], 0, 1, row[2]]]))

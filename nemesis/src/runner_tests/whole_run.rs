@@ -1,12 +1,12 @@
-//! What holds between faults: stops, servers that end by themselves, healing that is tried again, the journal.
+//! Tests of a run as a whole: the stop signal, unexpected exits, retried healing and the journal.
 
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn faults_that_come_long_after_their_time_are_left_out() {
+async fn faults_that_are_long_overdue_are_skipped() {
     let faults = (1..=30).map(|number| fault(number, Kind::Pause, Target::Leader));
     let trial = trial(&plan(faults.collect()), &[], None).await;
-    // Each takes a second and a half, and the plan ten; none begins after twenty.
+    // Each fault takes 1.5 s and the plan lasts 10 s, so none begins after 20 s.
     let summary = &trial.summary;
     assert!((13..=15).contains(&summary.effective), "{summary:?}");
     assert_eq!(summary.effective + summary.left_out, 30);
@@ -24,7 +24,7 @@ async fn a_server_that_is_out_when_the_run_is_stopped_is_added_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_fault_without_effect_is_undone_recorded_and_the_run_goes_on() {
+async fn a_fault_without_effect_is_undone_and_recorded_and_the_run_continues() {
     let faults = vec![
         partition(Shape::Halves, Target::Minority),
         fault(2, Kind::Pause, Target::Leader),
@@ -33,7 +33,7 @@ async fn a_fault_without_effect_is_undone_recorded_and_the_run_goes_on() {
     assert_eq!(
         trial.script(),
         "1 partition halves of n2 n3: intend\n\
-         1 partition halves of n2 n3: failed: no effect: a probe passed the cut link n1->n2\n\
+         1 partition halves of n2 n3: failed: no effect: a probe passed the blocked link n1->n2\n\
          2 pause of n1: intend\n\
          2 pause of n1: effective, leader hit\n\
          2 pause of n1: heal\n\
@@ -44,7 +44,7 @@ async fn a_fault_without_effect_is_undone_recorded_and_the_run_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_can_t_be_healed_is_tried_again_at_the_end_and_named() {
+async fn a_failed_healing_is_retried_at_the_end_and_reported() {
     let faults = plan(vec![fault(1, Kind::Kill, Target::Follower)]);
     let unhealed = trial(&faults, &[Fault::NoStarts], None).await;
     assert_eq!(
@@ -60,11 +60,11 @@ async fn what_can_t_be_healed_is_tried_again_at_the_end_and_named() {
     );
 
     let faults = plan(vec![partition(Shape::One, Target::One)]);
-    let healed_whole = trial(&faults, &[Fault::NoMends], None).await;
+    let healed_whole = trial(&faults, &[Fault::NoUnblocking], None).await;
     assert_eq!(healed_whole.summary.unhealed.len(), 1);
     assert!(
         healed_whole.cluster.is_whole(),
-        "healing the whole network mends what single links refuse"
+        "healing the whole network succeeds where healing single links fails"
     );
 }
 
@@ -113,11 +113,11 @@ async fn a_stop_in_the_middle_of_an_injection_undoes_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_ends_by_itself_is_recorded_and_started_again() {
+async fn an_unexpected_exit_is_recorded_and_the_server_restarted() {
     let cluster = FakeCluster::new(5);
-    let folder = tempfile::tempdir().unwrap();
-    let ctx = cluster.context(folder.path());
-    let journal = FaultJournal::create(folder.path()).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
+    let journal = FaultJournal::create(dir.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
     let plan = plan(vec![fault(1, Kind::Pause, Target::Leader)]);
@@ -140,12 +140,12 @@ async fn a_server_that_ends_by_itself_is_recorded_and_started_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_ends_with_its_machine_is_told_from_one_that_ends_by_itself() {
+async fn a_lost_host_is_distinguished_from_an_unexpected_exit() {
     let cluster = FakeCluster::new(5);
-    cluster.break_with(Fault::HostLost);
-    let folder = tempfile::tempdir().unwrap();
-    let ctx = cluster.context(folder.path());
-    let journal = FaultJournal::create(folder.path()).unwrap();
+    cluster.enable_flaw(Fault::HostLost);
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
+    let journal = FaultJournal::create(dir.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
     let plan = plan(vec![fault(1, Kind::Pause, Target::Leader)]);
@@ -156,19 +156,19 @@ async fn a_server_that_ends_with_its_machine_is_told_from_one_that_ends_by_itsel
     let (summary, ()) = tokio::join!(run(&plan, &ctx, &journal, stop, &mut script), crash);
     assert_eq!(
         script.lines[2],
-        "2 host-lost of n4: failed: n4: process 104 has ended: its machine has started anew"
+        "2 host-lost of n4: failed: n4: process 104 has exited: its machine has rebooted"
     );
     assert!(summary.unexpected_exits[0].with_host);
     assert!(cluster.is_whole());
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_could_not_be_healed_is_tried_again_before_the_next_fault() {
+async fn a_failed_healing_is_retried_before_the_next_fault() {
     let cluster = FakeCluster::new(5);
-    cluster.break_with(Fault::NoMends);
-    let folder = tempfile::tempdir().unwrap();
-    let ctx = cluster.context(folder.path());
-    let journal = FaultJournal::create(folder.path()).unwrap();
+    cluster.enable_flaw(Fault::NoUnblocking);
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
+    let journal = FaultJournal::create(dir.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
     let first = partition(Shape::One, Target::from("n1".to_owned()));
@@ -178,7 +178,7 @@ async fn what_could_not_be_healed_is_tried_again_before_the_next_fault() {
     let plan = plan(vec![first, second]);
     let mending = async {
         tokio::time::sleep(end).await;
-        cluster.mend_with(Fault::NoMends);
+        cluster.disable_flaw(Fault::NoUnblocking);
     };
     let (summary, ()) = tokio::join!(run(&plan, &ctx, &journal, stop, &mut script), mending);
     let lines = script.lines.join("\n");
@@ -193,10 +193,10 @@ async fn what_could_not_be_healed_is_tried_again_before_the_next_fault() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_journal_that_can_t_be_written_ends_the_breaking_before_it_begins() {
+async fn no_fault_is_injected_if_the_journal_cannot_be_written() {
     let cluster = FakeCluster::new(5);
-    let folder = tempfile::tempdir().unwrap();
-    let ctx = cluster.context(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
     let full = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("/dev/full", full.path().join(crate::journal::FAULTS_FILE)).unwrap();
     let journal = FaultJournal::create(full.path()).unwrap();
@@ -214,7 +214,7 @@ async fn a_journal_that_can_t_be_written_ends_the_breaking_before_it_begins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_default_minute_runs_whole_and_every_fault_shows_its_effect() {
+async fn the_default_plan_completes_and_every_fault_proves_its_effect() {
     for seed in [1, 2, 42] {
         let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
         let plan = schedule.plan(seed).unwrap();
@@ -235,7 +235,7 @@ async fn the_default_minute_runs_whole_and_every_fault_shows_its_effect() {
 
 #[tokio::test(start_paused = true)]
 async fn healing_twice_does_nothing_the_second_time() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for kind in [
         Kind::Kill,
         Kind::Pause,
@@ -253,7 +253,7 @@ async fn healing_twice_does_nothing_the_second_time() {
         Kind::Archive,
     ] {
         let cluster = FakeCluster::new(5);
-        let ctx = cluster.context(folder.path());
+        let ctx = cluster.context(dir.path());
         let mut nemesis = crate::of(&fault(1, kind, Target::Follower));
         let view = View::take(&ctx).await;
         let planned = fault(1, kind, Target::Follower);
@@ -270,7 +270,7 @@ async fn healing_twice_does_nothing_the_second_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn servers_that_a_fault_starts_again_have_its_settings() {
+async fn servers_that_a_fault_restarts_use_its_settings() {
     let kill = PlannedFault {
         settings: [("sync".to_owned(), "never".to_owned())].into(),
         ..fault(1, Kind::Kill, Target::One)
@@ -289,7 +289,7 @@ async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
         ..fault(number, Kind::Pause, Target::One)
     };
     let faults = plan(vec![paced(1), paced(2)]);
-    // From one healing to the next fault, in milliseconds.
+    // Measures the time from one healing to the next fault, in milliseconds.
     let waited = async |unsteady: usize| {
         let script = Script {
             unsteady,

@@ -1,4 +1,5 @@
-//! All that libssh2-sys uses of openssl-sys: that the library is linked, and its start, which AWS-LC does by itself.
+//! A stand-in for openssl-sys with the two things that libssh2-sys needs: it links AWS-LC, and provides `init`, which
+//! AWS-LC does not require.
 
 extern crate aws_lc_sys;
 

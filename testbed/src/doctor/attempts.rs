@@ -1,4 +1,5 @@
-//! The attempts: each does in miniature, in a child, what the netns environment does. System calls only.
+//! The capability tests. Each performs one step of the netns environment's setup in a child process, using only system
+//! calls.
 
 use super::child::{attempt, in_grandchild};
 use crate::netns::open_packet_socket;
@@ -18,21 +19,21 @@ use std::ffi::CStr;
 use std::io;
 use std::os::fd::AsRawFd;
 
-/// The texts that make the caller root of a new user namespace.
+/// The uid and gid maps that make the caller root in a new user namespace.
 struct Maps {
     uid: String,
     gid: String,
 }
 
 impl Maps {
-    fn of_caller() -> Self {
+    fn for_caller() -> Self {
         Self {
             uid: format!("0 {} 1", geteuid()),
             gid: format!("0 {} 1", getegid()),
         }
     }
 
-    /// Enters new namespaces, through a new user namespace where the caller lacks the right.
+    /// Enters new namespaces, through a new user namespace if the caller lacks the privilege.
     fn enter(&self, namespaces: CloneFlags) -> nix::Result<()> {
         match unshare(namespaces) {
             Err(Errno::EPERM) => self.enter_as_user(namespaces),
@@ -49,26 +50,26 @@ impl Maps {
 }
 
 pub(super) fn user_namespace() -> io::Result<()> {
-    let maps = Maps::of_caller();
+    let maps = Maps::for_caller();
     attempt(move || maps.enter_as_user(CloneFlags::empty()))
 }
 
 pub(super) fn namespaces() -> io::Result<()> {
-    let maps = Maps::of_caller();
+    let maps = Maps::for_caller();
     let all = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWUTS;
     attempt(move || {
         maps.enter(all)?;
-        // Rights in the user namespace may be withheld although it was made: use one.
+        // The user namespace may have been created without capabilities, so exercise one.
         nix::unistd::sethostname("probe")
     })
 }
 
 pub(super) fn packet_socket() -> io::Result<()> {
-    let maps = Maps::of_caller();
-    /// The interface number of `lo` in every network namespace.
+    let maps = Maps::for_caller();
+    /// The interface index of `lo` in every network namespace.
     const LO: u32 = 1;
     attempt(move || {
         maps.enter(CloneFlags::CLONE_NEWNET)?;
@@ -77,16 +78,16 @@ pub(super) fn packet_socket() -> io::Result<()> {
 }
 
 pub(super) fn veth() -> io::Result<()> {
-    let maps = Maps::of_caller();
+    let maps = Maps::for_caller();
     let request = veth_request();
     attempt(move || {
         maps.enter(CloneFlags::CLONE_NEWNET)?;
-        ask_netlink(&request)
+        netlink_request(&request)
     })
 }
 
 pub(super) fn proc_mount() -> io::Result<()> {
-    let maps = Maps::of_caller();
+    let maps = Maps::for_caller();
     attempt(move || {
         maps.enter(CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS)?;
         in_grandchild(|| {
@@ -99,7 +100,7 @@ pub(super) fn proc_mount() -> io::Result<()> {
     })
 }
 
-/// The netlink message that makes a pair of linked interfaces.
+/// Returns the netlink message that creates a veth pair.
 fn veth_request() -> Vec<u8> {
     let link = LinkVeth::new("probe0", "probe1").build();
     let mut message = NetlinkMessage::from(RouteNetlinkMessage::NewLink(link));
@@ -110,8 +111,8 @@ fn veth_request() -> Vec<u8> {
     bytes
 }
 
-/// Sends one request that asks for an acknowledgement, and returns what that says.
-fn ask_netlink(request: &[u8]) -> nix::Result<()> {
+/// Sends a netlink request that asks for an acknowledgement, and returns the result.
+fn netlink_request(request: &[u8]) -> nix::Result<()> {
     let kernel = socket(
         AddressFamily::Netlink,
         SockType::Raw,
@@ -119,10 +120,10 @@ fn ask_netlink(request: &[u8]) -> nix::Result<()> {
         SockProtocol::NetlinkRoute,
     )?;
     send(kernel.as_raw_fd(), request, MsgFlags::empty())?;
-    let mut answer = [0; 4096];
-    let length = recv(kernel.as_raw_fd(), &mut answer, MsgFlags::empty())?;
-    // After a header of 16 bytes: the error code, negative, or zero.
-    let code = answer[..length].get(16..20);
+    let mut response = [0; 4096];
+    let length = recv(kernel.as_raw_fd(), &mut response, MsgFlags::empty())?;
+    // The 16-byte header is followed by a negative error code, or zero.
+    let code = response[..length].get(16..20);
     match code
         .and_then(|code| code.try_into().ok())
         .map(i32::from_ne_bytes)

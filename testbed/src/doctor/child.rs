@@ -1,4 +1,4 @@
-//! Tries something in a child process that vanishes afterwards, so that the caller stays as it is.
+//! Runs a test in a short-lived child process, so that the caller's state is unaffected.
 #![allow(unsafe_code)]
 
 use nix::errno::Errno;
@@ -8,13 +8,13 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// What the child reports when the attempt worked; no system call that is tried here fails with it.
+/// The error code that signals success. None of the tested system calls fails with it.
 const WORKED: Errno = Errno::ECANCELED;
 
-/// Runs `attempt` in a forked child; its error is what the attempt failed with.
+/// Runs `attempt` in a forked child, and returns its result.
 ///
-/// The child never becomes another program: a start that fails before exec reports its error code to the
-/// parent, and an attempt that worked reports one of its own.
+/// The child never calls exec. A failure before exec reports its error code to the parent, so a successful attempt
+/// reports a reserved code.
 pub(super) fn attempt(
     attempt: impl Fn() -> nix::Result<()> + Send + Sync + 'static,
 ) -> io::Result<()> {
@@ -23,27 +23,27 @@ pub(super) fn attempt(
         Ok(()) => Err(WORKED.into()),
         Err(errno) => Err(errno.into()),
     };
-    // SAFETY: after the fork only async-signal-safe work is allowed. The attempts in this folder make
-    // system calls on values made before, without allocating or taking locks; an `io::Error` of a raw
-    // code is a plain integer.
+    // SAFETY: only async-signal-safe work is allowed after the fork. The attempts in this module make system calls on
+    // values created beforehand, without allocating or taking locks. An `io::Error` built from a raw code is a plain
+    // integer.
     unsafe {
         command.pre_exec(hook);
     }
     match command.spawn() {
         Err(error) if error.raw_os_error() == Some(WORKED as i32) => Ok(()),
         Err(error) => Err(error),
-        Ok(_) => Err(io::Error::other("a folder was executed")),
+        Ok(_) => Err(io::Error::other("executing `/` unexpectedly succeeded")),
     }
 }
 
-/// Within an attempt: runs `attempt` in a child of the child, which is where a new pid namespace begins.
+/// Runs `attempt` in a child of the calling attempt's process, because only a child enters a new pid namespace.
 pub(super) fn in_grandchild(attempt: impl Fn() -> nix::Result<()>) -> nix::Result<()> {
-    // SAFETY: the caller is the only thread of a forked child. The grandchild makes system calls only
-    // and ends with `_exit`, which runs no destructors and no exit handlers of the program.
+    // SAFETY: the caller is the only thread of a forked child. The grandchild only makes system calls and terminates
+    // with `_exit`, which runs no destructors or exit handlers.
     match unsafe { fork() }? {
         ForkResult::Child => {
             let code = attempt().err().map_or(0, |errno| errno as i32);
-            // SAFETY: `_exit` ends the process at once and is async-signal-safe.
+            // SAFETY: `_exit` terminates the process immediately and is async-signal-safe.
             unsafe { nix::libc::_exit(code) }
         }
         ForkResult::Parent { child } => match waitpid(child, None)? {

@@ -1,8 +1,7 @@
-//! What this machine can do, why not where it can't, and how to get it; and from that the choice of an
-//! environment.
+//! Detects this machine's capabilities, explains how to get missing ones, and chooses an environment accordingly.
 //!
-//! Nothing here reads versions or guesses from settings whether something would work: each ability is
-//! tried, in a child process that vanishes. Settings are only read to explain a failure.
+//! Nothing is inferred from versions or settings: each capability is tested in a short-lived child process. Settings
+//! are read only to explain a failure.
 
 mod attempts;
 mod child;
@@ -35,18 +34,18 @@ pub enum Status {
     Missing,
 }
 
-/// One ability of this machine.
+/// The result of testing one capability of this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capability {
     pub ability: Ability,
     pub status: Status,
-    /// What was found.
+    /// The outcome of the test, or its error.
     pub reason: String,
-    /// How to get it, where it is missing and anyone needs it.
+    /// How to get the capability, if it is missing and something needs it.
     pub remedy: Option<String>,
 }
 
-/// The environment that will be used, and why this one.
+/// The chosen environment, and the reason for the choice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
     /// `netns`, `loopback`, `ssh` or `vagrant`.
@@ -54,7 +53,7 @@ pub struct Choice {
     pub why: String,
 }
 
-/// Tries everything. Takes some milliseconds and blocks.
+/// Tests all capabilities. Blocks for a few milliseconds.
 pub fn examine() -> Vec<Capability> {
     vec![
         root(),
@@ -68,19 +67,19 @@ pub fn examine() -> Vec<Capability> {
     ]
 }
 
-/// Settles on an environment; an error says what the wanted one lacks and how to get it.
+/// Chooses an environment. An error names what the requested one is missing and how to get it.
 pub fn choose(wanted: Wanted) -> Result<Choice> {
-    // What this machine can do matters only where nodes are to be on it.
+    // This machine's capabilities matter only if the nodes run on it.
     if netns::is_inside() || wanted.elsewhere() {
-        return settle(wanted, &[]);
+        return decide(wanted, &[]);
     }
-    settle(wanted, &examine())
+    decide(wanted, &examine())
 }
 
-/// The decision, on what was found. An ability that is not listed counts as working.
-fn settle(wanted: Wanted, found: &[Capability]) -> Result<Choice> {
+/// Chooses an environment from test results. A capability that is not listed counts as working.
+fn decide(wanted: Wanted, found: &[Capability]) -> Result<Choice> {
     let Some(known) = wanted.description() else {
-        return settle_by_itself(found);
+        return choose_automatically(found);
     };
     if known.elsewhere && cfg!(not(feature = "ssh")) {
         let name = known.name;
@@ -91,15 +90,15 @@ fn settle(wanted: Wanted, found: &[Capability]) -> Result<Choice> {
     match missing_for(known, found) {
         None => Ok(Choice {
             name: known.name.to_owned(),
-            why: "asked for".into(),
+            why: "requested".into(),
         }),
         Some(missing) => Err(Error::Unsupported(missing.to_string())),
     }
 }
 
-/// The first environment of this machine that works, and why not one before it.
-fn settle_by_itself(found: &[Capability]) -> Result<Choice> {
-    let mut why = "the best environment, and it works here".to_owned();
+/// Chooses the first local environment that works, and explains why the preferred one does not.
+fn choose_automatically(found: &[Capability]) -> Result<Choice> {
+    let mut why = "it is the preferred environment, and it works here".to_owned();
     let mut last = None;
     for known in environments::ALL.iter().filter(|known| !known.elsewhere) {
         let name = known.name;
@@ -127,9 +126,10 @@ fn missing_for<'a>(known: &Description, found: &'a [Capability]) -> Option<&'a C
 
 fn root() -> Capability {
     let uid = geteuid();
-    let (status, reason) = match uid.is_root() {
-        true => (Status::Works, "this is the root user".to_owned()),
-        false => (Status::Missing, format!("this is user {uid}")),
+    let (status, reason) = if uid.is_root() {
+        (Status::Works, "running as root".to_owned())
+    } else {
+        (Status::Missing, format!("running as user {uid}"))
     };
     Capability {
         ability: Ability::Root,
@@ -144,7 +144,7 @@ fn capability(ability: Ability, outcome: std::io::Result<()>) -> Capability {
         Ok(()) => Capability {
             ability,
             status: Status::Works,
-            reason: "tried".into(),
+            reason: "tested".into(),
             remedy: None,
         },
         Err(error) => Capability {
@@ -175,8 +175,7 @@ fn remedy(ability: Ability) -> String {
             }
             None => format!("run as root; {CONTAINER}"),
         },
-        Ability::ProcMount => "parts of /proc are hidden, as in containers: give it \
-             --security-opt systempaths=unconfined, or --privileged"
+        Ability::ProcMount => "parts of /proc are hidden, as in a container: give the container --security-opt systempaths=unconfined, or --privileged"
             .into(),
         Ability::VirtualLinks => "a kernel with CONFIG_VETH (as root: modprobe veth)".into(),
         Ability::PacketSockets => {
@@ -185,13 +184,13 @@ fn remedy(ability: Ability) -> String {
         Ability::LoopbackAddresses => {
             "bring up the interface lo (as root: ip link set lo up)".into()
         }
-        Ability::FaultyDisks => "only faults of disks need it: as root, modprobe fuse; chmod 666 /dev/fuse; a container \
+        Ability::FaultyDisks => "only disk faults need it: as root, modprobe fuse; chmod 666 /dev/fuse; a container \
              needs --device /dev/fuse"
             .into(),
     }
 }
 
-/// A setting of this machine that forbids user namespaces, and the value that allows them.
+/// Returns a sysctl setting that forbids user namespaces on this machine, and the value that allows them.
 fn forbidding_setting() -> Option<(&'static str, &'static str)> {
     [
         ("user.max_user_namespaces", "0", "15000"),
@@ -242,8 +241,8 @@ mod tests {
 
     #[test]
     fn auto_prefers_netns_and_falls_back_with_the_reason() {
-        assert_eq!(settle(Wanted::Auto, &[]).unwrap().name, "netns");
-        let fallback = settle(Wanted::Auto, &[missing(Ability::ProcMount)]).unwrap();
+        assert_eq!(decide(Wanted::Auto, &[]).unwrap().name, "netns");
+        let fallback = decide(Wanted::Auto, &[missing(Ability::ProcMount)]).unwrap();
         assert_eq!(fallback.name, "loopback");
         assert!(
             fallback.why.contains("proc-mount: Operation not permitted"),
@@ -254,18 +253,18 @@ mod tests {
     #[test]
     fn user_namespaces_alone_are_not_needed_by_root() {
         let found = [missing(Ability::UserNamespaces)];
-        assert_eq!(settle(Wanted::Auto, &found).unwrap().name, "netns");
+        assert_eq!(decide(Wanted::Auto, &found).unwrap().name, "netns");
     }
 
     #[test]
     fn a_wanted_environment_that_does_not_work_is_refused_with_the_remedy() {
         let found = [missing(Ability::PacketSockets)];
-        let error = settle(Wanted::Netns, &found).unwrap_err().to_string();
+        let error = decide(Wanted::Netns, &found).unwrap_err().to_string();
         assert!(
             error.contains("packet-sockets") && error.contains("CONFIG_PACKET"),
             "{error}"
         );
-        assert_eq!(settle(Wanted::Loopback, &found).unwrap().name, "loopback");
+        assert_eq!(decide(Wanted::Loopback, &found).unwrap().name, "loopback");
     }
 
     #[test]
@@ -284,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_environment_is_answered_with_the_known_ones() {
+    fn an_unknown_environment_is_rejected_with_the_known_ones() {
         let error = "docker".parse::<Wanted>().unwrap_err().to_string();
         assert!(
             error.contains("auto, netns, loopback, ssh, vagrant"),

@@ -1,16 +1,16 @@
-//! One directed link: a gate that bytes pass or are held at, and what it counted.
+//! One directed link: a gate that passes or holds bytes, with counters.
 
 use crate::LinkCounters;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// What a cut held back for longer is not delivered: its connection is reset when the link opens, as the
-/// sender's kernel would have given it up (TCP_USER_TIMEOUT).
-const HOLD_LIMIT: Duration = Duration::from_millis(2_500);
+/// Maximum time that data can be held by a cut and still be delivered. After that, its connection is reset when the
+/// link opens, as the sender's kernel would have timed it out (`TCP_USER_TIMEOUT`).
+const MAX_HOLD_TIME: Duration = Duration::from_millis(2_500);
 
-/// A link is open or cut. Bytes are passed on while the gate is held open, so that when [`Link::cut`]
-/// returns nothing is still under way.
+/// A link that is open or cut. Bytes are forwarded under a read lock on that state, so nothing is in flight when
+/// [`Link::cut`] returns.
 #[derive(Debug)]
 pub(super) struct Link {
     open: watch::Sender<bool>,
@@ -27,7 +27,7 @@ impl Link {
         }
     }
 
-    /// Returns once nothing passes any more: it waits for those inside [`Link::pass`].
+    /// Cuts the link. Waits for running calls of [`Link::pass`] to finish.
     pub fn cut(&self) {
         self.open.send_replace(false);
     }
@@ -40,8 +40,8 @@ impl Link {
         *self.open.borrow()
     }
 
-    /// Runs `forward` unless the link is cut, and counts a chunk if it says that one went through. It must
-    /// not block: a cut waits for it.
+    /// Runs `forward` unless the link is cut, and counts a chunk if `whole` confirms that it was written completely.
+    /// `forward` must not block, because a cut waits for it.
     pub fn pass<T>(
         &self,
         forward: impl FnOnce() -> T,
@@ -49,7 +49,7 @@ impl Link {
     ) -> Option<T> {
         let open = self.open.borrow();
         open.then(|| {
-            // Counted first, so that whoever saw the bytes arrive also sees them counted.
+            // Count first, so that an observer who sees the bytes arrive also sees them counted.
             self.passed.fetch_add(1, Ordering::Relaxed);
             let outcome = forward();
             if !whole(&outcome) {
@@ -59,8 +59,8 @@ impl Link {
         })
     }
 
-    /// Waits while the link is cut; counts what waits as held. False if that took longer than
-    /// [`HOLD_LIMIT`].
+    /// Waits while the link is cut, and counts the wait as a held chunk. Returns false if that took longer than
+    /// [`MAX_HOLD_TIME`].
     pub async fn opened(&self) -> bool {
         if self.is_open() {
             return true;
@@ -68,7 +68,7 @@ impl Link {
         self.held.fetch_add(1, Ordering::Relaxed);
         let since = Instant::now();
         self.wait(true).await;
-        since.elapsed() <= HOLD_LIMIT
+        since.elapsed() <= MAX_HOLD_TIME
     }
 
     /// Waits until the link is cut.
@@ -77,7 +77,7 @@ impl Link {
     }
 
     async fn wait(&self, open: bool) {
-        // The sender lives in `self`, so the channel can't be closed while we wait.
+        // The sender lives in `self`, so the channel cannot be closed during the wait.
         let _ = self.open.subscribe().wait_for(|now| *now == open).await;
     }
 

@@ -1,19 +1,18 @@
-//! The environment that needs nothing: nodes are addresses of this machine, links are TCP proxies.
+//! The environment that needs no privileges: nodes are loopback addresses of this machine, and links are TCP proxies.
 //!
-//! One run owns a block 127.B.0.0/16, claimed by a listener, so that runs at the same time don't meet.
-//! Node i is 127.B.0.i, the controller 127.B.0.254, and what `from` dials to reach `to` is
-//! 127.B.from.to on the same port: a proxy (`proxy`) whose two streams each pass a gate (`link`)
-//! that can be cut. The proxies have a runtime of their own, so that a busy harness does not slow the
-//! network down.
+//! Each run owns a block 127.B.0.0/16, which it claims with a listener, so that concurrent runs do not interfere. Node
+//! i is 127.B.0.i, and the controller is 127.B.0.254. To reach `to`, `from` dials 127.B.from.to on the same port. That
+//! address is a proxy (`proxy`) whose two streams each pass a gate (`link`) that can be cut. The proxies have their own
+//! runtime, so that a busy harness does not slow the network down.
 //!
-//! What it can't do that `netns` can: a connection is accepted by the proxy even when the target does not
-//! answer; programs that ignore the address they are given and dial a peer directly bypass the proxy.
+//! There are two limitations compared with `netns`: the proxy accepts a connection even if the target does not respond,
+//! and programs that ignore the given address and dial a peer directly bypass the proxy.
 
 mod link;
 mod probe;
 mod proxy;
 
-use crate::ends::{CONTROLLER, End, Ends, Pairs};
+use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
 use crate::process::{Spawner, Workplace, lock};
 use crate::{
     Environment, Error, LinkCounters, Network, Node, NodeId, Process, Program, Result, Signal,
@@ -32,8 +31,8 @@ use tokio::runtime::Runtime;
 const BLOCKS: std::ops::RangeInclusive<u8> = 64..=250;
 /// The port whose listener on 127.B.0.253 claims block B.
 const CLAIM_PORT: u16 = 20007;
-/// How long the end of processes may take once they are killed.
-const TEARDOWN_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum time to wait for killed processes to exit.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Loopback {
     nodes: Vec<Arc<dyn Node>>,
@@ -41,13 +40,13 @@ pub struct Loopback {
     fabric: Arc<Fabric>,
 }
 
-/// The network: links, and the proxies made so far.
+/// The network: the links, and the proxies created so far.
 struct Fabric {
     block: Block,
-    ends: Ends,
+    endpoints: Endpoints,
     links: Pairs<Arc<Link>>,
-    routes: Mutex<HashMap<(End, End, u16), SocketAddr>>,
-    probes: HashMap<(End, End), Probe>,
+    routes: Mutex<HashMap<(Endpoint, Endpoint, u16), SocketAddr>>,
+    probes: HashMap<(Endpoint, Endpoint), Probe>,
     tokens: Arc<Tokens>,
     runtime: Mutex<Option<Runtime>>,
 }
@@ -59,25 +58,25 @@ struct Block {
 }
 
 struct Host {
-    end: End,
-    place: Workplace,
+    endpoint: Endpoint,
+    workplace: Workplace,
     fabric: Arc<Fabric>,
     spawner: Arc<Spawner>,
 }
 
 impl Loopback {
-    /// `nodes` nodes named `n1`, `n2`, ... with folders `<dir>/n1`, ...
+    /// Creates `nodes` nodes named `n1`, `n2`, ... with directories `<dir>/n1`, ...
     pub async fn new(nodes: usize, dir: &Path) -> Result<Arc<Self>> {
-        let ends = Ends::new(nodes)?;
-        let fabric = Fabric::new(ends.clone()).await?;
+        let endpoints = Endpoints::new(nodes)?;
+        let fabric = Fabric::new(endpoints.clone()).await?;
         let spawner = Arc::new(Spawner::among_others()?);
         let mut hosts: Vec<Arc<dyn Node>> = Vec::new();
-        for end in ends.nodes() {
-            let node = ends.name(end).clone();
-            let folder = crate::node_folder(dir, &node)?;
+        for endpoint in endpoints.nodes() {
+            let node = endpoints.name(endpoint).clone();
+            let node_dir = crate::create_node_dir(dir, &node)?;
             hosts.push(Arc::new(Host {
-                end,
-                place: Workplace::open(node, folder),
+                endpoint,
+                workplace: Workplace::open(node, node_dir),
                 fabric: fabric.clone(),
                 spawner: spawner.clone(),
             }));
@@ -110,30 +109,30 @@ impl Environment for Loopback {
 
     async fn teardown(&self) -> Result<()> {
         self.fabric.close();
-        self.spawner.end(TEARDOWN_LIMIT).await
+        self.spawner.end(TEARDOWN_TIMEOUT).await
     }
 }
 
 #[async_trait]
 impl Node for Host {
     fn id(&self) -> &NodeId {
-        &self.place.node
+        &self.workplace.node
     }
 
     fn addr(&self) -> IpAddr {
-        self.fabric.block.node(self.end)
+        self.fabric.block.node(self.endpoint)
     }
 
     fn dir(&self) -> &Path {
-        &self.place.dir
+        &self.workplace.dir
     }
 
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr {
-        self.fabric.route(self.end, peer, port)
+        self.fabric.route(self.endpoint, peer, port)
     }
 
     async fn spawn(&self, program: &Program) -> Result<Process> {
-        self.spawner.spawn(&self.place, program).await
+        self.spawner.spawn(&self.workplace, program).await
     }
 
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
@@ -163,13 +162,13 @@ impl Network for Fabric {
     }
 
     async fn probe(&self, from: &NodeId, to: &NodeId, limit: Duration) -> Result<bool> {
-        let probe = &self.probes[&self.ends.pair(from, to)?];
+        let probe = &self.probes[&self.endpoints.pair(from, to)?];
         probe.send(&self.tokens, limit).await
     }
 }
 
 impl Fabric {
-    async fn new(ends: Ends) -> Result<Arc<Self>> {
+    async fn new(endpoints: Endpoints) -> Result<Arc<Self>> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("loopback")
@@ -178,12 +177,12 @@ impl Fabric {
             .map_err(Error::io("start the runtime of the proxies"))?;
         let mut fabric = Self {
             block: Block::claim()?,
-            links: Pairs::new(&ends, || Arc::new(Link::new())),
+            links: Pairs::new(&endpoints, || Arc::new(Link::new())),
             routes: Mutex::new(HashMap::new()),
             probes: HashMap::new(),
             tokens: Arc::new(Tokens::default()),
             runtime: Mutex::new(Some(runtime)),
-            ends,
+            endpoints,
         };
         fabric.connect_probes().await?;
         Ok(Arc::new(fabric))
@@ -191,14 +190,14 @@ impl Fabric {
 
     async fn connect_probes(&mut self) -> Result<()> {
         let mut ports = HashMap::new();
-        for end in self.ends.all() {
-            let own = self.block.node(end);
+        for endpoint in self.endpoints.all() {
+            let own = self.block.node(endpoint);
             let failed = Error::io(format!("listen for probes on {own}"));
             let (listener, sink) = proxy::listen((own, 0).into()).map_err(failed)?;
             self.run(probe::sink(listener, self.tokens.clone()));
-            ports.insert(end, sink.port());
+            ports.insert(endpoint, sink.port());
         }
-        for (from, to) in self.ends.pairs() {
+        for (from, to) in self.endpoints.pairs() {
             let route = self.bind_route(from, to, ports[&to])?;
             let probe = Probe::connect(route).await?;
             self.probes.insert((from, to), probe);
@@ -207,14 +206,14 @@ impl Fabric {
     }
 
     fn link(&self, from: &NodeId, to: &NodeId) -> Result<&Arc<Link>> {
-        let (source, target) = self.ends.pair(from, to)?;
+        let (source, target) = self.endpoints.pair(from, to)?;
         Ok(self.links.get(source, target))
     }
 
-    /// The address `from` dials; made on first use. Where it can't be made (unknown peer, no file
-    /// descriptors left) the address is one that refuses, and the reason is logged.
-    fn route(&self, from: End, peer: &NodeId, port: u16) -> SocketAddr {
-        let made = self.ends.find(peer).and_then(|to| {
+    /// Returns the address that `from` dials, and creates its proxy on first use. If that fails (unknown peer, no file
+    /// descriptors left), logs the reason and returns an address that refuses connections.
+    fn route(&self, from: Endpoint, peer: &NodeId, port: u16) -> SocketAddr {
+        let made = self.endpoints.find(peer).and_then(|to| {
             if to == from {
                 Ok(SocketAddr::new(self.block.node(to), port))
             } else {
@@ -222,12 +221,12 @@ impl Fabric {
             }
         });
         made.unwrap_or_else(|error| {
-            tracing::error!(from = %self.ends.name(from), to = %peer, port, %error, "no route");
+            tracing::error!(from = %self.endpoints.name(from), to = %peer, port, %error, "no route");
             SocketAddr::new(self.block.address(0, 0), port)
         })
     }
 
-    fn bind_route(&self, from: End, to: End, port: u16) -> Result<SocketAddr> {
+    fn bind_route(&self, from: Endpoint, to: Endpoint, port: u16) -> Result<SocketAddr> {
         let mut routes = lock(&self.routes);
         let key = (from, to, port);
         if let Some(address) = routes.get(&key) {
@@ -245,14 +244,14 @@ impl Fabric {
         };
         self.run(async move {
             if let Err(error) = proxy::serve(Arc::new(route), listener).await {
-                tracing::error!(%address, %error, "proxy");
+                tracing::error!(%address, %error, "the proxy failed");
             }
         });
         routes.insert(key, address);
         Ok(address)
     }
 
-    /// Runs a task until the environment ends.
+    /// Runs a task until the environment is torn down.
     fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(runtime) = &*lock(&self.runtime) {
             runtime.spawn(task);
@@ -273,13 +272,13 @@ impl Drop for Fabric {
 }
 
 impl Block {
-    /// Claims the first free block, starting at a place that differs between processes.
+    /// Claims the first free block, starting at an offset that depends on the pid.
     fn claim() -> Result<Self> {
         let count = u32::from(BLOCKS.end() - BLOCKS.start()) + 1;
         let mut reason = None;
         for step in 0..count {
-            let place = (std::process::id() + step) % count;
-            let octet = BLOCKS.start() + u8::try_from(place).expect("count is below 256");
+            let workplace = (std::process::id() + step) % count;
+            let octet = BLOCKS.start() + u8::try_from(workplace).expect("count is below 256");
             let address = IpAddr::V4(Ipv4Addr::new(127, octet, 0, 253));
             match std::net::TcpListener::bind((address, CLAIM_PORT)) {
                 Ok(claim) => {
@@ -303,8 +302,8 @@ impl Block {
         IpAddr::V4(Ipv4Addr::new(127, self.octet, third, fourth))
     }
 
-    fn node(&self, end: End) -> IpAddr {
-        self.address(0, end.octet())
+    fn node(&self, endpoint: Endpoint) -> IpAddr {
+        self.address(0, endpoint.octet())
     }
 }
 
@@ -313,10 +312,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn two_runs_at_once_do_not_meet() {
-        let folder = tempfile::tempdir().unwrap();
-        let one = Loopback::new(2, &folder.path().join("one")).await.unwrap();
-        let two = Loopback::new(2, &folder.path().join("two")).await.unwrap();
+    async fn concurrent_runs_do_not_interfere() {
+        let node_dir = tempfile::tempdir().unwrap();
+        let one = Loopback::new(2, &node_dir.path().join("one"))
+            .await
+            .unwrap();
+        let two = Loopback::new(2, &node_dir.path().join("two"))
+            .await
+            .unwrap();
         assert_ne!(one.nodes()[0].addr(), two.nodes()[0].addr());
         let (n1, n2) = (NodeId::numbered(1), NodeId::numbered(2));
         let limit = Duration::from_secs(5);

@@ -1,8 +1,8 @@
-//! Probes of links: for every directed pair a standing connection through the same proxy as all traffic,
+//! Link probes. Every directed pair has a persistent connection through the same kind of proxy as all other traffic,
 //! over which numbered tokens travel one way to a sink on the node.
 //!
-//! The connections stand before any cut, so that a probe tells the two directions apart: a new connection
-//! would need both.
+//! The connections are established before any cut, so that a probe tests only one direction. A new connection would
+//! need both.
 
 use crate::process::lock;
 use crate::{Error, Result};
@@ -16,14 +16,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::task::JoinSet;
 
-/// The tokens that are under way, and who waits for them.
+/// The tokens in flight, each with its waiter.
 #[derive(Default)]
 pub(super) struct Tokens {
     next: AtomicU64,
     awaited: Mutex<BTreeMap<u64, oneshot::Sender<()>>>,
 }
 
-/// The standing connection of one directed pair.
+/// The persistent connection of one directed pair.
 pub(super) struct Probe {
     route: SocketAddr,
     stream: AsyncMutex<Option<TcpStream>>,
@@ -54,8 +54,8 @@ impl Probe {
         Ok(Self { route, stream })
     }
 
-    /// Whether a token sent now arrives within `limit`. A connection that was reset, as happens to one
-    /// that was held back for long, is opened anew.
+    /// Sends a token, and returns whether it arrives within `limit`. Reconnects if the connection was reset, as happens
+    /// after a long cut.
     pub async fn send(&self, tokens: &Tokens, limit: Duration) -> Result<bool> {
         let (token, arrival) = tokens.issue();
         let sent = self.write(token).await;
@@ -65,7 +65,7 @@ impl Probe {
         }
         let arrived = tokio::time::timeout(limit, arrival).await.is_ok();
         if !arrived {
-            // If the link is open, the connection must have been lost on the way.
+            // If the link is open, the connection must have been lost.
             *self.stream.lock().await = None;
         }
         tokens.forget(token);
@@ -79,9 +79,9 @@ impl Probe {
         {
             return Ok(());
         }
-        let mut anew = open(self.route).await?;
-        let sent = anew.write_all(&token.to_be_bytes()).await;
-        *stream = Some(anew);
+        let mut reconnected = open(self.route).await?;
+        let sent = reconnected.write_all(&token.to_be_bytes()).await;
+        *stream = Some(reconnected);
         sent.map_err(Error::io("send a probe"))
     }
 }
@@ -93,7 +93,7 @@ async fn open(route: SocketAddr) -> Result<TcpStream> {
         .map_err(Error::io(format!("connect the probe to {route}")))
 }
 
-/// Takes in tokens until the task is dropped.
+/// Receives tokens until the task is dropped.
 pub(super) async fn sink(listener: std::net::TcpListener, tokens: Arc<Tokens>) {
     let Ok(listener) = TcpListener::from_std(listener) else {
         return;

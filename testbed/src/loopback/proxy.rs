@@ -1,14 +1,13 @@
-//! The proxy of one directed route: what `from` dials to reach a port of `to`.
+//! The proxy of one directed route, which `from` dials to reach a port of `to`.
 //!
-//! A connection has two streams, one per direction, each of which goes through the [`Link`] of that
-//! direction. A cut link holds bytes, ends of streams and resets back; it loses none, but a connection that
-//! was held back for longer than a sender would wait is reset when the link opens. A connection opened
-//! during a cut is accepted, as the kernel does that on its own, and goes nowhere until both directions
-//! are open.
+//! A connection has two streams, one per direction, each of which passes the [`Link`] of that direction. A cut link
+//! holds back bytes, end-of-stream and resets, and loses none of them. However, a connection that was held for longer
+//! than a sender would wait is reset when the link opens. A connection opened during a cut is accepted, because the
+//! kernel does that on its own, but is not forwarded until both directions are open.
 //!
-//! A proxy must not hide that nobody listens at the target, for a client learns from a refused connection
-//! that its request can't have arrived. So after the target refused once, the proxy stops listening until
-//! the target is back; while a link is cut it listens again, since a cut network refuses nothing.
+//! A proxy must not hide that the target is not listening, because a refused connection proves to a client that its
+//! request did not arrive. So once the target has refused a connection, the proxy stops listening until the target is
+//! back. While a link is cut it listens again, since a partitioned network refuses nothing.
 
 use super::link::Link;
 use nix::errno::Errno;
@@ -21,33 +20,33 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 
-/// The most that is read at once, and so the most that is held per stream besides kernel buffers.
-const CHUNK: usize = 64 * 1024;
-/// How often a target that refused is tried again.
-const RETRY: Duration = Duration::from_millis(20);
+/// Maximum size of one read, and so the maximum held per stream outside of kernel buffers.
+const MAX_CHUNK_BYTES: usize = 64 * 1024;
+/// Interval between attempts to connect to a target that has refused.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 const BACKLOG: u32 = 1024;
-/// How long a connection is held back because this machine has no port or file descriptor for it.
-const SHORTAGE_LIMIT: Duration = Duration::from_secs(2);
+/// Maximum time that a connection waits for a free port or file descriptor.
+const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Route {
-    /// Where `from` dials.
+    /// The address that `from` dials.
     pub listen: SocketAddr,
-    /// Where the program on `to` listens.
+    /// The address that the program on `to` listens on.
     pub target: SocketAddr,
-    /// The address that `to` sees `from` come from.
+    /// The source address that `to` sees.
     pub source: SocketAddr,
     pub forth: Arc<Link>,
     pub back: Arc<Link>,
 }
 
-/// How a connection ended: after it stood, or because nobody listens at the target.
+/// How a connection ended: normally, or because the target is not listening.
 enum Dial {
     Ended,
     Refused,
 }
 
-/// Binds the route's address, or any free port of it where another program holds the port on all
-/// addresses. Returns the listener and its address.
+/// Binds the route's address, or any free port of it if another program holds the port on all addresses. Returns the
+/// listener and its address.
 pub(super) fn listen(address: SocketAddr) -> io::Result<(std::net::TcpListener, SocketAddr)> {
     let listener = std::net::TcpListener::bind(address)
         .or_else(|_| std::net::TcpListener::bind((address.ip(), 0)))?;
@@ -56,18 +55,18 @@ pub(super) fn listen(address: SocketAddr) -> io::Result<(std::net::TcpListener, 
     Ok((listener, bound))
 }
 
-/// Serves a route until the task is dropped, and every connection with it.
+/// Serves a route until the task is dropped, which also closes all its connections.
 pub(super) async fn serve(route: Arc<Route>, listener: std::net::TcpListener) -> io::Result<()> {
     let mut connections = JoinSet::new();
     let mut listener = TcpListener::from_std(listener)?;
     loop {
         accept(&route, listener, &mut connections).await;
-        absent(&route, &mut connections).await;
+        await_target(&route, &mut connections).await;
         listener = reopen(route.listen).await;
     }
 }
 
-/// Takes connections until the target refuses one; stops listening then.
+/// Accepts connections until the target refuses one, and then stops listening.
 async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut JoinSet<Dial>) {
     loop {
         tokio::select! {
@@ -75,8 +74,8 @@ async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut Joi
                 Ok((client, _)) => {
                     connections.spawn(connection(route.clone(), client));
                 }
-                // Out of file descriptors, or a client that has left again: wait and go on.
-                Err(_) => tokio::time::sleep(RETRY).await,
+                // File descriptors have run out, or the client has already disconnected. Retry after a pause.
+                Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
             },
             Some(ended) = connections.join_next() => {
                 if matches!(ended, Ok(Dial::Refused)) {
@@ -87,8 +86,8 @@ async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut Joi
     }
 }
 
-/// Returns when the target takes connections again, or when a cut hides whether it does.
-async fn absent(route: &Route, connections: &mut JoinSet<Dial>) {
+/// Returns when the target accepts connections again, or when a cut hides whether it does.
+async fn await_target(route: &Route, connections: &mut JoinSet<Dial>) {
     loop {
         if !route.forth.is_open() || !route.back.is_open() || dial(route).await.is_ok() {
             return;
@@ -96,13 +95,13 @@ async fn absent(route: &Route, connections: &mut JoinSet<Dial>) {
         tokio::select! {
             () = route.forth.closed() => return,
             () = route.back.closed() => return,
-            () = tokio::time::sleep(RETRY) => {}
+            () = tokio::time::sleep(RETRY_INTERVAL) => {}
         }
         while connections.try_join_next().is_some() {}
     }
 }
 
-/// Listens again at an address that is ours alone; patient, as an old socket may still be closing.
+/// Listens again on an address that this run owns. Retries, because an old socket may still be closing.
 async fn reopen(address: SocketAddr) -> TcpListener {
     loop {
         let socket = TcpSocket::new_v4().and_then(|socket| {
@@ -113,15 +112,15 @@ async fn reopen(address: SocketAddr) -> TcpListener {
         match socket {
             Ok(listener) => return listener,
             Err(error) => {
-                tracing::debug!(%address, %error, "listen again");
-                tokio::time::sleep(RETRY).await;
+                tracing::debug!(%address, %error, "cannot listen again; retrying");
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
     }
 }
 
-/// A socket that will connect from this address. Its port is chosen when it connects and not when it is bound: a bound
-/// port is taken from all connections of the address, and frequent short ones soon leave none.
+/// Creates a socket that will connect from this address. Its port is chosen on connect, not on bind: a bound port is
+/// unavailable to all other connections from the address, so many short connections would exhaust the ports.
 fn socket_from(source: IpAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
@@ -130,19 +129,19 @@ fn socket_from(source: IpAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Connects to the target. What this machine lacks at the moment, a port or a file descriptor, says nothing of the
-/// target: it is waited for, as a network would hold the request back.
+/// Connects to the target. A local shortage of ports or file descriptors implies nothing about the target, so it is
+/// retried, as if the network had delayed the request.
 async fn dial(route: &Route) -> io::Result<TcpStream> {
-    let end = Instant::now() + SHORTAGE_LIMIT;
+    let deadline = Instant::now() + SHORTAGE_TIMEOUT;
     loop {
         let connected = match socket_from(route.source.ip()) {
             Ok(socket) => socket.connect(route.target).await,
             Err(error) => Err(error),
         };
         match connected {
-            Err(error) if is_shortage(&error) && Instant::now() < end => {
-                tracing::debug!(target = %route.target, %error, "dial again");
-                tokio::time::sleep(RETRY).await;
+            Err(error) if is_shortage(&error) && Instant::now() < deadline => {
+                tracing::debug!(target = %route.target, %error, "cannot connect; retrying");
+                tokio::time::sleep(RETRY_INTERVAL).await;
             }
             connected => return connected,
         }
@@ -162,7 +161,7 @@ fn is_shortage(error: &io::Error) -> bool {
     errno.is_some_and(|errno| lacking.contains(&errno))
 }
 
-/// One connection from its dialling to its end.
+/// Connects to the target, and forwards one connection until it ends.
 async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
     // The opening handshake needs both directions.
     while !route.forth.is_open() || !route.back.is_open() {
@@ -173,9 +172,10 @@ async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
         Ok(server) => server,
         Err(error) => {
             reset(&client);
-            return match is_shortage(&error) {
-                true => Dial::Ended,
-                false => Dial::Refused,
+            return if is_shortage(&error) {
+                Dial::Ended
+            } else {
+                Dial::Refused
             };
         }
     };
@@ -194,9 +194,9 @@ async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
     Dial::Ended
 }
 
-/// Moves bytes one way until the stream ends. An error stands for a reset, which has passed the link.
+/// Forwards one direction until the stream ends. An error represents a reset that has passed the link.
 async fn stream(from: ReadHalf<'_>, to: WriteHalf<'_>, link: &Link) -> io::Result<()> {
-    let mut chunk = vec![0; CHUNK];
+    let mut chunk = vec![0; MAX_CHUNK_BYTES];
     loop {
         from.readable().await?;
         let length = match from.try_read(&mut chunk) {
@@ -214,13 +214,13 @@ async fn stream(from: ReadHalf<'_>, to: WriteHalf<'_>, link: &Link) -> io::Resul
         match write(&to, &chunk[..length], link).await {
             Ok(()) => {}
             Err(error) if error.kind() == io::ErrorKind::TimedOut => return Err(error),
-            // The other end has closed or reset; that is the other stream's to report.
+            // The other side has closed or reset the connection. The opposite stream reports that.
             Err(_) => return Ok(()),
         }
     }
 }
 
-/// Writes all of `chunk`, each piece only while the link is open.
+/// Writes all of `chunk`, but only while the link is open.
 async fn write(to: &WriteHalf<'_>, mut chunk: &[u8], link: &Link) -> io::Result<()> {
     while !chunk.is_empty() {
         if !link.opened().await {
@@ -245,7 +245,7 @@ async fn shutdown(mut to: WriteHalf<'_>) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes the coming close of the socket a reset.
+/// Makes closing the socket send a reset.
 fn reset(socket: &TcpStream) {
     let _ = socket.set_zero_linger();
 }
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_gives_no_port_away_before_it_connects() {
+    async fn the_source_port_is_chosen_on_connect() {
         let source: IpAddr = "127.63.0.1".parse().unwrap();
         let target = TcpListener::bind("127.63.0.2:0").await.unwrap();
         let socket = socket_from(source).unwrap();
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn what_this_machine_lacks_is_no_refusal() {
+    fn a_local_shortage_is_not_a_refusal() {
         let of = |errno: Errno| is_shortage(&errno.into());
         assert!(of(Errno::EADDRNOTAVAIL) && of(Errno::EMFILE));
         assert!(!of(Errno::ECONNREFUSED) && !of(Errno::ECONNRESET));

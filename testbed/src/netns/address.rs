@@ -1,23 +1,23 @@
-//! Addresses in the network of a run: 10.88.0.0/24, the host part being the end's number.
+//! Addresses in the network of a run: 10.88.0.0/24, where the host part is the endpoint's number.
 
-use crate::ends::End;
+use crate::endpoints::Endpoint;
 use std::net::{IpAddr, Ipv4Addr};
 
 const PREFIX: [u8; 3] = [10, 88, 0];
 pub(super) const PREFIX_LENGTH: u8 = 24;
 
-pub(super) fn ip(end: End) -> IpAddr {
+pub(super) fn ip(endpoint: Endpoint) -> IpAddr {
     let [a, b, c] = PREFIX;
-    IpAddr::V4(Ipv4Addr::new(a, b, c, end.octet()))
+    IpAddr::V4(Ipv4Addr::new(a, b, c, endpoint.octet()))
 }
 
-/// Locally administered, with the IP address in it.
-pub(super) fn mac(end: End) -> [u8; 6] {
+/// Returns a locally administered MAC address that contains the IP address.
+pub(super) fn mac(endpoint: Endpoint) -> [u8; 6] {
     let [a, b, c] = PREFIX;
-    [0x02, 0x00, a, b, c, end.octet()]
+    [0x02, 0x00, a, b, c, endpoint.octet()]
 }
 
-/// The host part of an address of this network.
+/// Returns the host part of an address in this network.
 pub(super) fn host(ip: [u8; 4]) -> Option<u8> {
     let [a, b, c, host] = ip;
     ([a, b, c] == PREFIX).then_some(host)

@@ -1,5 +1,5 @@
-//! Wall clocks of nodes that share this machine's: their programs load libfaketime, which adds what a file says to each
-//! reading. Monotonic clocks stay as they are.
+//! Per-node wall clocks on one machine. A node's programs load libfaketime, which adds an offset from a file to each
+//! reading of the clock. Monotonic clocks are unaffected.
 
 use crate::{ClockOffset, Error, Process, Result, files};
 use nix::mount::{MsFlags, mount};
@@ -8,30 +8,29 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
-/// The library leaves files there when its program is killed.
+/// libfaketime leaves files in this directory when its program is killed.
 const SHARED_MEMORY: &str = "/dev/shm";
-/// The start of a program, where it names its loader and its libraries.
+/// Length of the start of an executable that is searched for library names.
 const HEAD_BYTES: u64 = 1 << 20;
-/// Its loader and its notes come first.
+/// Length of the start of an executable that holds the loader's path and the ELF notes.
 const NOTES_BYTES: usize = 8 << 10;
 
 fn library() -> Option<PathBuf> {
     let debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-    let folders = [&debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
-    folders
-        .into_iter()
-        .map(|folder| Path::new(folder).join(LIBRARY))
+    let dirs = [&debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
+    dirs.into_iter()
+        .map(|dir| Path::new(dir).join(LIBRARY))
         .find(|path| path.exists())
 }
 
-/// Why this machine can't give nodes clocks of their own, if it can't.
+/// Returns why nodes cannot have their own clocks on this machine, or `None` if they can.
 pub fn unavailable() -> Option<String> {
     library().is_none().then(|| {
-        "clocks of nodes on this machine need libfaketime: install the package faketime".into()
+        "per-node clocks on this machine need libfaketime: install the package faketime".into()
     })
 }
 
-/// Why this program can't be given another time, if that can be told from its file.
+/// Returns why libfaketime does not work with this program, if its executable shows that.
 pub fn unfit(program: &Path) -> Option<String> {
     let head = files::read(program, Some(0), HEAD_BYTES).ok()?;
     let has = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).any(|found| found == part);
@@ -39,7 +38,7 @@ pub fn unfit(program: &Path) -> Option<String> {
     let why = if !head.starts_with(b"\x7fELF") {
         return None;
     } else if has(notes, b"\x04\0\0\0Go\0\0") {
-        "is written in Go and reads the time past libfaketime"
+        "is written in Go, which bypasses libfaketime"
     } else if !has(notes, b"/ld-") {
         "is linked statically and does not load libfaketime"
     } else if has(&head, b"\0libjemalloc.so.2\0") {
@@ -55,13 +54,13 @@ pub fn unfit(program: &Path) -> Option<String> {
     ))
 }
 
-/// An error if a running program does not go by the clock of its node. A script may have started any program.
+/// Fails if a running program does not use its node's clock. This catches programs that were started by a script.
 pub(super) fn check(process: &Process) -> Result<()> {
-    let folder = PathBuf::from(format!("/proc/{}", process.pid));
-    let maps = fs::read_to_string(folder.join("maps")).unwrap_or_default();
-    // One that has just ended has no memory.
+    let dir = PathBuf::from(format!("/proc/{}", process.pid));
+    let maps = fs::read_to_string(dir.join("maps")).unwrap_or_default();
+    // A process that has just exited has no mappings.
     let lacks = !maps.is_empty() && !maps.contains("libfaketime");
-    let why = unfit(&fs::read_link(folder.join("exe")).unwrap_or_default())
+    let why = unfit(&fs::read_link(dir.join("exe")).unwrap_or_default())
         .or(lacks.then(|| "its server has not loaded libfaketime".into()));
     why.map_or(Ok(()), |why| {
         Err(Error::Unsupported(format!("{}: {why}", process.node)))
@@ -71,18 +70,18 @@ pub(super) fn check(process: &Process) -> Result<()> {
 /// The clock of one node.
 pub(super) struct Clock {
     file: PathBuf,
-    /// For all programs of the node.
+    /// Environment variables for all programs of the node.
     pub variables: Vec<(String, String)>,
 }
 
 impl Clock {
-    /// Only in a mount namespace that ends with this process.
-    pub fn new(folder: &Path) -> Result<Self> {
+    /// Creates a clock. Call it only in a mount namespace that is destroyed with this process.
+    pub fn new(dir: &Path) -> Result<Self> {
         let library =
             library().ok_or_else(|| Error::Unsupported(unavailable().unwrap_or_default()))?;
-        if folder.starts_with(SHARED_MEMORY) {
+        if dir.starts_with(SHARED_MEMORY) {
             return Err(Error::Unsupported(format!(
-                "a run with wrong clocks can't have its folder in {SHARED_MEMORY}"
+                "a run with clock faults cannot have its directory in {SHARED_MEMORY}"
             )));
         }
         mount(
@@ -93,13 +92,13 @@ impl Clock {
             None::<&str>,
         )
         .map_err(Error::system(format!("mount {SHARED_MEMORY}")))?;
-        let file = folder.join("clock-offset");
+        let file = dir.join("clock-offset");
         let variables = [
             ("LD_PRELOAD", &*library.to_string_lossy()),
             ("FAKETIME_TIMESTAMP_FILE", &file.to_string_lossy()),
             ("FAKETIME_NO_CACHE", "1"),
             ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
-            // With it, timed waits of a JVM return at once.
+            // With this fix enabled, timed waits in a JVM return immediately.
             ("FAKETIME_FORCE_MONOTONIC_FIX", "0"),
             ("NO_FAKE_STAT", "1"),
         ]
@@ -110,13 +109,13 @@ impl Clock {
     }
 
     pub fn set(&self, ahead_ms: i64) -> Result<()> {
-        // Programs read it all the time, and must never find half of it.
+        // Replace the file atomically, because programs read it constantly.
         let new = self.file.with_extension("new");
         files::write(&new, format!("{:+}\n", ahead_ms as f64 / 1e3).as_bytes())?;
         fs::rename(new, &self.file).map_err(Error::io(self.file.display().to_string()))
     }
 
-    /// As a program sees it.
+    /// Measures the offset as a program on the node sees it.
     pub async fn offset(&self) -> Result<ClockOffset> {
         let now = || UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i64;
         let mut date = tokio::process::Command::new("date");
@@ -124,13 +123,13 @@ impl Clock {
             .envs(self.variables.clone())
             .kill_on_drop(true);
         let before = now();
-        let said = date.output().await.map_err(Error::io("run date"))?;
+        let printed = date.output().await.map_err(Error::io("run date"))?;
         let half = (now() - before) / 2;
-        let said = String::from_utf8_lossy(&said.stdout);
-        let read: i64 = said
+        let printed = String::from_utf8_lossy(&printed.stdout);
+        let read: i64 = printed
             .trim()
             .parse()
-            .map_err(|_| Error::Failed(format!("date says {said:?}, which is no time")))?;
+            .map_err(|_| Error::Failed(format!("cannot parse the output of date: {printed:?}")))?;
         Ok(ClockOffset {
             offset_ns: read - before - half,
             uncertainty_ns: half.unsigned_abs(),
@@ -143,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_that_would_not_notice_are_refused_by_name() {
+    fn programs_that_bypass_libfaketime_are_rejected_by_name() {
         assert_eq!(unfit("/bin/sh".as_ref()), None);
         let file = tempfile::NamedTempFile::new().unwrap();
         for (head, why) in [

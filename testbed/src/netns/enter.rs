@@ -1,17 +1,17 @@
-//! Entering the namespaces: the program starts itself again inside, twice.
+//! Enters the namespaces by re-executing the program inside them, twice.
 //!
 //! ```text
-//! outer       the process the user started: keeps the terminal, hands signals in, returns the exit code
+//! outer       the process the user started: keeps the terminal, forwards signals, returns the exit code
 //! └─ init     process 1 of a new pid namespace: mounts /proc, reaps orphans
 //!    └─ controller   the program proper, in new network, mount, uts (and user) namespaces
 //! ```
 //!
-//! Nothing of ours exists outside. When the outer process ends, however it does, the kernel kills init
-//! (a parent-death signal); when init ends, the kernel kills everything in the pid namespace; and with
-//! the last process go the namespaces, their links and their mounts. An ordinary user becomes root of a
-//! new user namespace in which that root is himself, so files made inside are his.
+//! Nothing is created outside of the namespaces. When the outer process exits for any reason, the kernel kills init
+//! with a parent-death signal. When init exits, the kernel kills everything in the pid namespace, and the namespaces,
+//! their links and their mounts disappear with the last process. An unprivileged user is mapped to root in a new user
+//! namespace, and so owns the files that are created inside.
 //!
-//! [`enter`] must come first in `main`: a program with threads can't change its user namespace.
+//! [`enter`] must be called first in `main`, because a multi-threaded process cannot change its user namespace.
 
 use super::tether;
 use crate::process::stat;
@@ -25,8 +25,8 @@ use nix::unistd::{Pid, getegid, geteuid, getpid, getppid, pipe2, sethostname};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// The signals that the outer process hands to the controller.
-const HANDED_IN: [Signal; 6] = [
+/// The signals that the outer process forwards to the controller.
+const FORWARDED_SIGNALS: [Signal; 6] = [
     Signal::SIGINT,
     Signal::SIGTERM,
     Signal::SIGHUP,
@@ -38,22 +38,22 @@ const HANDED_IN: [Signal; 6] = [
 const STAGE_INIT: &str = "init";
 const STAGE_INSIDE: &str = "inside";
 
-/// Where the caller of [`enter`] finds itself.
+/// The result of [`enter`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entered {
-    /// In the namespaces: go on.
+    /// The caller is inside the namespaces, and should continue.
     Inside,
-    /// Outside, and the program has run inside: leave with this exit code.
+    /// The program has finished inside, and the caller should exit with this code.
     Done(u8),
 }
 
-/// Starts the program again, with the same arguments, inside new namespaces. Returns `Inside` there, and
-/// `Done` in the processes around it once it has ended.
+/// Re-executes the program with the same arguments inside new namespaces. Returns `Inside` there, and `Done` in the
+/// enclosing processes once it has exited.
 pub fn enter() -> Result<Entered> {
     match std::env::var(STAGE_VARIABLE).as_deref() {
         Ok(STAGE_INIT) if getpid().as_raw() == 1 => init(),
         Ok(STAGE_INSIDE) if is_inside() => {
-            // Signals that came since init started this process are still pending: none is missed.
+            // Signals that have arrived since init started this process are still pending, so none is lost.
             SigSet::empty()
                 .thread_set_mask()
                 .map_err(Error::system("unblock signals"))?;
@@ -66,7 +66,7 @@ pub fn enter() -> Result<Entered> {
     }
 }
 
-/// Whether this process is the controller in the namespaces.
+/// Returns whether this process is the controller inside the namespaces.
 pub fn is_inside() -> bool {
     std::env::var(STAGE_VARIABLE).as_deref() == Ok(STAGE_INSIDE) && getppid().as_raw() == 1
 }
@@ -77,26 +77,25 @@ fn outer() -> Result<Entered> {
         .threads;
     if threads != 1 {
         return Err(Error::Failed(format!(
-            "namespaces can't be entered once threads run ({threads} do)"
+            "cannot enter namespaces in a multi-threaded process ({threads} threads)"
         )));
     }
     unshare_all()?;
     let signals = block_signals()?;
     let (lifeline, held) = pipe2(nix::fcntl::OFlag::O_CLOEXEC)
         .map_err(Error::system("make a pipe to the process inside"))?;
-    let mut command = again(STAGE_INIT)?;
-    // A group of its own: the terminal signals this process alone, which hands each signal in once.
+    let mut command = reexec(STAGE_INIT)?;
+    // A separate process group makes the terminal signal only this process, which forwards each signal once.
     command.process_group(0);
     tether::bind(&mut command, lifeline, &held);
     let init = command
         .spawn()
         .map_err(Error::io("start the process inside the namespaces"))?;
     let init = Pid::from_raw(init.id() as i32);
-    attend(&signals, init)
+    supervise(&signals, init)
 }
 
-/// Leaves the namespaces that this process was started in. Process 1 of the new pid namespace will be
-/// the next child.
+/// Leaves the namespaces that this process was started in. The next child becomes process 1 of the new pid namespace.
 fn unshare_all() -> Result<()> {
     let (uid, gid) = (geteuid(), getegid());
     let namespaces = CloneFlags::CLONE_NEWNET
@@ -113,7 +112,7 @@ fn unshare_all() -> Result<()> {
         ))
     })?;
     for (file, text) in [
-        // Without this an ordinary user may not map groups.
+        // An unprivileged user must deny `setgroups` before mapping groups.
         ("setgroups", "deny".to_owned()),
         ("uid_map", format!("0 {uid} 1")),
         ("gid_map", format!("0 {gid} 1")),
@@ -124,15 +123,15 @@ fn unshare_all() -> Result<()> {
     Ok(())
 }
 
-/// Process 1: prepares the namespaces, runs the controller, and is parent to every orphan.
+/// Runs as process 1: prepares the namespaces, starts the controller, and reaps orphans.
 fn init() -> Result<Entered> {
     prepare_mounts()?;
     sethostname("controller").map_err(Error::system("set the hostname"))?;
     let signals = block_signals()?;
-    let controller = again(STAGE_INSIDE)?
+    let controller = reexec(STAGE_INSIDE)?
         .spawn()
         .map_err(Error::io("start the controller"))?;
-    attend(&signals, Pid::from_raw(controller.id() as i32))
+    supervise(&signals, Pid::from_raw(controller.id() as i32))
 }
 
 fn prepare_mounts() -> Result<()> {
@@ -143,8 +142,8 @@ fn prepare_mounts() -> Result<()> {
     mount(Some("proc"), "/proc", Some("proc"), flags, none).map_err(Error::system("mount /proc"))
 }
 
-/// This program with the same arguments, in another part.
-fn again(stage: &str) -> Result<Command> {
+/// Returns a command that re-executes this program with the same arguments in another stage.
+fn reexec(stage: &str) -> Result<Command> {
     let own = std::env::current_exe().map_err(Error::io("find the path of this program"))?;
     let mut args = std::env::args_os();
     let mut command = Command::new(own);
@@ -156,18 +155,18 @@ fn again(stage: &str) -> Result<Command> {
     Ok(command)
 }
 
-/// Blocks the signals that are taken from the returned descriptor. A started program inherits that; the
-/// controller unblocks them when it arrives in [`enter`].
+/// Blocks the handled signals, and returns a descriptor that receives them. Child processes inherit the mask, so the
+/// controller unblocks them in [`enter`].
 fn block_signals() -> Result<SignalFd> {
-    tether::hear_of_children().map_err(Error::system("watch for children"))?;
-    let mut set: SigSet = HANDED_IN.into_iter().collect();
+    tether::restore_sigchld().map_err(Error::system("watch for children"))?;
+    let mut set: SigSet = FORWARDED_SIGNALS.into_iter().collect();
     set.add(Signal::SIGCHLD);
     set.thread_block().map_err(Error::system("block signals"))?;
     SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC).map_err(Error::system("open a signalfd"))
 }
 
-/// Hands signals to `child` and reaps every child that ends, until `child` has ended.
-fn attend(signals: &SignalFd, child: Pid) -> Result<Entered> {
+/// Forwards signals to `child` and reaps all children, until `child` exits.
+fn supervise(signals: &SignalFd, child: Pid) -> Result<Entered> {
     loop {
         let signal = match signals.read_signal() {
             Ok(Some(signal)) => signal.ssi_signo as i32,
@@ -177,11 +176,11 @@ fn attend(signals: &SignalFd, child: Pid) -> Result<Entered> {
         match Signal::try_from(signal) {
             Ok(Signal::SIGCHLD) => match reap(child) {
                 Some(WaitStatus::Exited(_, code)) => return Ok(Entered::Done(code as u8)),
-                Some(other) => return Err(ended_badly(other)),
+                Some(other) => return Err(abnormal_exit(other)),
                 None => {}
             },
             Ok(other) => {
-                // It may just have ended; then SIGCHLD is next.
+                // If the child has just exited, SIGCHLD follows.
                 let _ = kill(child, other);
             }
             Err(_) => {}
@@ -189,7 +188,7 @@ fn attend(signals: &SignalFd, child: Pid) -> Result<Entered> {
     }
 }
 
-/// Reaps all that has ended; the status of `child` if it was among them.
+/// Reaps all exited children, and returns the status of `child` if it is among them.
 fn reap(child: Pid) -> Option<WaitStatus> {
     loop {
         match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
@@ -200,13 +199,13 @@ fn reap(child: Pid) -> Option<WaitStatus> {
     }
 }
 
-fn ended_badly(status: WaitStatus) -> Error {
+fn abnormal_exit(status: WaitStatus) -> Error {
     match status {
         WaitStatus::Signaled(_, signal, _) => Error::Failed(format!(
             "the process inside the namespaces was killed by {signal}"
         )),
         other => Error::Failed(format!(
-            "the process inside the namespaces ended unexpectedly: {other:?}"
+            "the process inside the namespaces exited unexpectedly: {other:?}"
         )),
     }
 }

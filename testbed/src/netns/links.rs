@@ -1,11 +1,10 @@
-//! The namespaces of nodes and the cables between them, made through netlink.
+//! Creates the nodes' network namespaces and the veth pairs between them, through netlink.
 //!
-//! Every end has one interface `eth0`, whose other side is an interface of the switch namespace. Neighbour
-//! tables are filled in advance, so that no address resolution crosses the links and a cut link carries
-//! nothing at all.
+//! Every endpoint has one interface `eth0`, whose peer is an interface in the switch's namespace. Neighbour tables are
+//! filled in advance, so that no address resolution crosses the links and a cut link carries nothing at all.
 
 use super::address;
-use crate::ends::{CONTROLLER, End, Ends};
+use crate::endpoints::{CONTROLLER, Endpoint, Endpoints};
 use crate::{Error, Result};
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns, unshare};
@@ -18,48 +17,50 @@ use std::thread;
 
 const INTERFACE: &str = "eth0";
 
-/// The network namespaces of a run. Each lives as long as its descriptor, a process or a socket in it.
+/// The network namespaces of a run. Each exists as long as a descriptor, a process or a socket refers to it.
 pub(super) struct Namespaces {
-    ends: Vec<OwnedFd>,
+    endpoints: Vec<OwnedFd>,
     switch: OwnedFd,
 }
 
 impl Namespaces {
-    /// The controller's namespace is the caller's; nodes and the switch get new ones.
-    pub fn new(ends: &Ends) -> Result<Self> {
+    /// Creates namespaces for the nodes and the switch. The controller uses the caller's.
+    pub fn new(endpoints: &Endpoints) -> Result<Self> {
         let mut namespaces = vec![own()?];
-        for _ in ends.nodes() {
+        for _ in endpoints.nodes() {
             namespaces.push(fresh()?);
         }
         Ok(Self {
-            ends: namespaces,
+            endpoints: namespaces,
             switch: fresh()?,
         })
     }
 
-    pub fn of(&self, end: End) -> &OwnedFd {
-        &self.ends[end.index()]
+    pub fn for_endpoint(&self, endpoint: Endpoint) -> &OwnedFd {
+        &self.endpoints[endpoint.index()]
     }
 
     pub fn switch(&self) -> &OwnedFd {
         &self.switch
     }
 
-    /// Connects every end to the switch. Returns the interface numbers of the switch's sides.
-    pub fn connect(&self, ends: &Ends) -> Result<Vec<u32>> {
+    /// Connects every endpoint to the switch. Returns the interface indexes on the switch's side.
+    pub fn connect(&self, endpoints: &Endpoints) -> Result<Vec<u32>> {
         self.disconnect_controller()?;
-        let cables = inside(&self.switch, || netlink(|handle| self.cables(ends, handle)))?;
-        for end in ends.all() {
-            inside(self.of(end), || {
-                netlink(|handle| configure(ends, end, handle))
+        let cables = inside(&self.switch, || {
+            netlink(|handle| self.cables(endpoints, handle))
+        })?;
+        for endpoint in endpoints.all() {
+            inside(self.for_endpoint(endpoint), || {
+                netlink(|handle| configure(endpoints, endpoint, handle))
             })?;
         }
         Ok(cables)
     }
 
-    /// Removes the controller's interface; the kernel removes the others with their namespaces.
+    /// Removes the controller's interface. The kernel removes the others with their namespaces.
     pub fn disconnect_controller(&self) -> Result<()> {
-        inside(self.of(CONTROLLER), || {
+        inside(self.for_endpoint(CONTROLLER), || {
             netlink(async |handle| match index(&handle, INTERFACE).await? {
                 Some(index) => handle
                     .link()
@@ -72,23 +73,23 @@ impl Namespaces {
         })
     }
 
-    async fn cables(&self, ends: &Ends, handle: Handle) -> Result<Vec<u32>> {
+    async fn cables(&self, endpoints: &Endpoints, handle: Handle) -> Result<Vec<u32>> {
         let mut indices = Vec::new();
-        for end in ends.all() {
-            let side = format!("to-{}", ends.name(end));
+        for endpoint in endpoints.all() {
+            let side = format!("to-{}", endpoints.name(endpoint));
             // Interface names hold at most 15 bytes.
             let side = side.get(..15).unwrap_or(&side).to_owned();
             let far = LinkMessageBuilder::<LinkUnspec>::new()
                 .name(INTERFACE)
-                .address(address::mac(end).to_vec())
-                .setns_by_fd(self.of(end).as_raw_fd())
+                .address(address::mac(endpoint).to_vec())
+                .setns_by_fd(self.for_endpoint(endpoint).as_raw_fd())
                 .build();
             let cable = LinkVeth::new(&side, INTERFACE)
                 .set_info_data(InfoData::Veth(InfoVeth::Peer(far)))
                 .promiscuous(true)
                 .up()
                 .build();
-            let what = format!("make the link of {}", ends.name(end));
+            let what = format!("create the link of {}", endpoints.name(endpoint));
             handle
                 .link()
                 .add(cable)
@@ -96,15 +97,17 @@ impl Namespaces {
                 .await
                 .map_err(refused(what.clone()))?;
             let index = index(&handle, &side).await?;
-            indices.push(index.ok_or_else(|| Error::Failed(format!("{what}: it is not there")))?);
+            indices.push(
+                index.ok_or_else(|| Error::Failed(format!("{what}: the interface is missing")))?,
+            );
         }
         Ok(indices)
     }
 }
 
-/// Brings up an end's interfaces, with its address and the link addresses of all others.
-async fn configure(ends: &Ends, end: End, handle: Handle) -> Result<()> {
-    let name = ends.name(end);
+/// Brings up an endpoint's interfaces, and sets its IP address and the MAC addresses of all other endpoints.
+async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) -> Result<()> {
+    let name = endpoints.name(endpoint);
     for interface in ["lo", INTERFACE] {
         let up = LinkUnspec::new_with_name(interface).up().build();
         handle
@@ -116,20 +119,20 @@ async fn configure(ends: &Ends, end: End, handle: Handle) -> Result<()> {
     }
     let index = index(&handle, INTERFACE)
         .await?
-        .ok_or_else(|| Error::Failed(format!("{name}: {INTERFACE} is not there")))?;
+        .ok_or_else(|| Error::Failed(format!("{name}: {INTERFACE} is missing")))?;
     handle
         .address()
-        .add(index, address::ip(end), address::PREFIX_LENGTH)
+        .add(index, address::ip(endpoint), address::PREFIX_LENGTH)
         .execute()
         .await
         .map_err(refused(format!("{name}: set the address")))?;
-    for other in ends.all().filter(|other| *other != end) {
+    for other in endpoints.all().filter(|other| *other != endpoint) {
         let ip: IpAddr = address::ip(other);
         handle
             .neighbours()
             .add(index, ip)
             .link_layer_address(&address::mac(other))
-            // Whoever was faster may have asked for this one already, and then the kernel has an entry for it.
+            // The kernel already has an entry if something has tried to reach this address.
             .replace()
             .execute()
             .await
@@ -139,7 +142,7 @@ async fn configure(ends: &Ends, end: End, handle: Handle) -> Result<()> {
 }
 
 async fn index(handle: &Handle, interface: &str) -> Result<Option<u32>> {
-    // Listing all and looking, since asking for a missing one is an error like any other.
+    // List all interfaces, because the error for a missing one cannot be distinguished from other errors.
     let mut links = handle.link().get().execute();
     while let Some(link) = links.try_next().await.map_err(refused("list interfaces"))? {
         let named = link.attributes.iter().any(|attribute| {
@@ -164,10 +167,10 @@ pub(super) fn inside<T: Send>(
     })
 }
 
-/// A new network namespace without IPv6, which would talk on its own.
+/// Creates a network namespace with IPv6 disabled, because IPv6 sends packets on its own.
 fn fresh() -> Result<OwnedFd> {
     on_thread(|| {
-        unshare(CloneFlags::CLONE_NEWNET).map_err(Error::system("make a network namespace"))?;
+        unshare(CloneFlags::CLONE_NEWNET).map_err(Error::system("create a network namespace"))?;
         for scope in ["all", "default"] {
             let path = format!("/proc/sys/net/ipv6/conf/{scope}/disable_ipv6");
             match std::fs::write(&path, "1") {
@@ -187,7 +190,7 @@ fn own() -> Result<OwnedFd> {
     Ok(file.into())
 }
 
-/// A namespace belongs to a thread: what enters one gets a thread that ends with it.
+/// Runs `work` on a temporary thread, because entering a namespace affects the calling thread.
 fn on_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     thread::scope(|scope| {
         let thread = thread::Builder::new()
@@ -200,7 +203,7 @@ fn on_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     })
 }
 
-/// Talks netlink in the network namespace of the calling thread.
+/// Runs `work` with a netlink connection in the network namespace of the calling thread.
 fn netlink<T>(work: impl AsyncFnOnce(Handle) -> Result<T>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

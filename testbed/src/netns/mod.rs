@@ -1,22 +1,22 @@
-//! The environment of network namespaces: every node has its own network, hostname and mounts, and every
-//! packet between nodes goes through a switch of our own.
+//! The environment of network namespaces. Every node has its own network, hostname and mounts, and every packet between
+//! nodes passes through a user-space switch.
 //!
 //! ```text
-//!  n1            n2            controller            namespaces of the ends
+//!  n1            n2            controller            namespaces of the endpoints
 //!  eth0          eth0          eth0                  10.88.0.1   10.88.0.2   10.88.0.254
 //!   │             │             │                    veth pairs
 //!  to-n1         to-n2         to-controller         namespace of the switch
 //!   └── packet sockets ── switch thread ──┘          one quality and one set of counters per direction
 //! ```
 //!
-//! Start reading at [`enter()`], which brings the whole program into namespaces in which nothing can be
-//! left behind; then `links` (the cables), `switch` (the thread that moves packets) and `fate` (what
-//! happens to one).
+//! Start reading at [`enter()`], which moves the whole program into namespaces that guarantee cleanup. Continue with
+//! `links` (the veth pairs), `switch` (the thread that forwards packets) and `link_state` (the decision on each
+//! packet).
 
 mod address;
 pub mod clock;
 mod enter;
-mod fate;
+mod link_state;
 mod links;
 mod packet;
 mod probe;
@@ -28,14 +28,14 @@ pub use enter::{Entered, enter, is_inside};
 pub(crate) use packet::open as open_packet_socket;
 
 use crate::disk::{self, Disk};
-use crate::ends::{CONTROLLER, End, Ends, Pairs};
+use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
 use crate::process::{Confinement, Spawner, Workplace, lock};
 use crate::{
     ClockOffset, Environment, Error, LinkCounters, LinkQuality, Network, Node, NodeId, Process,
     Program, Result, Signal,
 };
 use async_trait::async_trait;
-use fate::Link;
+use link_state::Link;
 use links::Namespaces;
 use probe::Probes;
 use std::ffi::CString;
@@ -46,67 +46,67 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use switch::Switch;
 
-/// How long the end of processes may take once they are killed.
-const TEARDOWN_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum time to wait for killed processes to exit.
+const TEARDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub struct Netns {
     nodes: Vec<Arc<dyn Node>>,
     spawner: Arc<Spawner>,
     fabric: Arc<Fabric>,
     namespaces: Namespaces,
-    /// Of each node, and the one that they share.
+    /// The disk of each node, and the shared one.
     disks: Vec<Slot>,
     shared: Slot,
 }
 
-/// A disk on which things can go wrong, once there is one.
+/// Holds a fault-injecting disk once it is mounted.
 type Slot = Arc<Mutex<Option<Arc<dyn Disk>>>>;
 
 struct Fabric {
-    ends: Ends,
+    endpoints: Endpoints,
     links: Arc<Pairs<Link>>,
     switch: Switch,
     probes: Probes,
 }
 
 struct Host {
-    end: End,
-    place: Workplace,
+    endpoint: Endpoint,
+    workplace: Workplace,
     spawner: Arc<Spawner>,
-    ends: Ends,
+    endpoints: Endpoints,
     disk: Slot,
     clock: OnceLock<clock::Clock>,
 }
 
 impl Netns {
-    /// `nodes` nodes named `n1`, `n2`, ... with folders `<dir>/n1`, ... Only inside [`enter()`], in a
-    /// tokio runtime, and one at a time.
+    /// Creates `nodes` nodes named `n1`, `n2`, ... with directories `<dir>/n1`, ... Must be called after [`enter()`]
+    /// and within a tokio runtime. Only one such environment may exist at a time.
     pub async fn new(nodes: usize, dir: &Path) -> Result<Arc<Self>> {
         if !is_inside() {
             return Err(Error::Unsupported(
                 "the netns environment needs the program to have called netns::enter first".into(),
             ));
         }
-        let ends = Ends::new(nodes)?;
+        let endpoints = Endpoints::new(nodes)?;
         let spawner = Arc::new(Spawner::new()?);
-        let namespaces = Namespaces::new(&ends)?;
-        let interfaces = namespaces.connect(&ends)?;
-        let links = Arc::new(Pairs::new(&ends, Link::default));
+        let namespaces = Namespaces::new(&endpoints)?;
+        let interfaces = namespaces.connect(&endpoints)?;
+        let links = Arc::new(Pairs::new(&endpoints, Link::default));
         let switch = links::inside(namespaces.switch(), || {
-            Switch::start(&ends, &interfaces, links.clone())
+            Switch::start(&endpoints, &interfaces, links.clone())
         })?;
-        let probes = Probes::open(&ends, &namespaces)?;
+        let probes = Probes::open(&endpoints, &namespaces)?;
         let mut hosts: Vec<Arc<dyn Node>> = Vec::new();
         let shared = Slot::default();
         let mut disks = vec![shared.clone()];
-        for end in ends.nodes() {
+        for endpoint in endpoints.nodes() {
             let disk = Slot::default();
             disks.push(disk.clone());
             hosts.push(Arc::new(Host {
-                end,
-                place: place(&ends, end, &namespaces, dir)?,
+                endpoint,
+                workplace: workplace(&endpoints, endpoint, &namespaces, dir)?,
                 spawner: spawner.clone(),
-                ends: ends.clone(),
+                endpoints: endpoints.clone(),
                 disk,
                 clock: OnceLock::new(),
             }));
@@ -115,7 +115,7 @@ impl Netns {
             nodes: hosts,
             spawner,
             fabric: Arc::new(Fabric {
-                ends,
+                endpoints,
                 links,
                 switch,
                 probes,
@@ -127,48 +127,54 @@ impl Netns {
     }
 }
 
-/// A node's folder, and the confinement of its programs.
-fn place(ends: &Ends, end: End, namespaces: &Namespaces, dir: &Path) -> Result<Workplace> {
-    let node = ends.name(end).clone();
-    let folder = crate::node_folder(dir, &node)?;
+/// Creates a node's directory and the confinement of its programs.
+fn workplace(
+    endpoints: &Endpoints,
+    endpoint: Endpoint,
+    namespaces: &Namespaces,
+    dir: &Path,
+) -> Result<Workplace> {
+    let node = endpoints.name(endpoint).clone();
+    let node_dir = crate::create_node_dir(dir, &node)?;
     let network = namespaces
-        .of(end)
+        .for_endpoint(endpoint)
         .try_clone()
         .map_err(Error::io(format!("{node}: keep the network namespace")))?;
     Ok(Workplace {
         confinement: Some(Arc::new(Confinement {
             network,
             hostname: node.to_string(),
-            hosts: hosts_file(ends, &folder)?,
+            hosts: hosts_file(endpoints, &node_dir)?,
         })),
         node,
-        dir: folder,
+        dir: node_dir,
     })
 }
 
-/// Writes the names of all ends, to be seen as `/etc/hosts`; none where the machine has no such file.
-fn hosts_file(ends: &Ends, folder: &Path) -> Result<Option<CString>> {
+/// Writes the file that a node sees as `/etc/hosts`. Returns `None` if the machine has no `/etc/hosts` to mount it
+/// over.
+fn hosts_file(endpoints: &Endpoints, node_dir: &Path) -> Result<Option<CString>> {
     if !Path::new("/etc/hosts").exists() {
         return Ok(None);
     }
     let mut text = String::from("127.0.0.1 localhost\n");
-    for end in ends.all() {
-        text += &format!("{} {}\n", address::ip(end), ends.name(end));
+    for endpoint in endpoints.all() {
+        text += &format!("{} {}\n", address::ip(endpoint), endpoints.name(endpoint));
     }
-    let path = folder.join("hosts");
+    let path = node_dir.join("hosts");
     let shown = path.display().to_string();
     std::fs::write(&path, text).map_err(Error::io(shown.clone()))?;
     CString::new(path.as_os_str().as_bytes())
         .map(Some)
-        .map_err(|_| Error::Failed(format!("{shown}: a path can't hold a zero byte")))
+        .map_err(|_| Error::Failed(format!("{shown}: a path cannot contain a NUL byte")))
 }
 
-/// Puts a disk under the folder, unless the slot has one.
-fn mount(slot: &Slot, folder: &Path) -> Result<()> {
+/// Mounts a disk over the directory, unless the slot already has one.
+fn mount(slot: &Slot, node_dir: &Path) -> Result<()> {
     let mut disk = lock(slot);
     if disk.is_none() {
-        crate::files::make_folder(folder)?;
-        *disk = Some(disk::mount(folder)?);
+        crate::files::make_folder(node_dir)?;
+        *disk = Some(disk::mount(node_dir)?);
     }
     Ok(())
 }
@@ -195,8 +201,8 @@ impl Environment for Netns {
         disk::unavailable()
     }
 
-    async fn mount_shared_disk(&self, folder: &Path) -> Result<()> {
-        mount(&self.shared, folder)
+    async fn mount_shared_disk(&self, node_dir: &Path) -> Result<()> {
+        mount(&self.shared, node_dir)
     }
 
     fn shared_disk(&self) -> Option<Arc<dyn Disk>> {
@@ -204,13 +210,13 @@ impl Environment for Netns {
     }
 
     fn client_addr(&self, node: &NodeId, port: u16) -> SocketAddr {
-        route(&self.fabric.ends, node, port)
+        route(&self.fabric.endpoints, node, port)
     }
 
     async fn teardown(&self) -> Result<()> {
-        let ended = self.spawner.end(TEARDOWN_LIMIT).await;
+        let ended = self.spawner.end(TEARDOWN_TIMEOUT).await;
         let disks: Vec<_> = self.disks.iter().map(|disk| lock(disk).take()).collect();
-        // Unmounting waits for the kernel.
+        // Unmounting blocks.
         let unmounted = tokio::task::spawn_blocking(move || drop(disks)).await;
         unmounted.map_err(|error| Error::Failed(format!("unmount the disks: {error}")))?;
         self.fabric.switch.stop();
@@ -222,19 +228,19 @@ impl Environment for Netns {
 #[async_trait]
 impl Node for Host {
     fn id(&self) -> &NodeId {
-        &self.place.node
+        &self.workplace.node
     }
 
     fn addr(&self) -> IpAddr {
-        address::ip(self.end)
+        address::ip(self.endpoint)
     }
 
     fn dir(&self) -> &Path {
-        &self.place.dir
+        &self.workplace.dir
     }
 
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr {
-        route(&self.ends, peer, port)
+        route(&self.endpoints, peer, port)
     }
 
     async fn spawn(&self, program: &Program) -> Result<Process> {
@@ -245,7 +251,7 @@ impl Node for Host {
                 .into_iter()
                 .flat_map(|clock| clock.variables.clone()),
         );
-        self.spawner.spawn(&self.place, &program).await
+        self.spawner.spawn(&self.workplace, &program).await
     }
 
     fn prepare_clock(&self) -> Result<()> {
@@ -268,12 +274,12 @@ impl Node for Host {
     async fn set_clock(&self, ahead_ms: i64) -> Result<()> {
         self.clock
             .get()
-            .ok_or_else(|| Error::no_machine(self.id()))?
+            .ok_or_else(|| Error::not_a_machine(self.id()))?
             .set(ahead_ms)
     }
 
-    async fn mount_disk(&self, folder: &Path) -> Result<()> {
-        mount(&self.disk, folder)
+    async fn mount_disk(&self, node_dir: &Path) -> Result<()> {
+        mount(&self.disk, node_dir)
     }
 
     fn disk(&self) -> Option<Arc<dyn Disk>> {
@@ -338,20 +344,21 @@ impl Network for Fabric {
     }
 
     async fn probe(&self, from: &NodeId, to: &NodeId, limit: Duration) -> Result<bool> {
-        let (source, target) = self.ends.pair(from, to)?;
+        let (source, target) = self.endpoints.pair(from, to)?;
         self.probes.send(source, target, limit).await
     }
 }
 
 impl Fabric {
     fn link(&self, from: &NodeId, to: &NodeId) -> Result<&Link> {
-        let (source, target) = self.ends.pair(from, to)?;
+        let (source, target) = self.endpoints.pair(from, to)?;
         Ok(self.links.get(source, target))
     }
 }
 
-/// Everyone reaches a node at its own address. An unknown one gets an address that nobody has.
-fn route(ends: &Ends, peer: &NodeId, port: u16) -> SocketAddr {
-    let address = ends.find(peer).map(address::ip);
+/// Returns the address of a node, which is the same from every endpoint. An unknown node maps to the controller's
+/// address.
+fn route(endpoints: &Endpoints, peer: &NodeId, port: u16) -> SocketAddr {
+    let address = endpoints.find(peer).map(address::ip);
     SocketAddr::new(address.unwrap_or_else(|_| address::ip(CONTROLLER)), port)
 }

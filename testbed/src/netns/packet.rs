@@ -1,5 +1,5 @@
-//! A raw packet socket on one interface, with a virtio header before every frame: the kernel then hands
-//! over and takes large packets whose segmentation and checksum are still to be done.
+//! A raw packet socket on one interface, with a virtio header before every frame. The header lets the kernel exchange
+//! large packets whose segmentation and checksum are offloaded.
 #![allow(unsafe_code)]
 
 use nix::errno::Errno;
@@ -11,8 +11,7 @@ use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 /// The length of the header before every frame (`struct virtio_net_hdr`).
 pub(super) const HEADER: usize = 10;
 
-/// Opens a socket in the calling thread's network namespace; non-blocking, and deaf to what is sent out
-/// through the interface.
+/// Opens a non-blocking socket in the calling thread's network namespace. It ignores the interface's outgoing packets.
 pub(crate) fn open(interface: u32, buffer_bytes: usize) -> io::Result<OwnedFd> {
     let everything = (libc::ETH_P_ALL as u16).to_be();
     let kind = libc::SOCK_RAW | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
@@ -27,7 +26,7 @@ pub(crate) fn open(interface: u32, buffer_bytes: usize) -> io::Result<OwnedFd> {
         (libc::SO_RCVBUFFORCE, libc::SO_RCVBUF),
         (libc::SO_SNDBUFFORCE, libc::SO_SNDBUF),
     ] {
-        // Going beyond the limit of the machine needs its root; otherwise take what is allowed.
+        // Exceeding the system limit requires real root. Otherwise use what the limit allows.
         set(&socket, libc::SOL_SOCKET, forced, bytes)
             .or_else(|_| set(&socket, libc::SOL_SOCKET, limited, bytes))?;
     }
@@ -47,7 +46,7 @@ pub(crate) fn open(interface: u32, buffer_bytes: usize) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// How many packets the kernel dropped for want of room since this was last asked.
+/// Returns how many packets the kernel has dropped since the last call because the receive buffer was full.
 pub(super) fn dropped(socket: &OwnedFd) -> io::Result<u32> {
     let mut statistics = libc::tpacket_stats {
         tp_packets: 0,

@@ -1,57 +1,60 @@
-//! Probes of links: tokens from a socket in one end's namespace to a socket in another's.
+//! Link probes: UDP tokens from a socket in one endpoint's namespace to a socket in another's.
 //!
-//! They are packets like all others to the switch. They travel one way, so a probe tells the two
-//! directions of a pair apart.
+//! The switch treats them like any other packets. They travel one way, so a probe tests only one direction of a link.
 
 use super::address;
 use super::links::{Namespaces, inside};
-use crate::ends::{End, Ends};
+use crate::endpoints::{Endpoint, Endpoints};
 use crate::{Error, Result, remote};
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Outside the range that the kernel gives to clients, and no system's port that we know of.
+/// A port outside the kernel's ephemeral range that no known system uses.
 const PORT: u16 = 997;
-/// How long after a token it is sent again, as it may get lost on a lossy link.
-const REPEAT: Duration = Duration::from_millis(50);
+/// Interval at which a token is resent, since a lossy link may drop it.
+const RESEND_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Probes {
-    ends: Ends,
-    /// By end.
+    endpoints: Endpoints,
+    /// The sockets by endpoint index.
     sockets: Vec<remote::Probes>,
     next: AtomicU64,
 }
 
 impl Probes {
-    /// Opens a socket in every end's namespace. Must be called within a tokio runtime.
-    pub fn open(ends: &Ends, namespaces: &Namespaces) -> Result<Self> {
-        let sockets = ends.all().map(|end| {
-            let address = socket_of(end);
-            let socket = inside(namespaces.of(end), || {
+    /// Opens a socket in every endpoint's namespace. Must be called within a tokio runtime.
+    pub fn open(endpoints: &Endpoints, namespaces: &Namespaces) -> Result<Self> {
+        let sockets = endpoints.all().map(|endpoint| {
+            let address = socket_of(endpoint);
+            let socket = inside(namespaces.for_endpoint(endpoint), || {
                 let failed = Error::io(format!("open the probe socket {address}"));
                 UdpSocket::bind(address).map_err(failed)
             })?;
-            remote::Probes::on(ends.name(end).clone(), socket)
+            remote::Probes::on(endpoints.name(endpoint).clone(), socket)
         });
         Ok(Self {
             sockets: sockets.collect::<Result<_>>()?,
-            ends: ends.clone(),
+            endpoints: endpoints.clone(),
             next: AtomicU64::new(0),
         })
     }
 
-    /// Whether a token sent from `from` reaches `to` within `limit`.
-    pub async fn send(&self, from: End, to: End, limit: Duration) -> Result<bool> {
+    /// Returns whether a token sent from `from` reaches `to` within `limit`.
+    pub async fn send(&self, from: Endpoint, to: Endpoint, limit: Duration) -> Result<bool> {
         let token = self.next.fetch_add(1, Ordering::Relaxed);
         let (source, target) = (&self.sockets[from.index()], &self.sockets[to.index()]);
         let deadline = Instant::now() + limit;
         loop {
             let address = Some(socket_of(to));
-            source.send(self.ends.name(to), address, token).await?;
+            source.send(self.endpoints.name(to), address, token).await?;
             let left = deadline.saturating_duration_since(Instant::now());
-            if target.arrival(token).within(left.min(REPEAT)).await {
+            if target
+                .arrival(token)
+                .within(left.min(RESEND_INTERVAL))
+                .await
+            {
                 return Ok(true);
             }
             if Instant::now() >= deadline {
@@ -61,6 +64,6 @@ impl Probes {
     }
 }
 
-fn socket_of(end: End) -> SocketAddr {
-    SocketAddr::new(address::ip(end), PORT)
+fn socket_of(endpoint: Endpoint) -> SocketAddr {
+    SocketAddr::new(address::ip(endpoint), PORT)
 }

@@ -1,14 +1,13 @@
-//! The switch: one thread that moves packets between the interfaces of all ends, each by the quality of
-//! the directed link it is on.
+//! The switch: one thread that forwards packets between the interfaces of all endpoints, applying the state of each
+//! directed link.
 //!
-//! Frames are forwarded by their IPv4 destination; anything else is dropped, as nothing else is needed.
-//! A packet without delay is passed on from the buffer it was received into: no allocation, two system
-//! calls.
+//! Frames are forwarded by their IPv4 destination. All other frames are dropped, since they are not needed. A packet
+//! without delay is sent from the receive buffer, which takes two system calls and no allocation.
 
 use super::address;
-use super::fate::{Link, PacketAction};
+use super::link_state::{Link, PacketAction};
 use super::packet::{self, HEADER};
-use crate::ends::{End, Ends, Pairs};
+use crate::endpoints::{Endpoint, Endpoints, Pairs};
 use crate::{Error, Result};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, ppoll};
@@ -23,17 +22,17 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// The largest packet that offload hands over (64 KiB of IP), with its headers.
-const FRAME_MAX: usize = HEADER + 14 + 4 + 65_536;
-/// Packets taken from one interface before the others get their turn.
+/// Maximum size of a frame with segmentation offload: 64 KiB of IP, plus headers.
+const MAX_FRAME_BYTES: usize = HEADER + 14 + 4 + 65_536;
+/// Maximum number of packets read from one interface before the others get their turn.
 const BATCH: usize = 64;
 const SOCKET_BUFFER_BYTES: usize = 16 << 20;
-/// The most that delayed and held packets may take; what goes beyond is lost, as in any queue.
-const DELAYED_BYTES_MAX: usize = 64 << 20;
-/// Between two looks at whether links still hold their packets back.
-const HELD_PAUSE: Duration = Duration::from_millis(2);
+/// Maximum total size of delayed and held packets. Further packets are dropped, as in any queue.
+const MAX_QUEUED_BYTES: usize = 64 << 20;
+/// Interval at which links with held packets are checked for their release.
+const HELD_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Where fields of a frame are, counted after the header of the socket.
+/// Offsets of fields in a frame, after the socket's header.
 const ETHERTYPE: usize = 12;
 const IPV4_DESTINATION: usize = 14 + 16;
 
@@ -43,17 +42,21 @@ pub(super) struct Switch {
 
 impl Switch {
     /// Opens a socket per interface, in the calling thread's network namespace, and starts forwarding.
-    /// `interfaces` are in the order of `ends`.
-    pub fn start(ends: &Ends, interfaces: &[u32], links: Arc<Pairs<Link>>) -> Result<Self> {
+    /// `interfaces` are in the order of `endpoints`.
+    pub fn start(
+        endpoints: &Endpoints,
+        interfaces: &[u32],
+        links: Arc<Pairs<Link>>,
+    ) -> Result<Self> {
         let mut ports = Vec::new();
-        for (end, interface) in ends.all().zip(interfaces) {
+        for (endpoint, interface) in endpoints.all().zip(interfaces) {
             let socket = packet::open(*interface, SOCKET_BUFFER_BYTES).map_err(Error::io(
-                format!("open the switch's port to {}", ends.name(end)),
+                format!("open the switch's port to {}", endpoints.name(endpoint)),
             ))?;
-            ports.push(Port { end, socket });
+            ports.push(Port { endpoint, socket });
         }
-        let names = ends.clone();
-        let (stopped, stop) = std::io::pipe().map_err(Error::io("make a pipe to the switch"))?;
+        let names = endpoints.clone();
+        let (stopped, stop) = std::io::pipe().map_err(Error::io("create a pipe to the switch"))?;
         let thread = thread::Builder::new()
             .name("switch".into())
             .spawn(move || {
@@ -66,7 +69,7 @@ impl Switch {
         })
     }
 
-    /// Ends the switch; no packet passes afterwards. Idempotent.
+    /// Stops the switch. No packet is forwarded afterwards. Idempotent.
     pub fn stop(&self) {
         if let Some((stop, thread)) = crate::process::lock(&self.running).take() {
             drop(stop);
@@ -83,24 +86,25 @@ impl Drop for Switch {
 }
 
 struct Port {
-    end: End,
+    endpoint: Endpoint,
     socket: OwnedFd,
 }
 
 struct Forwarding<'a> {
     ports: &'a [Port],
     links: &'a Pairs<Link>,
-    /// Which packets are on a link is the kernel's timing, so the run's seed would not make it repeatable.
-    dice: Pcg64,
+    /// Not seeded from the run's seed: the packet sequence depends on kernel timing, so it would not be repeatable
+    /// anyway.
+    rng: Pcg64,
     delayed: Delayed,
-    /// By the ports that they come from and go to, in their order.
+    /// Held frames in arrival order, by source and destination port.
     held: BTreeMap<(usize, usize), Vec<Vec<u8>>>,
 }
 
-/// Packets that wait for their time.
+/// The queue of delayed packets.
 #[derive(Default)]
 struct Delayed {
-    /// By the time they are due, then by arrival.
+    /// Ordered by due time, then by arrival.
     queue: BTreeMap<(Instant, u64), Waiting>,
     bytes: usize,
     order: u64,
@@ -117,11 +121,11 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
     let mut forwarding = Forwarding {
         ports,
         links,
-        dice: Pcg64::seed_from_u64(std::process::id().into()),
+        rng: Pcg64::seed_from_u64(std::process::id().into()),
         delayed: Delayed::default(),
         held: BTreeMap::new(),
     };
-    let mut buffer = vec![0; FRAME_MAX];
+    let mut buffer = vec![0; MAX_FRAME_BYTES];
     let mut watched: Vec<PollFd> = ports
         .iter()
         .map(|port| port.socket.as_fd())
@@ -129,7 +133,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
         .map(|fd| PollFd::new(fd, PollFlags::POLLIN))
         .collect();
     loop {
-        let held = (!forwarding.held.is_empty()).then_some(HELD_PAUSE);
+        let held = (!forwarding.held.is_empty()).then_some(HELD_POLL_INTERVAL);
         let timeout = held
             .into_iter()
             .chain(forwarding.delayed.next())
@@ -157,28 +161,31 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
     }
 }
 
-/// Says which ends sent more than the switch could take: a busy machine, not a fault of the run.
-fn report_dropped(ports: &[Port], names: &Ends) {
+/// Logs the endpoints that sent more than the switch could receive. This indicates a busy machine, not an injected
+/// fault.
+fn report_dropped(ports: &[Port], names: &Endpoints) {
     for port in ports {
         match packet::dropped(&port.socket) {
             Ok(0) => {}
             Ok(packets) => {
-                tracing::warn!(from = %names.name(port.end), packets, "the switch had no room for packets");
+                tracing::warn!(from = %names.name(port.endpoint), packets, "the switch dropped packets because its buffer was full");
             }
-            Err(error) => tracing::warn!(%error, "count the packets the switch had no room for"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot read the switch's count of dropped packets")
+            }
         }
     }
 }
 
 impl<'a> Forwarding<'a> {
-    /// Takes packets from one port.
+    /// Receives and forwards a batch of packets from one port.
     fn drain(&mut self, from: usize, buffer: &mut [u8]) {
         for _ in 0..BATCH {
             let socket = self.ports[from].socket.as_raw_fd();
             match recv(socket, buffer, MsgFlags::MSG_DONTWAIT) {
                 Ok(length) => self.forward(from, &buffer[..length]),
                 Err(Errno::EINTR) => {}
-                // Nothing left, or the interface is going down with its namespace.
+                // The queue is empty, or the interface is being removed with its namespace.
                 Err(_) => return,
             }
         }
@@ -189,10 +196,10 @@ impl<'a> Forwarding<'a> {
             return;
         };
         let link = self.link(from, to);
-        match link.decide(&mut self.dice) {
+        match link.decide(&mut self.rng) {
             PacketAction::Drop if link.resets() => self.reset(from, frame),
             PacketAction::Drop => {}
-            // Nothing overtakes what is still to be released.
+            // New packets must not overtake those that are still to be released.
             _ if link.holds() || link.held() > 0 => self.hold(from, to, frame),
             PacketAction::Pass { delay, copies } => {
                 for _ in 0..copies {
@@ -206,10 +213,10 @@ impl<'a> Forwarding<'a> {
         }
     }
 
-    /// Aborts the TCP connection of a frame at its sender. The reset crosses no link, so none counts it.
+    /// Aborts the TCP connection of a frame at its sender. The reset crosses no link, so it is not counted.
     fn reset(&self, sender: usize, frame: &[u8]) {
         if let Some(reply) = super::reset::reply_to(frame) {
-            // If there is no room for it, the sender's retransmission gets another.
+            // If this fails, the sender's retransmission triggers another reset.
             let socket = self.ports[sender].socket.as_raw_fd();
             let _ = send(socket, &reply, MsgFlags::MSG_DONTWAIT);
         }
@@ -217,7 +224,7 @@ impl<'a> Forwarding<'a> {
 
     fn hold(&mut self, from: usize, to: usize, frame: &[u8]) {
         let link = self.link(from, to);
-        if self.delayed.bytes + frame.len() > DELAYED_BYTES_MAX {
+        if self.delayed.bytes + frame.len() > MAX_QUEUED_BYTES {
             return link.count_overrun();
         }
         self.delayed.bytes += frame.len();
@@ -226,7 +233,7 @@ impl<'a> Forwarding<'a> {
         link.count_held(held.len());
     }
 
-    /// Sends the packets whose time has come, unless their link was cut meanwhile.
+    /// Sends the released and the due packets, unless their link has been cut since.
     fn release(&mut self) {
         let mut held = std::mem::take(&mut self.held);
         held.retain(|&(from, to), frames| {
@@ -254,7 +261,7 @@ impl<'a> Forwarding<'a> {
     fn send(&self, from: usize, to: usize, frame: &[u8]) {
         let socket = self.ports[to].socket.as_raw_fd();
         let link = self.link(from, to);
-        // Counted first, so that whoever saw the packet arrive also sees it counted.
+        // Count first, so that an observer who sees the packet arrive also sees it counted.
         link.count_passed();
         link.count_bytes(frame.len());
         if send(socket, frame, MsgFlags::MSG_DONTWAIT).is_err() {
@@ -263,19 +270,22 @@ impl<'a> Forwarding<'a> {
     }
 
     fn link(&self, from: usize, to: usize) -> &'a Link {
-        self.links.get(self.ports[from].end, self.ports[to].end)
+        self.links
+            .get(self.ports[from].endpoint, self.ports[to].endpoint)
     }
 
     fn destination(&self, frame: &[u8]) -> Option<usize> {
         let host = address::host(ipv4_destination(frame.get(HEADER..)?)?)?;
-        self.ports.iter().position(|port| port.end.octet() == host)
+        self.ports
+            .iter()
+            .position(|port| port.endpoint.octet() == host)
     }
 }
 
 impl Delayed {
-    /// False when there is no room.
+    /// Queues a packet. Returns false if the queue is full.
     fn add(&mut self, from: usize, to: usize, delay: Duration, frame: &[u8]) -> bool {
-        if self.bytes + frame.len() > DELAYED_BYTES_MAX {
+        if self.bytes + frame.len() > MAX_QUEUED_BYTES {
             return false;
         }
         self.bytes += frame.len();
@@ -285,7 +295,7 @@ impl Delayed {
         true
     }
 
-    /// How long until the next packet is due.
+    /// Returns the time until the next packet is due.
     fn next(&self) -> Option<Duration> {
         let (due, _) = self.queue.keys().next()?;
         Some(due.saturating_duration_since(Instant::now()))
@@ -341,7 +351,7 @@ mod tests {
     #[test]
     fn a_full_delay_queue_refuses_more() {
         let mut delayed = Delayed::default();
-        let frame = vec![0; DELAYED_BYTES_MAX];
+        let frame = vec![0; MAX_QUEUED_BYTES];
         assert!(delayed.add(0, 1, Duration::from_secs(1), &frame));
         assert!(!delayed.add(0, 1, Duration::from_secs(1), b"x"));
     }

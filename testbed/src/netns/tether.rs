@@ -1,4 +1,4 @@
-//! Ties the life of the process inside to that of the outer one, without a gap, and the other way round.
+//! Ties the lifetimes of the inner and the outer process together, without a race.
 #![allow(unsafe_code)]
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -8,16 +8,15 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// Makes the kernel report the end of children again, where whoever started us had switched that off:
-/// ignoring SIGCHLD is inherited.
-pub(super) fn hear_of_children() -> nix::Result<()> {
-    // SAFETY: the default action is no handler, so no code of ours runs in a signal context.
+/// Restores the default handling of SIGCHLD, in case the parent process ignored it. That setting is inherited.
+pub(super) fn restore_sigchld() -> nix::Result<()> {
+    // SAFETY: the default action installs no handler, so none of this program's code runs in a signal context.
     unsafe { signal(Signal::SIGCHLD, SigHandler::SigDfl) }.map(drop)
 }
 
-/// The child gets SIGKILL when this thread ends. Across a pid namespace a child can't see whether its
-/// parent still lived when it asked for that; so it also looks at a pipe whose writing end only the
-/// parent holds: `lifeline` is the reading end, `held` the other.
+/// Makes the child receive SIGKILL when this thread exits. Across a pid namespace, the child cannot see whether its
+/// parent was still alive when it requested that. So it also checks a pipe whose write end only the parent holds:
+/// `lifeline` is the read end, and `held` the write end.
 pub(super) fn bind(command: &mut Command, lifeline: OwnedFd, held: &OwnedFd) {
     let held = held.as_raw_fd();
     let hook = move || -> io::Result<()> {

@@ -1,5 +1,5 @@
-//! What a started program does between fork and exec: a session of its own, death with its parent, care for its orphans,
-//! and its confinement.
+//! Sets up a child between fork and exec: a new session, a parent-death signal, adoption of orphans, and its
+//! confinement.
 #![allow(unsafe_code)]
 
 use super::Confinement;
@@ -10,17 +10,17 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
-/// The program gets SIGKILL when the thread that spawns it ends, and leads its own session and group.
+/// Makes the program lead its own session and process group, and receive SIGKILL when the spawning thread exits.
 pub(super) fn tie_to_parent(command: &mut Command, confinement: Option<Arc<Confinement>>) {
     let parent = getpid();
     let hook = move || -> io::Result<()> {
         setsid()?;
-        // Whatever the harness blocks is no business of the program.
+        // The program must not inherit the harness's blocked signals.
         SigSet::empty().thread_set_mask()?;
         nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
-        // What it detaches stays below it, where it can be found.
+        // Processes that it daemonizes remain its descendants, so they can be found.
         nix::sys::prctl::set_child_subreaper(true)?;
-        // The parent may have ended before the line above; then nothing would ever kill this process.
+        // If the parent exited before the parent-death signal was set, nothing would ever kill this process.
         if getppid() != parent {
             return Err(io::Error::from_raw_os_error(nix::libc::ESRCH));
         }
@@ -29,10 +29,9 @@ pub(super) fn tie_to_parent(command: &mut Command, confinement: Option<Arc<Confi
             None => Ok(()),
         }
     };
-    // SAFETY: between fork and exec in a threaded program only async-signal-safe work is allowed. The
-    // hook makes system calls (setsid, sigprocmask, prctl twice, getppid and those of `Confinement::enter`) on values made
-    // before the fork; it neither allocates nor takes a lock, and an `io::Error` of a raw code is a
-    // plain integer.
+    // SAFETY: only async-signal-safe work is allowed between fork and exec in a threaded program. The hook makes system
+    // calls (setsid, sigprocmask, prctl twice, getppid and those of `Confinement::enter`) on values created before the
+    // fork. It neither allocates nor takes a lock, and an `io::Error` built from a raw code is a plain integer.
     unsafe {
         command.pre_exec(hook);
     }

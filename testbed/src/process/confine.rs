@@ -1,4 +1,4 @@
-//! What a program on a node of `netns` is confined to: the node's network, its own mounts, its hostname.
+//! Confines a program on a `netns` node to the node's network, its own mounts and the node's hostname.
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
@@ -16,7 +16,7 @@ pub(crate) struct Confinement {
 }
 
 impl Confinement {
-    /// Moves the calling process into the confinement. Runs between fork and exec: system calls only.
+    /// Moves the calling process into the confinement. Runs between fork and exec, so it only makes system calls.
     pub(super) fn enter(&self) -> io::Result<()> {
         setns(&self.network, CloneFlags::CLONE_NEWNET)?;
         unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWUTS)?;

@@ -1,7 +1,7 @@
-//! All that a program has started, wherever it is by now: servers that put their children into sessions of their own, or
-//! detach them altogether, are killed and paused as a whole.
+//! Signals all descendants of a program, so that a server is killed or paused as a whole even if its children start new
+//! sessions or daemonize.
 //!
-//! Programs are started as reapers of their orphans (see `child`), so that whatever comes from them stays below them.
+//! Programs are started as child subreapers (see `child`), so orphaned processes remain their descendants.
 
 use super::{stat, within};
 use crate::{Process, ProcessState};
@@ -10,26 +10,26 @@ use nix::unistd::Pid;
 use std::fs;
 use std::time::Duration;
 
-/// For all to stand still, and for those that were killed to end.
-const LIMIT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(1);
-/// So many looks in a row that find nothing new.
-const QUIET: u32 = 3;
+/// Maximum time to wait for all processes to stop, or for killed ones to exit.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// Number of consecutive scans that must find no new process.
+const QUIET_SCANS: u32 = 3;
 
-/// Signals everything below a process.
-pub fn signal_below(root: &Process, signal: Signal) {
+/// Signals all descendants of a process.
+pub fn signal_descendants(root: &Process, signal: Signal) {
     for member in members(root) {
         send(&member, signal);
     }
 }
 
-/// Stops a process and everything below it, until all stand still and none is new: what the kernel lists while processes
-/// start, end and lose their parents may lack some. Returns those below.
+/// Suspends a process and its descendants, and returns the descendants. Scans repeatedly until all are stopped and none
+/// is new, because the kernel's list may be incomplete while processes start, exit and are reparented.
 pub fn freeze(root: &Process) -> Vec<Process> {
     let mut known: Vec<Process> = Vec::new();
     let mut quiet = 0;
     send(root, Signal::SIGSTOP);
-    within(LIMIT, PAUSE, || {
+    within(TIMEOUT, POLL_INTERVAL, || {
         let new = members(root)
             .into_iter()
             .filter(|member| !known.contains(member));
@@ -38,17 +38,17 @@ pub fn freeze(root: &Process) -> Vec<Process> {
         quiet = if new.is_empty() { quiet + 1 } else { 0 };
         known.extend(new);
         let moves = |process: &Process| stat::state(process) == ProcessState::Running;
-        quiet >= QUIET && !known.iter().chain([root]).any(moves)
+        quiet >= QUIET_SCANS && !known.iter().chain([root]).any(moves)
     });
     known
 }
 
-/// Ends processes and waits until they are gone. Returns those that are not after a bound.
+/// Kills processes and waits for them to exit. Returns those that remain after a timeout.
 pub fn end(mut members: Vec<Process>) -> Vec<Process> {
     members
         .iter()
         .for_each(|member| send(member, Signal::SIGKILL));
-    within(LIMIT, PAUSE, || {
+    within(TIMEOUT, POLL_INTERVAL, || {
         members.retain(|member| stat::state(member) != ProcessState::Gone);
         members.is_empty()
     });
@@ -57,25 +57,25 @@ pub fn end(mut members: Vec<Process>) -> Vec<Process> {
 
 fn send(process: &Process, signal: Signal) {
     if stat::state(process) != ProcessState::Gone {
-        // It may end in this moment; its id is not used again so soon.
+        // The process may exit right now, but its pid is not reused that quickly.
         let _ = kill(Pid::from_raw(process.pid), signal);
     }
 }
 
-/// Whether a process has started no other that still runs.
-pub fn is_alone(process: &Process) -> bool {
+/// Returns whether a process has no children.
+pub fn has_no_children(process: &Process) -> bool {
     children(process.pid).is_empty()
 }
 
-/// All processes below one.
+/// Returns all descendants of a process.
 pub(super) fn members(root: &Process) -> Vec<Process> {
-    let ids = below(root.pid).into_iter();
+    let ids = descendants(root.pid).into_iter();
     ids.flat_map(|pid| stat::identify(root.node.clone(), pid))
         .collect()
 }
 
-/// The ids of all processes below one, nearest first.
-fn below(root: i32) -> Vec<i32> {
+/// Returns the pids of all descendants of a process, in breadth-first order.
+fn descendants(root: i32) -> Vec<i32> {
     let mut all = children(root);
     let mut next = 0;
     while next < all.len() {
@@ -102,70 +102,77 @@ mod tests {
     use crate::{NodeId, Program, Signal as Order};
     use std::time::Instant;
 
-    const LIMIT: Duration = Duration::from_secs(5);
+    const TIMEOUT: Duration = Duration::from_secs(5);
 
-    /// A program whose child is in a session of its own, and whose grandchild has lost its parent.
+    /// Starts a program with a child in a new session and an orphaned grandchild.
     async fn family() -> (Spawner, Process, Vec<Process>, tempfile::TempDir) {
-        let folder = tempfile::tempdir().unwrap();
-        let place = Workplace::open(NodeId::new("n1"), folder.path().to_owned());
+        let dir = tempfile::tempdir().unwrap();
+        let workplace = Workplace::open(NodeId::new("n1"), dir.path().to_owned());
         let script = "setsid sleep 61 & sh -c 'setsid sleep 62 &'; echo up; wait; sleep 63";
         let program = Program {
             path: "/bin/sh".into(),
             args: ["-c", script].map(String::from).into(),
             env: Vec::new(),
-            log: folder.path().join("sh.log"),
+            log: dir.path().join("sh.log"),
         };
         let spawner = Spawner::new().unwrap();
-        let root = spawner.spawn(&place, &program).await.unwrap();
-        let end = Instant::now() + LIMIT;
+        let root = spawner.spawn(&workplace, &program).await.unwrap();
+        let end = Instant::now() + TIMEOUT;
         let sleeping = |pid: &i32| {
             fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "sleep")
         };
-        while below(root.pid).iter().filter(|pid| sleeping(pid)).count() < 2 {
-            assert!(Instant::now() < end, "{:?}", below(root.pid));
+        while descendants(root.pid)
+            .iter()
+            .filter(|pid| sleeping(pid))
+            .count()
+            < 2
+        {
+            assert!(Instant::now() < end, "{:?}", descendants(root.pid));
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        let members = below(root.pid).into_iter().filter(|pid| sleeping(pid));
+        let members = descendants(root.pid)
+            .into_iter()
+            .filter(|pid| sleeping(pid));
         let members = members.map(|pid| Process {
             node: root.node.clone(),
             pid,
             started: stat::read(pid).unwrap().started,
         });
         let members = members.collect();
-        (spawner, root, members, folder)
+        (spawner, root, members, dir)
     }
 
     #[tokio::test]
-    async fn what_a_program_has_detached_is_paused_and_killed_with_it() {
-        let (spawner, root, members, _folder) = family().await;
+    async fn detached_descendants_are_paused_and_killed_with_their_program() {
+        let (spawner, root, members, _dir) = family().await;
         assert_eq!(members.len(), 2);
         spawner.signal(&root, Order::Stop).unwrap();
         for member in &members {
-            await_state(member, ProcessState::Stopped, LIMIT)
+            await_state(member, ProcessState::Stopped, TIMEOUT)
                 .await
                 .unwrap();
         }
         spawner.signal(&root, Order::Continue).unwrap();
         for member in &members {
-            await_state(member, ProcessState::Running, LIMIT)
+            await_state(member, ProcessState::Running, TIMEOUT)
                 .await
                 .unwrap();
         }
         spawner.signal(&root, Order::Kill).unwrap();
         for member in members.iter().chain([&root]) {
-            await_state(member, ProcessState::Gone, LIMIT)
+            await_state(member, ProcessState::Gone, TIMEOUT)
                 .await
                 .unwrap();
         }
-        spawner.end(LIMIT).await.unwrap();
+        spawner.end(TIMEOUT).await.unwrap();
     }
 
     #[tokio::test]
-    async fn the_end_of_an_environment_ends_what_was_detached() {
-        let (spawner, _root, members, _folder) = family().await;
-        spawner.end(LIMIT).await.unwrap();
+    async fn teardown_kills_detached_descendants() {
+        let (spawner, _root, members, _dir) = family().await;
+        spawner.end(TIMEOUT).await.unwrap();
         for member in &members {
-            await_state(member, ProcessState::Gone, LIMIT)
+            await_state(member, ProcessState::Gone, TIMEOUT)
                 .await
                 .unwrap();
         }

@@ -1,7 +1,7 @@
-//! Processes that another controller started, which may be gone: nobody here has reaped or will reap them.
+//! Kills processes that another controller started, and that this process cannot reap.
 //!
-//! Unlike with our own there is a moment, between the look at the start time and the signal, in which the
-//! process may end and its id be used again.
+//! Unlike with child processes, there is a race: between the check of the start time and the signal, the process may
+//! exit and its pid may be reused.
 
 use super::{stat, within};
 use crate::{Error, Process, ProcessState, Result};
@@ -10,13 +10,13 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use std::time::Duration;
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(10);
-/// For the kernel, to end what was killed.
-const KILL_LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Maximum time to wait for a killed process to exit.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Ends such a process: asks it to and waits so long, unless `grace` is zero; then kills it with its group. Returns
-/// whether it was still there. An id that belongs to another process by now is left alone. Blocks.
+/// Terminates a process that is not a child of this one. Sends SIGTERM and waits for `grace`, unless that is zero, and
+/// then kills the process and its group. Returns whether it was still running. A process that has reused the pid is
+/// left alone. Blocks.
 pub fn end_foreign(process: &Process, grace: Duration) -> Result<bool> {
     let gone = || stat::state(process) == ProcessState::Gone;
     if gone() {
@@ -24,29 +24,30 @@ pub fn end_foreign(process: &Process, grace: Duration) -> Result<bool> {
     }
     let pid = Pid::from_raw(process.pid);
     if !grace.is_zero() {
-        told(process, kill(pid, Signal::SIGTERM))?;
-        if within(grace, PAUSE, gone) {
+        check_sent(process, kill(pid, Signal::SIGTERM))?;
+        if within(grace, POLL_INTERVAL, gone) {
             return Ok(true);
         }
     }
-    // It may lead no group; while it lives, no other group can have its number.
-    told(process, killpg(pid, Signal::SIGKILL))?;
-    told(process, kill(pid, Signal::SIGKILL))?;
-    match within(KILL_LIMIT, PAUSE, gone) {
-        true => Ok(true),
-        false => Err(Error::Failed(format!(
-            "{}: process {pid} is still there {KILL_LIMIT:?} after it was killed",
+    // It may not lead a group, but while it is alive no other group can have its pid as id.
+    check_sent(process, killpg(pid, Signal::SIGKILL))?;
+    check_sent(process, kill(pid, Signal::SIGKILL))?;
+    if within(KILL_TIMEOUT, POLL_INTERVAL, gone) {
+        Ok(true)
+    } else {
+        Err(Error::Failed(format!(
+            "{}: process {pid} is still running {KILL_TIMEOUT:?} after it was killed",
             process.node
-        ))),
+        )))
     }
 }
 
-/// A signal that found nobody came too late, which is as good.
-fn told(process: &Process, sent: nix::Result<()>) -> Result<()> {
+/// Converts the result of a signal. A process that has already exited counts as success.
+fn check_sent(process: &Process, sent: nix::Result<()>) -> Result<()> {
     match sent {
         Ok(()) | Err(Errno::ESRCH) => Ok(()),
         Err(errno) => {
-            let what = format!("{}: end process {}", process.node, process.pid);
+            let what = format!("{}: kill process {}", process.node, process.pid);
             Err(Error::system(what)(errno))
         }
     }
@@ -71,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_process_that_was_left_is_ended_with_a_group_or_without() {
+    fn only_the_matching_process_is_killed_with_or_without_a_group() {
         for leads_group in [true, false] {
             let mut command = Command::new("sleep");
             command.arg("60");
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_asked_first_where_it_is_given_time() {
+    fn a_grace_period_sends_sigterm_first() {
         let (mut child, left) = started(Command::new("sleep").arg("60"));
         assert!(end_foreign(&left, Duration::from_secs(5)).unwrap());
         assert_eq!(child.wait().unwrap().signal(), Some(15));

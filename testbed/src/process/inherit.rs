@@ -1,7 +1,7 @@
-//! What a started program does not inherit: the files that are open here.
+//! Keeps started programs from inheriting this process's file descriptors.
 //!
-//! Rust opens files so that they close at exec. Sockets of other libraries, and whatever was left open by who started
-//! this program (the lock file of a shell script, say), would stay open in a server for as long as it runs.
+//! Rust opens files with close-on-exec. Without this module, the sockets of other libraries and descriptors inherited
+//! from the parent (such as a shell script's lock file) would stay open for as long as a server runs.
 #![allow(unsafe_code)]
 
 use nix::libc;
@@ -10,17 +10,19 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// The first after standard input, output and errors.
-const FIRST: u32 = 3;
-/// Where the kernel can't mark all files at once (before Linux 5.11), so many are marked one by one.
-const MOST: u64 = 1 << 16;
+/// The first descriptor after standard input, output and error.
+const FIRST_FD: u32 = 3;
+/// Maximum number of descriptors that are marked one by one if the kernel cannot mark them all at once (before Linux
+/// 5.11).
+const MAX_DESCRIPTORS: u64 = 1 << 16;
 
-/// Lets the program have no open files but its standard input, output and errors.
+/// Makes the program inherit only standard input, output and error.
 pub fn close_files_on_exec(command: &mut Command) {
-    let most = getrlimit(Resource::RLIMIT_NOFILE).map_or(MOST, |(soft, _)| soft.min(MOST));
+    let max_fd = getrlimit(Resource::RLIMIT_NOFILE)
+        .map_or(MAX_DESCRIPTORS, |(soft, _)| soft.min(MAX_DESCRIPTORS));
     let hook = move || -> io::Result<()> {
         if !mark_at_once() {
-            mark_each(most as i32);
+            mark_each(max_fd as i32);
         }
         Ok(())
     };
@@ -31,13 +33,13 @@ pub fn close_files_on_exec(command: &mut Command) {
     }
 }
 
-/// False where the kernel does not know how.
+/// Marks all descriptors as close-on-exec. Returns false if the kernel does not support that.
 fn mark_at_once() -> bool {
-    // SAFETY: the call takes numbers only, and closes nothing: it marks this process's files to be closed at exec.
+    // SAFETY: the call takes only integers and closes nothing. It marks this process's descriptors as close-on-exec.
     let marked = unsafe {
         libc::syscall(
             libc::SYS_close_range,
-            FIRST,
+            FIRST_FD,
             u32::MAX,
             libc::CLOSE_RANGE_CLOEXEC,
         )
@@ -45,9 +47,9 @@ fn mark_at_once() -> bool {
     marked == 0
 }
 
-fn mark_each(most: i32) {
-    for file in FIRST as i32..most {
-        // SAFETY: the call takes numbers only. A number that is no open file is an error and changes nothing.
+fn mark_each(max_fd: i32) {
+    for file in FIRST_FD as i32..max_fd {
+        // SAFETY: the call takes only integers. For a descriptor that is not open, it fails and changes nothing.
         unsafe {
             libc::fcntl(file, libc::F_SETFD, libc::FD_CLOEXEC);
         }
@@ -60,11 +62,11 @@ mod tests {
     use std::fs::File;
     use std::process::Stdio;
 
-    /// What `ls` finds open in itself, with a file open here that does not close by itself.
+    /// Lists the descriptors of a child process while this process has one open without close-on-exec.
     fn open_in_a_child(prepare: impl FnOnce(&mut Command)) -> String {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("left-open");
-        // A duplicate is not closed at exec, as files of other libraries are not.
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("left-open");
+        // A duplicate lacks close-on-exec, like the descriptors of other libraries.
         let left_open = nix::unistd::dup(File::create(&path).unwrap()).unwrap();
         let mut command = Command::new("ls");
         command

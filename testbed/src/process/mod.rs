@@ -1,16 +1,15 @@
-//! Programs on nodes: started, signalled, watched and reaped.
+//! Starts, signals, watches and reaps the programs on nodes.
 //!
-//! A `Spawner` owns one long-lived thread that starts every program. The kernel ties "die with your
-//! parent" to the parent *thread*, so a program started by a worker thread of a runtime would die when
-//! that worker does; this thread lives exactly as long as the environment. A process is known by its id
-//! and its start time; a signal goes to the process's whole group, and only while the kernel still holds
-//! the id for us because we have not reaped it.
+//! A `Spawner` owns one long-lived thread that starts every program. The kernel sends the parent-death signal when the
+//! parent *thread* exits, so a program started by a runtime's worker thread would die with that worker. The spawner's
+//! thread lives exactly as long as the environment. A process is identified by its pid and start time. A signal goes to
+//! its whole process group, and only while the process has not been reaped, so that the pid cannot have been reused.
 //!
-//! What a server has detached from its group is signalled too (`family`), except by an order to end in an orderly way.
-//! What it leaves behind when this process is killed is ended by `orphans`.
+//! Descendants that have left the group are signalled too (`family`), except with SIGTERM. `orphans` kills what servers
+//! leave behind when this process is killed.
 //!
-//! Look next at [`stat`] (what `/proc` says), `output` (logs), `child` and `inherit` (what happens between fork and exec) and `foreign`
-//! (what was started by another).
+//! See also [`stat`] (process state from `/proc`), `output` (logs), `child` and `inherit` (the setup between fork and
+//! exec) and `foreign` (processes that another controller started).
 
 mod child;
 mod confine;
@@ -43,18 +42,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// How often a wait for a state looks at `/proc`.
+/// Interval at which `/proc` is polled while waiting for a state.
 const STATE_POLL: Duration = Duration::from_millis(2);
 
-/// Starts programs and keeps account of those that live. Dropping it ends every one of them.
+/// Starts programs and tracks the live ones. Dropping it kills them all.
 pub struct Spawner {
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     children: Arc<Children>,
-    /// Absent where a namespace ends with this process, and all that is in it.
+    /// `None` if a pid namespace already guarantees cleanup when this process exits.
     orphans: Option<Orphans>,
 }
 
-/// Where a program is started: the folder it runs in and, in namespaces, what it is confined to.
+/// Where a program is started: its working directory and, with namespaces, its confinement.
 pub struct Workplace {
     pub node: NodeId,
     pub dir: PathBuf,
@@ -67,15 +66,15 @@ struct Job {
     reply: oneshot::Sender<Result<Process>>,
 }
 
-/// The started programs that are not yet reaped. While an id is in here, the kernel can't give it to
-/// another process: the reaper takes it out and reaps it under the same lock.
+/// The started programs that have not been reaped. The kernel cannot reuse a pid while it is in this map, because the
+/// reaper removes and reaps it under the same lock.
 #[derive(Default)]
 struct Children {
     live: Mutex<BTreeMap<i32, Process>>,
 }
 
 impl Workplace {
-    /// This machine, as it is.
+    /// Creates a workplace on this machine, without confinement.
     pub fn open(node: NodeId, dir: PathBuf) -> Self {
         Self {
             node,
@@ -89,13 +88,13 @@ impl Spawner {
     pub fn new() -> Result<Self> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let children = Arc::new(Children::default());
-        let account = children.clone();
+        let registry = children.clone();
         thread::Builder::new()
             .name("spawner".into())
             .spawn(move || {
                 for mut job in queue {
-                    let started = start(&mut job.command, job.node, &account);
-                    // The caller may have given up; the child is in the account either way.
+                    let started = start(&mut job.command, job.node, &registry);
+                    // The caller may have been cancelled. The child is tracked either way.
                     let _ = job.reply.send(started);
                 }
             })
@@ -107,31 +106,36 @@ impl Spawner {
         })
     }
 
-    /// One whose programs leave nothing behind, though they run among others.
+    /// Creates a spawner that cleans up after its programs without a pid namespace.
     pub fn among_others() -> Result<Self> {
         let mut spawner = Self::new()?;
         spawner.orphans = Some(Orphans::watch()?);
         Ok(spawner)
     }
 
-    pub async fn spawn(&self, place: &Workplace, program: &Program) -> Result<Process> {
-        let mut command = command(place, program)?;
+    pub async fn spawn(&self, workplace: &Workplace, program: &Program) -> Result<Process> {
+        let mut command = command(workplace, program)?;
         if let Some(orphans) = &self.orphans {
             orphans.mark(&mut command);
         }
         let (reply, started) = oneshot::channel();
         let job = Job {
-            node: place.node.clone(),
+            node: workplace.node.clone(),
             command,
             reply,
         };
-        let ended = || Error::Failed(format!("{}: the environment has ended", place.node));
+        let ended = || {
+            Error::Failed(format!(
+                "{}: the environment has been torn down",
+                workplace.node
+            ))
+        };
         let sender = lock(&self.jobs).clone().ok_or_else(ended)?;
         sender.send(job).map_err(|_| ended())?;
         started.await.map_err(|_| ended())?
     }
 
-    /// Signals the process and all of its group; [`Error::Gone`] if it has ended.
+    /// Signals the process and its group. Returns [`Error::Gone`] if it has exited.
     pub fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
         let live = lock(&self.children.live);
         if live.get(&process.pid) != Some(process) || stat::state(process) == ProcessState::Gone {
@@ -145,19 +149,22 @@ impl Spawner {
         };
         match signal {
             Signal::Terminate => send(SIGTERM),
-            Signal::Stop => send(SIGSTOP).map(|()| family::signal_below(process, SIGSTOP)),
-            Signal::Continue => send(SIGCONT).map(|()| family::signal_below(process, SIGCONT)),
+            Signal::Stop => send(SIGSTOP).map(|()| family::signal_descendants(process, SIGSTOP)),
+            Signal::Continue => {
+                send(SIGCONT).map(|()| family::signal_descendants(process, SIGCONT))
+            }
             Signal::Kill => {
-                // Those that are below it are found only as long as it lives.
-                let below = match family::is_alone(process) {
-                    true => Vec::new(),
-                    false => family::freeze(process),
+                // Its descendants can only be found while it is alive.
+                let descendants = if family::has_no_children(process) {
+                    Vec::new()
+                } else {
+                    family::freeze(process)
                 };
                 send(SIGKILL)?;
-                match family::end(below).first() {
+                match family::end(descendants).first() {
                     None => Ok(()),
                     Some(left) => Err(Error::Failed(format!(
-                        "{}: process {}, which {} had started, is not gone after SIGKILL",
+                        "{}: process {}, a descendant of {}, is still running after SIGKILL",
                         process.node, left.pid, process.pid
                     ))),
                 }
@@ -165,11 +172,10 @@ impl Spawner {
         }
     }
 
-    /// Ends every program and waits until all are reaped. No program can be started afterwards.
-    /// Idempotent.
+    /// Kills every program and waits until all are reaped. No program can be started afterwards. Idempotent.
     pub async fn end(&self, limit: Duration) -> Result<()> {
-        // The kernel kills each program once the thread that started it ends, and what the program had detached would be
-        // out of reach: the thread stays until all are gone.
+        // Keep the thread until all programs are gone. When it exits, the kernel kills each program, after which their
+        // detached descendants could not be found.
         let _thread = lock(&self.jobs).take();
         let deadline = Instant::now() + limit;
         loop {
@@ -204,16 +210,16 @@ impl Children {
     fn kill(&self) -> Vec<i32> {
         let live = lock(&self.live);
         for (pid, process) in live.iter() {
-            if !family::is_alone(process) {
+            if !family::has_no_children(process) {
                 family::end(family::freeze(process));
             }
-            // A group that consists of a zombie alone can't be signalled; the reaper is on its way.
+            // A group that contains only a zombie cannot be signalled. The reaper is about to remove it.
             let _ = killpg(Pid::from_raw(*pid), SIGKILL);
         }
         live.keys().copied().collect()
     }
 
-    /// Blocks until the child has ended, ends what it left in its group, and reaps it.
+    /// Blocks until the child exits, kills the rest of its group, and reaps it.
     fn reap(&self, pid: Pid) {
         let ended = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while let Err(Errno::EINTR) = waitid(Id::Pid(pid), ended) {}
@@ -233,7 +239,7 @@ pub fn state(process: &Process) -> ProcessState {
     state
 }
 
-/// Waits until the process is in `state`, as [`state()`] sees it, and returns when that was; an error after `limit`.
+/// Waits until [`state()`] returns `state`, and returns when that happened. Fails after `limit`.
 pub async fn await_state(
     process: &Process,
     state: ProcessState,
@@ -255,10 +261,10 @@ pub async fn await_state(
     }
 }
 
-/// Whether something is so within a limit, at one of the looks that are so far apart. Blocks.
-pub fn within(limit: Duration, pause: Duration, mut is_so: impl FnMut() -> bool) -> bool {
+/// Checks `condition` every `pause`, and returns whether it became true within `limit`. Blocks.
+pub fn within(limit: Duration, pause: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let end = Instant::now() + limit;
-    while !is_so() {
+    while !condition() {
         if Instant::now() >= end {
             return false;
         }
@@ -267,53 +273,53 @@ pub fn within(limit: Duration, pause: Duration, mut is_so: impl FnMut() -> bool)
     true
 }
 
-fn command(place: &Workplace, program: &Program) -> Result<Command> {
-    make_folder(&place.dir)?;
-    // The program is started in another folder than this process is in.
+fn command(workplace: &Workplace, program: &Program) -> Result<Command> {
+    make_folder(&workplace.dir)?;
+    // The program has a different working directory than this process.
     let path = std::path::absolute(&program.path).map_err(at(&program.path))?;
     let log = log_pipe(&program.log)?;
     let errors = log.try_clone().map_err(at(&program.log))?;
     let mut command = Command::new(path);
     command
         .args(&program.args)
-        .current_dir(&place.dir)
+        .current_dir(&workplace.dir)
         .stdin(Stdio::null())
         .stdout(log)
         .stderr(errors);
     command.env_remove(crate::STAGE_VARIABLE);
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     close_files_on_exec(&mut command);
-    child::tie_to_parent(&mut command, place.confinement.clone());
+    child::tie_to_parent(&mut command, workplace.confinement.clone());
     Ok(command)
 }
 
-/// Runs on the spawner's thread.
+/// Starts a program and its reaper thread. Runs on the spawner's thread.
 fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Result<Process> {
     let program = command.get_program().to_string_lossy().into_owned();
     let child = command
         .spawn()
         .map_err(Error::io(format!("{node}: start {program}")))?;
     let pid = child.id() as i32;
-    // The child is not reaped yet, so its entry exists even if it has already ended.
+    // The child has not been reaped, so its entry exists even if it has already exited.
     let unread = Error::io(format!("{node}: read /proc/{pid}/stat"));
     let process = stat::identify(node, pid).map_err(unread)?;
     lock(&children.live).insert(pid, process.clone());
-    let account = children.clone();
+    let registry = children.clone();
     thread::Builder::new()
         .name(format!("reap-{pid}"))
-        .spawn(move || account.reap(Pid::from_raw(pid)))
+        .spawn(move || registry.reap(Pid::from_raw(pid)))
         .map_err(Error::io("start the thread that reaps a process"))?;
     Ok(process)
 }
 
-/// A panic while one of our locks was held leaves plain data behind: it stays usable.
+/// Locks a mutex, ignoring poisoning. This crate's locks protect plain data that stays usable after a panic.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex
         .lock()
         .unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-#[deprecated(note = "it is called Workplace")]
+#[deprecated(note = "renamed to `Workplace`")]
 pub type Place = Workplace;
 
 #[cfg(test)]
@@ -321,21 +327,21 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_program_that_ends_takes_what_it_started_along() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = Workplace {
+    async fn the_children_of_a_program_are_killed_when_it_exits() {
+        let temp = tempfile::tempdir().unwrap();
+        let workplace = Workplace {
             node: NodeId::new("n1"),
-            dir: folder.path().to_owned(),
+            dir: temp.path().to_owned(),
             confinement: None,
         };
         let program = Program {
             path: "/bin/sh".into(),
             args: ["-c", "sleep 60 & echo $!"].map(String::from).into(),
             env: Vec::new(),
-            log: folder.path().join("sh.log"),
+            log: temp.path().join("sh.log"),
         };
         let spawner = Spawner::new().unwrap();
-        let shell = spawner.spawn(&place, &program).await.unwrap();
+        let shell = spawner.spawn(&workplace, &program).await.unwrap();
         let limit = Duration::from_secs(5);
         await_state(&shell, ProcessState::Gone, limit)
             .await
@@ -347,10 +353,10 @@ mod tests {
             .unwrap();
         let deadline = Instant::now() + limit;
         while stat::read(sleeper).is_ok_and(|stat| stat.state != 'Z') {
-            assert!(Instant::now() < deadline, "{sleeper} lives on");
+            assert!(Instant::now() < deadline, "{sleeper} is still running");
             tokio::time::sleep(STATE_POLL).await;
         }
         spawner.end(limit).await.unwrap();
-        assert!(spawner.spawn(&place, &program).await.is_err());
+        assert!(spawner.spawn(&workplace, &program).await.is_err());
     }
 }

@@ -1,8 +1,8 @@
-//! Ends what an environment leaves on this machine when the process that made it is gone, however that ended.
+//! Kills the processes that an environment leaves on this machine when its controller exits, for whatever reason.
 //!
-//! Servers end with it by themselves. What they have started does not, and may have detached itself from them. So each
-//! program gets a variable that all its descendants inherit, and a shell that waits for the end of this process looks for
-//! it. Namespaces do the same by themselves.
+//! Servers die with the controller, but their descendants do not, and may have detached themselves. So each program
+//! gets an environment variable that all its descendants inherit. A shell waits for the controller to exit, and then
+//! kills every process with that variable. With a pid namespace this is unnecessary.
 
 use super::lock;
 use crate::{Error, Result};
@@ -12,12 +12,13 @@ use std::sync::Mutex;
 
 const VARIABLE: &str = "SHAKEDOWN_ENVIRONMENT";
 
-/// Its standard input ends with the process that started it. The variable's value is in no other process.
-const END: &str = "trap '' HUP INT TERM
+/// The cleanup script. Its standard input closes when the controller exits. The variable's value is unique to one
+/// environment.
+const CLEANUP_SCRIPT: &str = "trap '' HUP INT TERM
 cat > /dev/null
 tries=0
 while [ $tries -lt 50 ]; do
-    # It also fails where a process ended before it was looked at.
+    # grep also fails if a process exits during the scan, so its status is ignored.
     found=$(grep -lsF -e \"$1\" /proc/[0-9]*/environ)
     [ -n \"$found\" ] || exit 0
     for environ in $found; do
@@ -37,29 +38,29 @@ impl Orphans {
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         let value = format!("{}-{:x}", std::process::id(), since.as_nanos());
         let watcher = Command::new("sh")
-            .args(["-c", END, "sh", &format!("{VARIABLE}={value}")])
+            .args(["-c", CLEANUP_SCRIPT, "sh", &format!("{VARIABLE}={value}")])
             .current_dir("/")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .process_group(0)
             .spawn()
-            .map_err(Error::io("start the shell that ends what servers leave"))?;
+            .map_err(Error::io("start the shell that kills orphaned processes"))?;
         Ok(Self {
             value,
             watcher: Mutex::new(Some(watcher)),
         })
     }
 
-    /// Makes a program and its descendants known.
+    /// Marks a program and its descendants for cleanup.
     pub fn mark(&self, command: &mut Command) {
         command.env(VARIABLE, &self.value);
     }
 
-    /// Ends them now. Idempotent.
+    /// Kills all marked processes now. Idempotent.
     pub fn end(&self) {
         if let Some(mut watcher) = lock(&self.watcher).take() {
-            // Closes its standard input, too.
+            // `wait` closes the shell's standard input first.
             let _ = watcher.wait();
         }
     }
@@ -72,7 +73,7 @@ mod tests {
     use crate::{NodeId, Process, ProcessState};
 
     #[test]
-    fn what_has_detached_itself_is_found_by_its_variable() {
+    fn a_detached_process_is_found_by_its_environment_variable() {
         let orphans = Orphans::watch().unwrap();
         let detached = |marked: bool| {
             let mut command = Command::new("sh");

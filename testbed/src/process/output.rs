@@ -20,7 +20,7 @@ const MAX_PIPE_BYTES: u64 = 1 << 20;
 static RELAYS: Mutex<Vec<Arc<Relay>>> = Mutex::new(Vec::new());
 
 struct Relay {
-    /// Non-blocking.
+    /// The read end of the pipe, which is non-blocking.
     pipe: PipeReader,
     /// Locked from before a read until after the write, so that no output is in flight once the lock is free.
     log: Mutex<File>,
@@ -37,7 +37,7 @@ pub fn log_pipe(path: &Path) -> Result<PipeWriter> {
         fcntl(&pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         let relay = Arc::new(Relay { pipe, log });
         let own = relay.clone();
-        // The thread cannot end, and unregister, while `writer` is still here.
+        // The thread cannot exit and unregister while `writer` is still open.
         std::thread::Builder::new()
             .name("log".into())
             .spawn(move || own.run())?;

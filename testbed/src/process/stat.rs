@@ -1,16 +1,16 @@
-//! What the kernel says of a process in `/proc/<pid>/stat`.
+//! Reads the state of a process from `/proc/<pid>/stat`.
 
 use crate::{Error, NodeId, Process, ProcessState, Result};
 use nix::unistd::{SysconfVar, sysconf};
 use std::time::Duration;
 use std::{fs, io};
 
-/// The fields that matter here, by their numbers in proc(5).
+/// The relevant fields, documented by their numbers in proc(5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
     /// Field 3.
     pub state: char,
-    /// Fields 14 and 15: processor time in user and kernel mode, in clock ticks.
+    /// Fields 14 and 15: CPU time in user and kernel mode, in clock ticks.
     pub ticks: u64,
     /// Field 20.
     pub threads: u64,
@@ -20,29 +20,30 @@ pub struct Stat {
 
 pub fn read(pid: i32) -> io::Result<Stat> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "unexpected form"))
+    parse(&text).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "unexpected format"))
 }
 
-/// The process that has this id now.
+/// Returns the process that currently has this pid.
 pub fn identify(node: NodeId, pid: i32) -> io::Result<Process> {
     let started = read(pid)?.started;
     Ok(Process { node, pid, started })
 }
 
-/// Changes whenever this machine starts anew, be it a real one or one of namespaces with a first process of its own.
+/// Returns an id that changes with every boot of this machine, including a machine that is simulated by namespaces with
+/// their own init.
 pub fn boot() -> String {
     let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let first = read(1).map_or(0, |first| first.started);
     format!("{}-{first}", boot.trim())
 }
 
-/// Of a boot as above the part that all namespaces of a machine share.
+/// Returns the part of a [`boot`] id that all namespaces of a machine share.
 pub fn machine(boot: &str) -> &str {
     boot.rsplit_once('-').map_or(boot, |(machine, _)| machine)
 }
 
-/// The name of the program, field 2, stands in parentheses and may itself hold spaces and parentheses:
-/// what counts comes after the last closing one.
+/// Parses the content of `/proc/<pid>/stat`. Field 2, the program's name, is in parentheses and may itself contain
+/// spaces and parentheses, so parsing starts after the last closing one.
 pub fn parse(text: &str) -> Option<Stat> {
     let (_, rest) = text.rsplit_once(')')?;
     let mut fields = rest.split_ascii_whitespace();
@@ -59,8 +60,8 @@ pub fn parse(text: &str) -> Option<Stat> {
     })
 }
 
-/// A process that has ended but is not reaped is gone, once its last thread has ended too: only then are
-/// its sockets and files closed. A process id used again by another program is gone.
+/// Returns the state of a process. A zombie counts as gone once its last thread has exited, because only then are its
+/// sockets and files closed. A process whose pid has been reused is also gone.
 pub fn state(process: &Process) -> ProcessState {
     match read(process.pid) {
         Ok(stat) if stat.started == process.started => match stat.state {
@@ -73,7 +74,7 @@ pub fn state(process: &Process) -> ProcessState {
     }
 }
 
-/// What a process has received so far, in all its threads.
+/// Returns the total CPU time of all threads of a process.
 pub fn processor_time(process: &Process) -> Result<Duration> {
     match read(process.pid) {
         Ok(stat) if stat.started == process.started => {
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_computes_receives_processor_time() {
+    fn a_busy_process_accumulates_cpu_time() {
         let pid = std::process::id() as i32;
         let started = read(pid).unwrap().started;
         let node = NodeId::new("n1");
@@ -139,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_short_line_is_refused() {
+    fn a_truncated_line_is_rejected() {
         assert_eq!(parse("4711 (sh) S 1 4711"), None);
     }
 }

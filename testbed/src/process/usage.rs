@@ -1,13 +1,13 @@
-//! What a program of this machine uses, together with the processes that it has started.
+//! Measures the resource usage of a local program and its descendants.
 
 use crate::{Process, files};
 use std::fs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
-    /// Bytes in memory, of the largest process: those that were forked share theirs.
+    /// Resident bytes of the largest process. They are not summed, because forked processes share memory.
     pub resident: u64,
-    /// Bytes that went to a disk, where the kernel counts them.
+    /// Bytes written to disk, if the kernel counts them.
     pub written: Option<u64>,
 }
 

@@ -1,13 +1,12 @@
-//! The controller's side of a conversation with one agent: requests and their replies, over a connection that is made
-//! anew when it breaks.
+//! The controller's connection to one agent. It matches replies to requests, and reconnects after a failure.
 
-use super::clocks::{Asked, Readings};
+use super::clocks::{Readings, RequestTime};
 use super::disk::DiskRequest;
 use super::protocol::{
     AgentAnswer, AnyRequest, Ask, Facts, HEARTBEAT, LINE_MOST, Refusal, Reply, Request,
     SILENCE_MOST, VERSION,
 };
-use super::{ANSWER, ClockOffset};
+use super::{ClockOffset, RESPONSE_TIMEOUT};
 use crate::process::lock;
 use crate::tree::Tree;
 use crate::{Error, Gap, NodeId, Result, Signal};
@@ -23,132 +22,139 @@ use tokio::sync::{mpsc, oneshot, watch};
 /// A machine that an agent can run on.
 #[async_trait]
 pub trait Host: Send + Sync {
-    /// A connection to the agent, which is started if it does not run. Bounded.
+    /// Connects to the agent, starting it if necessary. Must have a timeout.
     async fn connect(&self) -> Result<Stream>;
-    /// Brings a program there, unless it is there already; where it is. Bounded.
+    /// Uploads a program unless it is already there, and returns its remote path. Must have a timeout.
     async fn deliver(&self, program: &Path) -> Result<PathBuf>;
-    /// The same for a folder with this hash.
+    /// Like [`Host::deliver`], for a directory tree with this hash.
     async fn deliver_tree(&self, name: &str, _sha256: &str, _tree: Arc<Tree>) -> Result<PathBuf> {
-        Err(Error::Unsupported(format!("{name} can't be brought there")))
+        Err(Error::Unsupported(format!(
+            "cannot upload {name} to this host"
+        )))
     }
 
-    /// The agent's program there.
+    /// Returns the remote path of the agent's executable.
     fn agent(&self) -> Option<PathBuf> {
         None
     }
 }
 
-/// A connection: what the agent says, and what it is told.
+/// A connection to an agent: `from` carries its replies, and `to` the requests.
 pub struct Stream {
     pub from: Box<dyn AsyncRead + Send + Unpin>,
     pub to: Box<dyn AsyncWrite + Send + Unpin>,
-    /// Whole when `from` has ended.
+    /// The agent's standard error. It is complete once `from` has reached its end.
     pub said: Said,
 }
 
-/// Asks, and takes what is in the one kind of answer that belongs to the question.
-macro_rules! ask_for {
+/// Sends a request, and unwraps the expected variant of the response.
+macro_rules! request_as {
     ($answer:path, $channel:expr, $ask:expr, $limit:expr) => {{
         let channel = &$channel;
         match channel.ask($ask, $limit).await? {
-            $answer(told) => Ok(told),
-            _ => Err(channel.astray()),
+            $answer(value) => Ok(value),
+            _ => Err(channel.unexpected_response()),
         }
     }};
 }
 
-pub(super) use ask_for;
+pub(super) use request_as;
 
-/// What the other side says besides, such as why it does not start.
+/// The remote command's standard error, which explains for example why the agent did not start.
 pub type Said = Arc<Mutex<String>>;
 
-/// How often a clock is asked.
-const CLOCK_ASKED: u32 = 10;
+/// Number of samples for one measurement of a clock offset.
+const CLOCK_SAMPLES: u32 = 10;
 
-/// Between two attempts to connect, at first; then twice as long each time, up to the most.
-const PAUSE: Duration = Duration::from_millis(100);
-const PAUSE_MOST: Duration = Duration::from_secs(2);
+/// Initial delay between two attempts to connect. It doubles with each attempt, up to `MAX_BACKOFF`.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
-/// For a connection that broke to come back: longer than an agent waits before it undoes everything, so that there is
-/// nothing to undo any more for who gives up.
-const RETURN: Duration = Duration::from_secs(90);
+/// Maximum time to wait for a lost connection to be restored. This exceeds the agent's idle timeout, so nothing is left
+/// to clean up by the time that the controller gives up.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// For an agent to say who it is, once there is a connection: it may have to be started first.
-const GREET: Duration = Duration::from_secs(20);
-/// The same of an agent that is started for it: on emulated machines that share two cores this takes a while.
-const GREET_FIRST: Duration = Duration::from_secs(90);
+/// Timeout of the handshake after a reconnect. The agent may have to be started first.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout of the first handshake. Starting an agent is slow on emulated machines that share two cores.
+const FIRST_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Said of a gap that ended with another agent than it began with.
-const ANOTHER: &str =
-    "the agent that is there now is a new one: what the first had started and cut was undone";
+/// Description of a gap after which a different agent is running.
+const AGENT_REPLACED: &str =
+    "the agent was replaced by a new one: the old agent's servers and network faults were undone";
 
-/// Said of a gap that ended with the same agent.
-const SAME: &str = "its servers and faults went on";
+/// Description of a gap after which the same agent is running.
+const AGENT_SURVIVED: &str = "its servers and faults continued";
 
-/// Said of a machine that has forgotten the run.
-const UNDONE: &str = "it had heard nothing of the controller for so long that it undid the run, with its servers' data, and \
-                      takes no part in it any more";
+/// Description of a gap during which the machine has discarded the run.
+const RUN_DISCARDED: &str = "its agent timed out waiting for the controller and removed the run, including the servers' \
+                      data, so the node can no longer take part";
 
-/// An agent: the boot of its machine, and its process.
+/// Identifies an agent by its machine's boot id and its pid.
 pub type AgentId = (String, i32);
 
-/// A conversation with the agent of a node.
+/// A connection to the agent of a node that is restored after failures.
 pub struct Channel {
     node: NodeId,
     facts: Facts,
     next: AtomicU64,
     shared: Arc<Shared>,
-    keeping: tokio::task::JoinHandle<()>,
-    /// The last thing was asked. The task above may not have ended yet.
+    connection_task: tokio::task::JoinHandle<()>,
+    /// Whether the last request has been sent. The connection task may still be running.
     closed: AtomicBool,
 }
 
 #[derive(Default)]
 struct Shared {
-    /// Replies that are awaited, by the number of the request; with the connection that it went out on.
+    /// The waiters for replies, by request id.
     awaited: Mutex<HashMap<u64, oneshot::Sender<Reply>>>,
-    /// Where requests go out; nothing while there is no connection.
+    /// The queue of outgoing requests, or `None` while there is no connection.
     out: watch::Sender<Option<mpsc::UnboundedSender<Vec<u8>>>>,
     gaps: Mutex<Vec<Gap>>,
-    /// When anything came last.
-    heard: Mutex<Option<Instant>>,
-    /// Which agent it was: one that is met later may be another, which knows nothing of what the first one did.
+    /// When data was last received.
+    last_received: Mutex<Option<Instant>>,
+    /// The current agent. After a reconnect it may be a different one, which has none of the previous one's state.
     agent: Mutex<Option<AgentId>>,
-    /// What such a one is told first.
+    /// The request that a replacement agent is sent first.
     first: Mutex<Option<Ask>>,
     clocks: Mutex<Readings>,
-    /// The machine was told to start anew, and the connection is about to end.
+    /// Whether a reboot has been requested, so that the connection is about to be lost.
     resetting: AtomicBool,
-    /// The machine has undone the run, its data with it, and can take no part in it any more: why.
+    /// The reason, if the machine has discarded the run and its data and can no longer take part.
     lost: Mutex<Option<String>>,
 }
 
 impl Channel {
-    /// Connects, and keeps the connection from then on. An agent that does not start, or is of another build, is an
-    /// error.
+    /// Connects, and maintains the connection from then on. Fails if the agent does not start or has another protocol
+    /// version.
     pub async fn open(node: NodeId, host: Arc<dyn Host>) -> Result<Self> {
         let stream = host.connect().await?;
         let shared = Arc::new(Shared::default());
         let (greeted, facts) = greet(stream, &shared)
             .await
-            .map_err(|why| Error::Failed(format!("{node}: its agent does not start: {why}")))?;
-        let keeping = tokio::spawn(keep(node.clone(), host, greeted, shared.clone()));
+            .map_err(|why| Error::Failed(format!("{node}: its agent failed to start: {why}")))?;
+        let connection_task = tokio::spawn(maintain_connection(
+            node.clone(),
+            host,
+            greeted,
+            shared.clone(),
+        ));
         Ok(Self {
             node,
             facts,
             next: AtomicU64::new(1),
             shared,
-            keeping,
+            connection_task,
             closed: AtomicBool::new(false),
         })
     }
 
-    /// What the agent said of its machine at first.
+    /// Returns the facts that the agent reported in the first handshake.
     pub fn facts(&self) -> &Facts {
         &self.facts
     }
 
-    /// Which agent was met last.
+    /// Returns the agent from the last handshake.
     pub fn agent(&self) -> Option<AgentId> {
         lock(&self.shared.agent).clone()
     }
@@ -157,51 +163,51 @@ impl Channel {
         &self.node
     }
 
-    /// When there was no connection, so far.
+    /// Returns the intervals without a connection so far.
     pub fn gaps(&self) -> Vec<Gap> {
         lock(&self.shared.gaps).clone()
     }
 
-    /// Has something done, and says when it was, on the controller's clock. Otherwise as [`Channel::ask`].
+    /// Like [`Channel::ask`], for a request without a result. Returns its completion time on the controller's clock.
     pub async fn done(&self, ask: Ask, limit: Duration) -> Result<Instant> {
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         match self.reply(Message::Ask(ask), limit).await? {
             (AgentAnswer::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
-                Ok(moment.map_or(now, |moment| moment.clamp(asked, now)))
+                Ok(moment.map_or(now, |moment| moment.clamp(sent_at, now)))
             }
-            _ => Err(self.astray()),
+            _ => Err(self.unexpected_response()),
         }
     }
 
-    /// How the machine's wall clock goes. The quickest of some answers tells most.
+    /// Measures the offset of the machine's wall clock, using the fastest of several round trips.
     pub async fn clock_offset(&self) -> Result<ClockOffset> {
         let mut best: Option<ClockOffset> = None;
-        for _ in 0..CLOCK_ASKED {
-            let asked = Asked::now();
-            let clocks = ask_for!(AgentAnswer::Clock, *self, Ask::Clock, ANSWER)?;
-            let offset = lock(&self.shared.clocks).add(asked, &clocks);
+        for _ in 0..CLOCK_SAMPLES {
+            let sent_at = RequestTime::now();
+            let clocks = request_as!(AgentAnswer::Clock, *self, Ask::Clock, RESPONSE_TIMEOUT)?;
+            let offset = lock(&self.shared.clocks).add(sent_at, &clocks);
             if best.is_none_or(|best| offset.uncertainty_ns < best.uncertainty_ns) {
                 best = Some(offset);
             }
         }
-        best.ok_or_else(|| self.astray())
+        best.ok_or_else(|| self.unexpected_response())
     }
 
-    /// How the machine's wall clock has gone since the first connection.
-    pub fn clock_so_far(&self) -> String {
+    /// Describes the offsets of the machine's wall clock since the first connection.
+    pub fn describe_clock(&self) -> String {
         lock(&self.shared.clocks).to_string()
     }
 
-    /// Asks and waits for the answer, so long at the most while there is a connection. One that breaks is waited for, so
-    /// long from its loss: what is asked can all be asked twice, and does the same.
+    /// Sends a request and waits up to `limit` for the response. If the connection is lost, waits up to `RECONNECT_TIMEOUT` from
+    /// the loss and resends the request, which is safe because all requests are idempotent.
     pub async fn ask(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
         Ok(self.reply(Message::Ask(ask), limit).await?.0)
     }
 
     /// Sends a request to the node's disk, as [`Channel::ask`] does.
-    pub(super) async fn ask_disk(
+    pub(super) async fn request_disk(
         &self,
         request: DiskRequest,
         limit: Duration,
@@ -209,9 +215,9 @@ impl Channel {
         Ok(self.reply(Message::Disk(request), limit).await?.0)
     }
 
-    /// The answer, and when it was given on the machine's monotonic clock.
+    /// Returns the response, and its time on the machine's monotonic clock.
     async fn reply(&self, ask: Message, limit: Duration) -> Result<(AgentAnswer, u64)> {
-        let latest = Instant::now() + limit + RETURN;
+        let latest = Instant::now() + limit + RECONNECT_TIMEOUT;
         for attempt in 0.. {
             let began = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
@@ -219,14 +225,16 @@ impl Channel {
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
-            let left = self.given_up(latest).saturating_duration_since(began);
+            let left = self
+                .reconnect_deadline(latest)
+                .saturating_duration_since(began);
             if left.is_zero() {
                 break;
             }
             match tokio::time::timeout(limit.min(left), self.once(&ask)).await {
                 Ok(Some(reply)) => {
                     let answer = match reply.answer {
-                        // The signal that was asked for before, and whose answer was lost, has ended it.
+                        // An earlier attempt, whose response was lost, has already killed the process.
                         Err(Refusal::Gone(_)) if attempt > 0 && ask.ends() => AgentAnswer::Done,
                         answer => answer.map_err(|refusal| refusal.at(&self.node))?,
                     };
@@ -234,65 +242,69 @@ impl Channel {
                 }
                 Ok(None) if self.is_closed() => break,
                 // The connection broke.
-                Ok(None) => tokio::time::sleep(PAUSE).await,
-                Err(_) if *lock(&self.shared.heard) >= Some(began) => {
+                Ok(None) => tokio::time::sleep(INITIAL_BACKOFF).await,
+                Err(_) if *lock(&self.shared.last_received) >= Some(began) => {
                     return Err(Error::Failed(format!(
-                        "{}: its agent does not answer within {limit:?}",
+                        "{}: its agent did not respond within {limit:?}",
                         self.node
                     )));
                 }
-                // It may be broken, and that not be noticed yet.
+                // The connection may be broken without that having been detected yet.
                 Err(_) => {}
             }
         }
         Err(Error::Failed(self.silence()))
     }
 
-    /// Until when a connection is waited for.
-    fn given_up(&self, latest: Instant) -> Instant {
+    /// Returns the deadline for waiting for a connection.
+    fn reconnect_deadline(&self, latest: Instant) -> Instant {
         match lock(&self.shared.gaps).last() {
-            Some(gap) if gap.back.is_none() => latest.min(gap.lost + RETURN),
+            Some(gap) if gap.back.is_none() => latest.min(gap.lost + RECONNECT_TIMEOUT),
             _ => latest,
         }
     }
 
-    /// Asks only if there is a connection that answers at once.
-    pub async fn glance(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
+    /// Sends a request once, without waiting beyond `limit` for a reconnect.
+    pub async fn try_request(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
         match tokio::time::timeout(limit, self.once(&Message::Ask(ask))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
         }
     }
 
-    /// Asks the last thing, after which no connection is made any more.
+    /// Sends a final request, after which the channel no longer reconnects.
     pub async fn close(&self, last: Ask, limit: Duration) -> Result<()> {
-        let answer = match self.is_closed() {
-            true => return Ok(()),
-            false => self.ask(last, limit).await,
+        let answer = if self.is_closed() {
+            return Ok(());
+        } else {
+            self.ask(last, limit).await
         };
         self.closed.store(true, Ordering::Relaxed);
-        self.keeping.abort();
+        self.connection_task.abort();
         self.shared.out.send_replace(None);
         answer.map(drop)
     }
 
     fn is_closed(&self) -> bool {
-        self.closed.load(Ordering::Relaxed) || self.keeping.is_finished()
+        self.closed.load(Ordering::Relaxed) || self.connection_task.is_finished()
     }
 
-    /// Whether the machine is about to start anew, as it was told.
+    /// Sets whether a requested reboot is imminent.
     pub fn resetting(&self, resetting: bool) {
         self.shared.resetting.store(resetting, Ordering::Relaxed);
     }
 
-    /// What an agent is told first that is met after another one.
-    pub fn tell_first(&self, ask: Ask) {
+    /// Sets the request that a replacement agent is sent first.
+    pub fn set_init_request(&self, ask: Ask) {
         *lock(&self.shared.first) = Some(ask);
     }
 
-    /// An answer that belongs to another question.
-    pub fn astray(&self) -> Error {
-        Error::Failed(format!("{}: its agent answers something else", self.node))
+    /// Returns the error for a response of the wrong type.
+    pub fn unexpected_response(&self) -> Error {
+        Error::Failed(format!(
+            "{}: its agent sent an unexpected response",
+            self.node
+        ))
     }
 
     fn silence(&self) -> String {
@@ -301,11 +313,11 @@ impl Channel {
             Some(Gap {
                 back: None, why, ..
             }) => format!("{node}: there is no connection to its agent ({why})"),
-            _ => format!("{node}: nothing comes from its agent"),
+            _ => format!("{node}: its agent does not respond"),
         }
     }
 
-    /// `None` if the connection broke before the reply came.
+    /// Sends a request once. Returns `None` if the connection was lost before the reply arrived.
     async fn once(&self, ask: &Message) -> Option<Reply> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, replied) = oneshot::channel();
@@ -320,13 +332,13 @@ impl Channel {
         tokio::select! {
             biased;
             reply = replied => reply.ok(),
-            // This connection, and with it the reply, is gone.
+            // The connection is closed, so the reply will never arrive.
             _ = sender.closed() => None,
         }
     }
 }
 
-/// Whoever stops waiting leaves no trace.
+/// A guard that unregisters a request when its caller stops waiting.
 struct Awaited<'a> {
     id: u64,
     shared: &'a Shared,
@@ -340,11 +352,11 @@ impl Drop for Awaited<'_> {
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        self.keeping.abort();
+        self.connection_task.abort();
     }
 }
 
-/// A request before it has a number.
+/// A request that has no id yet.
 #[derive(Clone)]
 enum Message {
     Ask(Ask),
@@ -352,7 +364,7 @@ enum Message {
 }
 
 impl Message {
-    /// Whether it ends a process, as a rule.
+    /// Returns whether the request normally terminates a process.
     fn ends(&self) -> bool {
         let Self::Ask(Ask::Signal { signal, .. }) = self else {
             return false;
@@ -368,11 +380,12 @@ struct Connection {
     said: Said,
 }
 
-/// Replies as they come.
+/// Reads replies, one per line.
 struct Lines(BufReader<Box<dyn AsyncRead + Send + Unpin>>);
 
 impl Lines {
-    /// The next reply, or why there is none. A long line over a slow connection is no silence.
+    /// Returns the next reply, or why there is none. The timeout applies to each read, so a long line on a slow
+    /// connection does not trigger it.
     async fn next(
         &mut self,
         shared: &Shared,
@@ -380,52 +393,53 @@ impl Lines {
     ) -> std::result::Result<Reply, String> {
         let mut line = Vec::new();
         loop {
-            let piece = match tokio::time::timeout(limit, self.0.fill_buf()).await {
-                Err(_) => return Err(format!("nothing came for {limit:?}")),
+            let chunk = match tokio::time::timeout(limit, self.0.fill_buf()).await {
+                Err(_) => return Err(format!("nothing was received for {limit:?}")),
                 Ok(Err(error)) => return Err(error.to_string()),
-                Ok(Ok([])) => return Err("the other side ended it".to_owned()),
-                Ok(Ok(piece)) => piece,
+                Ok(Ok([])) => return Err("the remote side closed the connection".to_owned()),
+                Ok(Ok(chunk)) => chunk,
             };
-            *lock(&shared.heard) = Some(Instant::now());
-            let end = piece.iter().position(|byte| *byte == b'\n');
-            let count = end.map_or(piece.len(), |at| at + 1);
-            line.extend(&piece[..count]);
+            *lock(&shared.last_received) = Some(Instant::now());
+            let end = chunk.iter().position(|byte| *byte == b'\n');
+            let count = end.map_or(chunk.len(), |at| at + 1);
+            line.extend(&chunk[..count]);
             self.0.consume(count);
             if line.len() > LINE_MOST {
                 return Err("a reply is too long".to_owned());
             }
             if end.is_some() {
                 return serde_json::from_slice(&line)
-                    .map_err(|error| format!("a reply was not understood: {error}"));
+                    .map_err(|error| format!("cannot parse a reply: {error}"));
             }
         }
     }
 }
 
-/// Has the agent say who it is, and tells one that took the place of another what comes first; only then anything else
-/// is asked. Why there is no conversation, otherwise: what the other side said of it, if it did.
+/// Performs the handshake, which precedes all other requests: identifies the agent, and initializes it if it has
+/// replaced another. An error prefers the agent's standard error, if there is any.
 async fn greet(
     stream: Stream,
     shared: &Shared,
 ) -> std::result::Result<(Connection, Facts), String> {
     let Stream { from, to, said } = stream;
-    let limit = match lock(&shared.agent).is_some() {
-        true => GREET,
-        false => GREET_FIRST,
+    let limit = if lock(&shared.agent).is_some() {
+        HANDSHAKE_TIMEOUT
+    } else {
+        FIRST_HANDSHAKE_TIMEOUT
     };
     let lines = Lines(BufReader::new(from));
     let mut connection = Connection { lines, to, said };
     let greeting = async {
         let hello = Ask::Hello { version: VERSION };
-        let facts = match first_answer(&mut connection, &hello, shared, limit).await? {
+        let facts = match handshake_request(&mut connection, &hello, shared, limit).await? {
             AgentAnswer::Hello(facts) if facts.version == VERSION => facts,
             AgentAnswer::Hello(facts) => {
                 return Err(format!(
-                    "one is there that speaks version {} of the protocol, not {VERSION}: end it by shakedown heal",
+                    "the running agent uses version {} of the protocol, not {VERSION}: stop it with shakedown heal",
                     facts.version
                 ));
             }
-            _ => return Err("it answers something else".to_owned()),
+            _ => return Err("it sent an unexpected response".to_owned()),
         };
         let agent = (facts.boot.clone(), facts.pid);
         let before = lock(&shared.agent).clone();
@@ -437,45 +451,45 @@ async fn greet(
             }
             let again = lock(&shared.first).clone();
             if let Some(ask) = again {
-                first_answer(&mut connection, &ask, shared, limit).await?;
+                handshake_request(&mut connection, &ask, shared, limit).await?;
             }
-            let mut why = ANOTHER;
+            let mut why = AGENT_REPLACED;
             if facts.is_first {
-                why = UNDONE;
-                *lock(&shared.lost) = Some(UNDONE.to_owned());
+                why = RUN_DISCARDED;
+                *lock(&shared.lost) = Some(RUN_DISCARDED.to_owned());
             }
             add_to_gap(shared, why);
         } else if before.is_some() {
-            add_to_gap(shared, SAME);
+            add_to_gap(shared, AGENT_SURVIVED);
         }
         *lock(&shared.agent) = Some(agent);
         Ok(facts)
     };
     let greeted = tokio::time::timeout(limit, greeting)
         .await
-        .unwrap_or_else(|_| Err(format!("no answer within {limit:?}")));
+        .unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
     match greeted {
         Ok(facts) => Ok((connection, facts)),
-        Err(why) => Err(better(why, &connection.said)),
+        Err(why) => Err(prefer_stderr(why, &connection.said)),
     }
 }
 
-/// What became of the machine's part in the run while there was no connection.
+/// Appends to the last gap what happened to the node while there was no connection.
 fn add_to_gap(shared: &Shared, what: &str) {
     if let Some(gap) = lock(&shared.gaps).last_mut() {
         gap.why = format!("{}; {what}", gap.why);
     }
 }
 
-/// Asks while nobody else does.
-async fn first_answer(
+/// Sends a request during the handshake, while no other request is in flight.
+async fn handshake_request(
     connection: &mut Connection,
     ask: &Ask,
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentAnswer, String> {
-    let line = request_line(0, &Message::Ask(ask.clone())).ok_or("the request is none")?;
-    // What has ended has said why, and that is read.
+    let line = request_line(0, &Message::Ask(ask.clone())).ok_or("cannot serialize the request")?;
+    // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
     let reply = reply.map_err(|why| sent.err().map_or(why, |error| error.to_string()));
@@ -485,8 +499,8 @@ async fn first_answer(
     })
 }
 
-/// What the other side said of its end tells more than that it ended.
-fn better(why: String, said: &Said) -> String {
+/// Returns the agent's standard error if there is any, since it is more informative than `why`.
+fn prefer_stderr(why: String, said: &Said) -> String {
     let said = lock(said);
     match said.trim() {
         "" => why,
@@ -494,12 +508,17 @@ fn better(why: String, said: &Said) -> String {
     }
 }
 
-/// Converses over one connection after the other.
-async fn keep(node: NodeId, host: Arc<dyn Host>, mut greeted: Connection, shared: Arc<Shared>) {
+/// Serves the connection, and reconnects with backoff whenever it is lost.
+async fn maintain_connection(
+    node: NodeId,
+    host: Arc<dyn Host>,
+    mut greeted: Connection,
+    shared: Arc<Shared>,
+) {
     loop {
-        let why = converse(greeted, &shared).await;
+        let why = serve_connection(greeted, &shared).await;
         shared.out.send_replace(None);
-        tracing::warn!(%node, why, "the connection to the agent is lost");
+        tracing::warn!(%node, why, "lost the connection to the agent");
         lock(&shared.gaps).push(Gap {
             node: node.clone(),
             lost: Instant::now(),
@@ -507,10 +526,10 @@ async fn keep(node: NodeId, host: Arc<dyn Host>, mut greeted: Connection, shared
             why,
             asked_for: shared.resetting.swap(false, Ordering::Relaxed),
         });
-        let mut pause = PAUSE;
+        let mut pause = INITIAL_BACKOFF;
         greeted = loop {
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MOST);
+            pause = (pause * 2).min(MAX_BACKOFF);
             let connected = async {
                 let stream = host.connect().await.map_err(|error| error.to_string())?;
                 greet(stream, &shared).await
@@ -525,7 +544,7 @@ async fn keep(node: NodeId, host: Arc<dyn Host>, mut greeted: Connection, shared
                 }
             }
         };
-        tracing::info!(%node, "the connection to the agent is back");
+        tracing::info!(%node, "reconnected to the agent");
         if let Some(gap) = lock(&shared.gaps).last_mut() {
             gap.back = Some(Instant::now());
         }
@@ -547,8 +566,8 @@ fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
     Some(line)
 }
 
-/// Passes requests and replies on until the connection ends; says why it did.
-async fn converse(mut connection: Connection, shared: &Shared) -> String {
+/// Forwards requests and replies until the connection ends, and returns the reason.
+async fn serve_connection(mut connection: Connection, shared: &Shared) -> String {
     let (sender, mut requests) = mpsc::unbounded_channel::<Vec<u8>>();
     let heartbeat = sender.clone();
     let beat = Mutex::new(None);
@@ -559,14 +578,14 @@ async fn converse(mut connection: Connection, shared: &Shared) -> String {
                 return error.to_string();
             }
         }
-        "it was closed".to_owned()
+        "the connection was closed".to_owned()
     };
     let beating = async {
         let mut beats = tokio::time::interval(HEARTBEAT);
         loop {
             beats.tick().await;
-            // Something comes, and tells the clock. Over when the writer is.
-            *lock(&beat) = Some(Asked::now());
+            // The heartbeat's reply also samples the clock. A failed send is reported by the writer.
+            *lock(&beat) = Some(RequestTime::now());
             let _ = heartbeat.send(b"{\"id\":0,\"ask\":\"clock\"}\n".to_vec());
         }
     };
@@ -577,12 +596,12 @@ async fn converse(mut connection: Connection, shared: &Shared) -> String {
                 Err(why) => return why,
             };
             if let (0, Ok(AgentAnswer::Clock(clocks))) = (reply.id, &reply.answer)
-                && let Some(asked) = lock(&beat).take()
+                && let Some(sent_at) = lock(&beat).take()
             {
-                lock(&shared.clocks).add(asked, clocks);
+                lock(&shared.clocks).add(sent_at, clocks);
             }
             if let Some(waiting) = lock(&shared.awaited).remove(&reply.id) {
-                // Who stopped waiting needs no answer.
+                // The caller may have stopped waiting.
                 let _ = waiting.send(reply);
             }
         }
@@ -590,9 +609,9 @@ async fn converse(mut connection: Connection, shared: &Shared) -> String {
     let why = tokio::select! {
         why = writing => why,
         why = reading => why,
-        () = beating => unreachable!("it beats for ever"),
+        () = beating => unreachable!("the heartbeat loop never ends"),
     };
-    better(why, &connection.said)
+    prefer_stderr(why, &connection.said)
 }
 
 #[cfg(test)]

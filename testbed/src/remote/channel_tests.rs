@@ -1,7 +1,8 @@
+//! Tests of the channel against a fake agent.
 use super::*;
 use tokio::io::DuplexStream;
 
-/// An agent that answers with numbers of its own, once it is given a connection.
+/// A host whose connections are supplied by the test.
 struct Fake {
     streams: tokio::sync::Mutex<mpsc::UnboundedReceiver<DuplexStream>>,
 }
@@ -24,13 +25,13 @@ impl Host for Fake {
     }
 }
 
-/// A line of requests that came, and where answers go.
+/// The agent's side of a connection, which the test drives.
 struct Agent {
     lines: BufReader<DuplexStream>,
 }
 
 impl Agent {
-    /// The next but hellos and heartbeats.
+    /// Returns the next request other than a handshake or a heartbeat.
     async fn request(&mut self) -> Request {
         loop {
             let request = self.next().await;
@@ -40,7 +41,7 @@ impl Agent {
         }
     }
 
-    /// Says who it is when it is asked.
+    /// Responds to the handshake.
     async fn greet(&mut self, pid: i32) {
         self.greet_as(pid, false).await;
     }
@@ -90,7 +91,7 @@ fn agent() -> (Agent, DuplexStream) {
 const LIMIT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn answers_find_their_questions_in_any_order() {
+async fn replies_are_matched_to_requests_in_any_order() {
     let (give, streams) = mpsc::unbounded_channel();
     let (mut agent, stream) = agent();
     give.send(stream).unwrap();
@@ -100,7 +101,7 @@ async fn answers_find_their_questions_in_any_order() {
     let (channel, ()) = tokio::join!(opening, agent.greet(7));
     let channel = channel.unwrap();
     let answering = async {
-        // Which of them is sent first is not said.
+        // The two requests may be sent in either order.
         let (mut clock, mut counters) = (agent.request().await, agent.request().await);
         if matches!(clock.ask, Ask::Counters) {
             (clock, counters) = (counters, clock);
@@ -119,7 +120,7 @@ async fn answers_find_their_questions_in_any_order() {
 }
 
 #[tokio::test]
-async fn a_connection_that_breaks_is_made_anew_and_what_may_be_is_asked_again() {
+async fn a_lost_connection_is_restored_and_requests_are_resent() {
     let (give, streams) = mpsc::unbounded_channel();
     let (mut first, stream) = agent();
     give.send(stream).unwrap();
@@ -128,16 +129,16 @@ async fn a_connection_that_breaks_is_made_anew_and_what_may_be_is_asked_again() 
     let opening = Channel::open(NodeId::numbered(1), fake);
     let (channel, ()) = tokio::join!(opening, first.greet(7));
     let channel = channel.unwrap();
-    channel.tell_first(Ask::HealLinks);
+    channel.set_init_request(Ask::HealLinks);
     let breaking = async {
         first.request().await;
         drop(first);
         let (mut second, stream) = agent();
         give.send(stream).unwrap();
-        // Another one learns first what the other knew; until then nothing is asked.
+        // A replacement agent is initialized before it receives any other request.
         second.greet(8).await;
-        let told = second.next().await;
-        assert!(matches!(told.ask, Ask::HealLinks), "{told:?}");
+        let value = second.next().await;
+        assert!(matches!(value.ask, Ask::HealLinks), "{value:?}");
         second.reply(0, Ok(AgentAnswer::Done)).await;
         let again = second.request().await;
         second.reply(again.id, Ok(AgentAnswer::Number(5))).await;
@@ -147,21 +148,21 @@ async fn a_connection_that_breaks_is_made_anew_and_what_may_be_is_asked_again() 
     assert!(matches!(answer.unwrap(), AgentAnswer::Number(5)));
     let gaps = channel.gaps();
     assert!(gaps.len() == 1 && gaps[0].back.is_some(), "{gaps:?}");
-    assert!(gaps[0].why.ends_with(ANOTHER), "{gaps:?}");
+    assert!(gaps[0].why.ends_with(AGENT_REPLACED), "{gaps:?}");
     assert_eq!(channel.agent(), Some(("one".into(), 8)));
 
     let breaking = async {
         second.request().await;
         drop(second);
     };
-    let glance = channel.glance(Ask::Clock, Duration::from_millis(300));
-    let (answer, ()) = tokio::join!(glance, breaking);
+    let try_request = channel.try_request(Ask::Clock, Duration::from_millis(300));
+    let (answer, ()) = tokio::join!(try_request, breaking);
     let error = answer.unwrap_err().to_string();
     assert!(error.starts_with("n1: there is no connection"), "{error}");
 }
 
 #[tokio::test]
-async fn a_channel_that_was_closed_is_closed_at_once_when_it_is_closed_again() {
+async fn closing_a_closed_channel_returns_immediately() {
     let (give, streams) = mpsc::unbounded_channel();
     let (mut agent, stream) = agent();
     give.send(stream).unwrap();
@@ -175,12 +176,12 @@ async fn a_channel_that_was_closed_is_closed_at_once_when_it_is_closed_again() {
     };
     let (closed, ()) = tokio::join!(channel.close(Ask::HealLinks, LIMIT), answering);
     closed.unwrap();
-    // Nobody answers any more, and nothing is asked.
+    // The agent no longer responds, so this succeeds only if it sends no request.
     channel.close(Ask::HealLinks, LIMIT).await.unwrap();
 }
 
 #[tokio::test]
-async fn why_an_agent_does_not_start_is_told_at_once() {
+async fn a_startup_error_of_the_agent_is_reported_immediately() {
     let (give, streams) = mpsc::unbounded_channel();
     let (agent, stream) = agent();
     give.send(stream).unwrap();
@@ -190,12 +191,12 @@ async fn why_an_agent_does_not_start_is_told_at_once() {
     let error = opened.err().map(|error| error.to_string());
     assert_eq!(
         error.as_deref(),
-        Some("n1: its agent does not start: no room for a log")
+        Some("n1: its agent failed to start: no room for a log")
     );
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_waits_longer_for_a_connection_than_since_its_loss() {
+async fn the_reconnect_timeout_counts_from_the_loss_of_the_connection() {
     let (give, streams) = mpsc::unbounded_channel();
     let (mut only, stream) = agent();
     give.send(stream).unwrap();
@@ -204,17 +205,17 @@ async fn nobody_waits_longer_for_a_connection_than_since_its_loss() {
     let (channel, ()) = tokio::join!(opening, only.greet(7));
     let channel = channel.unwrap();
     drop(only);
-    // Lost by the time that it is asked for.
-    tokio::time::sleep(PAUSE).await;
-    lock(&channel.shared.gaps)[0].lost -= RETURN;
-    let asked = tokio::time::Instant::now();
+    // Let the channel notice the loss first.
+    tokio::time::sleep(INITIAL_BACKOFF).await;
+    lock(&channel.shared.gaps)[0].lost -= RECONNECT_TIMEOUT;
+    let sent_at = tokio::time::Instant::now();
     let error = channel.ask(Ask::Clock, LIMIT).await.unwrap_err();
     assert!(error.to_string().contains("there is no connection"));
-    assert!(asked.elapsed() < LIMIT);
+    assert!(sent_at.elapsed() < LIMIT);
 }
 
 #[tokio::test]
-async fn a_machine_that_has_forgotten_the_run_takes_no_part_in_it_any_more() {
+async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
     let (give, streams) = mpsc::unbounded_channel();
     let (mut first, stream) = agent();
     give.send(stream).unwrap();
@@ -226,14 +227,14 @@ async fn a_machine_that_has_forgotten_the_run_takes_no_part_in_it_any_more() {
     let (mut second, stream) = agent();
     give.send(stream).unwrap();
     second.greet_as(8, true).await;
-    // Not before the greeting has been taken in.
+    // Wait until the channel has processed the handshake.
     while lock(&channel.shared.lost).is_none() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let error = channel.ask(Ask::Clock, LIMIT).await.unwrap_err();
-    assert_eq!(error.to_string(), format!("n1: {UNDONE}"));
-    assert!(channel.gaps()[0].why.ends_with(UNDONE));
-    // But it can be told to leave.
+    assert_eq!(error.to_string(), format!("n1: {RUN_DISCARDED}"));
+    assert!(channel.gaps()[0].why.ends_with(RUN_DISCARDED));
+    // The request to shut down is still allowed.
     let answering = async {
         let last = second.request().await;
         second.reply(last.id, Ok(AgentAnswer::Done)).await;

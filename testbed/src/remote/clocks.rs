@@ -1,31 +1,31 @@
-//! How the clocks of a node's machine go against the controller's, told by round trips.
+//! Estimates the offsets of a remote machine's clocks from the controller's, using round trips.
 //!
-//! By Cristian's method (*Probabilistic clock synchronization*, 1989) the middle of a round trip is taken for the
-//! moment of the answer: at most half of it is wrong. The shorter it was, the more it tells.
+//! As in Cristian's algorithm (*Probabilistic clock synchronization*, 1989), the response is assumed to be from the
+//! midpoint of the round trip. The error is at most half of the round trip, so shorter ones are more precise.
 
 use super::protocol::Clocks;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// In so many seconds two monotonic clocks of ordinary machines part by less than one.
-const DRIFT: u32 = 5_000;
+/// Inverse of the maximum drift rate: two ordinary monotonic clocks diverge by less than one second in this many.
+const INVERSE_DRIFT: u32 = 5_000;
 
-/// By how much a node's wall clock is ahead of the controller's.
+/// How far a node's wall clock is ahead of the controller's.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct ClockOffset {
     pub offset_ns: i64,
-    /// Half of the round trip: how far off this may be.
+    /// The maximum error, which is half of the round trip.
     pub uncertainty_ns: u64,
 }
 
-/// The moment before a question, on both clocks of the controller.
+/// The time of a request, on both of the controller's clocks.
 #[derive(Clone, Copy)]
-pub(super) struct Asked {
+pub(super) struct RequestTime {
     at: Instant,
     unix_ns: u64,
 }
 
-impl Asked {
+impl RequestTime {
     pub fn now() -> Self {
         Self {
             at: Instant::now(),
@@ -34,68 +34,71 @@ impl Asked {
     }
 }
 
-/// What the round trips of a run have told so far.
+/// The clock samples of a run.
 #[derive(Default)]
 pub(super) struct Readings {
-    /// Of the machine's present boot, in which its monotonic clock goes on.
+    /// The samples from the machine's current boot, within which its monotonic clock is continuous.
     monotonic: Vec<Monotonic>,
     wall: Option<Wall>,
 }
 
-/// The machine's monotonic clock at a moment of the controller's.
+/// A reading of the machine's monotonic clock, with the corresponding time on the controller's.
 struct Monotonic {
     middle: Instant,
     half: Duration,
-    there_ns: u64,
+    remote_ns: u64,
 }
 
 #[derive(Clone, Copy)]
 struct Wall {
     first: ClockOffset,
     last: ClockOffset,
-    least_ns: i64,
-    most_ns: i64,
+    min_ns: i64,
+    max_ns: i64,
 }
 
 impl Readings {
-    /// Takes in an answer that came just now.
-    pub fn add(&mut self, asked: Asked, clocks: &Clocks) -> ClockOffset {
-        let half = asked.at.elapsed() / 2;
+    /// Records a response that has just arrived, and returns the wall clock offset that it shows.
+    pub fn add(&mut self, request: RequestTime, clocks: &Clocks) -> ClockOffset {
+        let half = request.at.elapsed() / 2;
         self.monotonic.push(Monotonic {
-            middle: asked.at + half,
+            middle: request.at + half,
             half,
-            there_ns: clocks.monotonic_ns,
+            remote_ns: clocks.monotonic_ns,
         });
         let half_ns = half.as_nanos() as u64;
         let offset = ClockOffset {
-            offset_ns: clocks.unix_ns as i64 - (asked.unix_ns + half_ns) as i64,
+            offset_ns: clocks.unix_ns as i64 - (request.unix_ns + half_ns) as i64,
             uncertainty_ns: half_ns,
         };
         let wall = self.wall.get_or_insert(Wall {
             first: offset,
             last: offset,
-            least_ns: offset.offset_ns,
-            most_ns: offset.offset_ns,
+            min_ns: offset.offset_ns,
+            max_ns: offset.offset_ns,
         });
         wall.last = offset;
-        wall.least_ns = wall.least_ns.min(offset.offset_ns);
-        wall.most_ns = wall.most_ns.max(offset.offset_ns);
+        wall.min_ns = wall.min_ns.min(offset.offset_ns);
+        wall.max_ns = wall.max_ns.max(offset.offset_ns);
         offset
     }
 
-    /// The machine has started anew, and its monotonic clock from 0.
+    /// Records a reboot, which resets the machine's monotonic clock.
     pub fn new_boot(&mut self) {
         self.monotonic.clear();
     }
 
-    /// When the machine's monotonic clock showed this, on the controller's. None is known before the first round trip.
-    pub fn moment(&self, there_ns: u64) -> Option<Instant> {
-        let away = |reading: &Monotonic| Duration::from_nanos(reading.there_ns.abs_diff(there_ns));
-        let wrong = |reading: &&Monotonic| reading.half + away(reading) / DRIFT;
-        let best = self.monotonic.iter().min_by_key(wrong)?;
-        match there_ns >= best.there_ns {
-            true => best.middle.checked_add(away(best)),
-            false => best.middle.checked_sub(away(best)),
+    /// Converts a time on the machine's monotonic clock to the controller's. Returns `None` before the first round
+    /// trip.
+    pub fn moment(&self, remote_ns: u64) -> Option<Instant> {
+        let away =
+            |reading: &Monotonic| Duration::from_nanos(reading.remote_ns.abs_diff(remote_ns));
+        let max_error = |reading: &&Monotonic| reading.half + away(reading) / INVERSE_DRIFT;
+        let best = self.monotonic.iter().min_by_key(max_error)?;
+        if remote_ns >= best.remote_ns {
+            best.middle.checked_add(away(best))
+        } else {
+            best.middle.checked_sub(away(best))
         }
     }
 }
@@ -103,18 +106,18 @@ impl Readings {
 impl fmt::Display for Readings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(wall) = &self.wall else {
-            return f.write_str("not known");
+            return f.write_str("unknown");
         };
         let ms = |ns: i64| ns as f64 / 1e6;
         let uncertain = ms(wall.first.uncertainty_ns.max(wall.last.uncertainty_ns) as i64);
         write!(
             f,
-            "{:+.2} ms against the controller's at the start, {:+.2} ms now, from {:+.2} to {:+.2} ms between; give or \
-             take {uncertain:.2} ms",
+            "offset from the controller: {:+.2} ms at the start, {:+.2} ms now, between {:+.2} and {:+.2} ms overall \
+             (± {uncertain:.2} ms)",
             ms(wall.first.offset_ns),
             ms(wall.last.offset_ns),
-            ms(wall.least_ns),
-            ms(wall.most_ns)
+            ms(wall.min_ns),
+            ms(wall.max_ns)
         )
     }
 }
@@ -123,22 +126,22 @@ impl fmt::Display for Readings {
 mod tests {
     use super::*;
 
-    /// An answer after so many milliseconds, of a clock that showed `there_ms` in its middle.
+    /// Returns a round trip of `took_ms`, at whose midpoint the remote clock showed `there_ms`.
     fn reading(start: Instant, asked_ms: u64, took_ms: u64, there_ms: u64) -> Monotonic {
         let half = Duration::from_millis(took_ms) / 2;
         Monotonic {
             middle: start + Duration::from_millis(asked_ms) + half,
             half,
-            there_ns: there_ms * 1_000_000,
+            remote_ns: there_ms * 1_000_000,
         }
     }
 
     #[test]
-    fn a_moment_is_told_by_the_round_trip_that_is_wrong_by_the_least() {
+    fn a_time_is_converted_with_the_most_precise_round_trip() {
         let start = Instant::now();
         let ms = |ms| start + Duration::from_millis(ms);
         let readings = Readings {
-            // The second answer was slow on its way back only, and is 40 ms off for that.
+            // The second response was slow only on the return path, so it is 40 ms off.
             monotonic: vec![
                 reading(start, 1_000, 2, 501_001),
                 reading(start, 1_000_000, 100, 1_500_010),
@@ -148,28 +151,28 @@ mod tests {
         assert_eq!(readings.moment(501_001_000_000), Some(ms(1_001)));
         assert_eq!(readings.moment(500_001_000_000), Some(ms(1)));
         assert_eq!(readings.moment(600_000_000_000), Some(ms(100_000)));
-        // By then the clocks may have parted by more.
+        // By then, the possible drift exceeds that error.
         assert_eq!(readings.moment(1_500_010_000_000), Some(ms(1_000_050)));
         assert_eq!(Readings::default().moment(7), None);
     }
 
     #[test]
-    fn what_is_told_of_a_wall_clock_are_its_first_and_last_offset_and_the_bounds() {
+    fn the_summary_has_the_first_and_last_offset_and_their_range() {
         let mut readings = Readings::default();
-        assert_eq!(readings.to_string(), "not known");
+        assert_eq!(readings.to_string(), "unknown");
         for ahead_ms in [1_000, -2_000, 60_000, 500] {
-            let asked = Asked::now();
+            let request = RequestTime::now();
             let clocks = Clocks {
-                unix_ns: (asked.unix_ns as i64 + ahead_ms * 1_000_000) as u64,
+                unix_ns: (request.unix_ns as i64 + ahead_ms * 1_000_000) as u64,
                 monotonic_ns: 5,
             };
-            let offset = readings.add(asked, &clocks);
+            let offset = readings.add(request, &clocks);
             assert!((offset.offset_ns / 1_000_000 - ahead_ms).abs() <= 100);
         }
         let text = readings.to_string();
         let wall = readings.wall.unwrap();
         assert!(wall.first.offset_ns > 900_000_000 && wall.last.offset_ns < 600_000_000);
-        assert!(wall.least_ns < -1_900_000_000 && wall.most_ns > 59_000_000_000);
-        assert!(text.contains("against the controller's at the start"));
+        assert!(wall.min_ns < -1_900_000_000 && wall.max_ns > 59_000_000_000);
+        assert!(text.contains("offset from the controller: "));
     }
 }

@@ -1,6 +1,6 @@
-//! A disk on which things can go wrong, on another machine: the orders, and both ends of them.
+//! A fault-injecting disk on a remote machine: its requests, the agent's side and the controller's side.
 
-use super::channel::{Channel, ask_for};
+use super::channel::{Channel, request_as};
 use super::protocol::{AgentAnswer, Ask};
 use crate::disk::{Activity, Disk, Filesystem, Flip, Freeze, Point, PointAction, Tear, Trouble};
 use crate::process::lock;
@@ -18,10 +18,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// Orders wait for files.
-const LIMIT: Duration = Duration::from_secs(120);
+/// Timeout of a disk request, which may block on file I/O.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The methods of [`Disk`].
+/// A call of a method of [`Disk`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
@@ -30,7 +30,7 @@ pub enum Order {
     Probe,
     LosePower,
     Tear(Tear),
-    /// Those that can be corrupted.
+    /// Lists the files that can be corrupted.
     Files,
     Corrupt {
         seed: u64,
@@ -65,35 +65,35 @@ enum Method {
     LostOperations,
 }
 
-/// The agent's end.
+/// The agent's side of a remote disk.
 pub struct AgentDisk {
-    /// Why this machine can't have one.
+    /// Why this machine cannot have a fault-injecting disk, if it cannot.
     pub obstacle: Option<String>,
     mounted: Mutex<Option<(PathBuf, Arc<dyn Disk>)>>,
-    /// By their keys: bits that are turned twice are right again.
-    answers: Mutex<BTreeMap<u64, Json>>,
+    /// Responses by request key, so that a retry is not executed twice. Flipping a bit twice would restore it.
+    responses: Mutex<BTreeMap<u64, Json>>,
 }
 
 impl AgentDisk {
-    /// Gives this process mounts of its own, which end with it and its servers. Before it has threads.
+    /// Moves this process into a mount namespace that is destroyed with it and its servers. Must be called before it
+    /// starts any thread.
     pub fn prepare() -> Self {
         let none = None::<&str>;
         let own = unshare(CloneFlags::CLONE_NEWNS)
             .and_then(|()| mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none));
         let obstacle = match own {
-            Ok(()) => {
-                crate::disk::unavailable().map(|why| format!("{why}; as root there: modprobe fuse"))
-            }
-            Err(errno) => Some(format!("there are no mount namespaces: {errno}")),
+            Ok(()) => crate::disk::unavailable()
+                .map(|why| format!("{why}; run as root on that host: modprobe fuse")),
+            Err(errno) => Some(format!("cannot create a mount namespace: {errno}")),
         };
         Self {
             obstacle,
             mounted: Mutex::default(),
-            answers: Mutex::default(),
+            responses: Mutex::default(),
         }
     }
 
-    /// Mounts the disk under the folder if it is not, and follows the order. Blocks.
+    /// Mounts the disk over the directory if necessary, and executes the request. Blocks.
     pub fn follow(&self, folder: PathBuf, key: u64, order: Order) -> Result<Json> {
         let disk = self.mounted(folder)?;
         if let Order::Probe = order {
@@ -102,8 +102,8 @@ impl AgentDisk {
                     .map_err(|error| error.raw_os_error().unwrap_or(nix::libc::EIO))
             ));
         }
-        let mut answers = lock(&self.answers);
-        if let Some(answer) = answers.get(&key) {
+        let mut responses = lock(&self.responses);
+        if let Some(answer) = responses.get(&key) {
             return Ok(answer.clone());
         }
         let answer = match order {
@@ -125,7 +125,7 @@ impl AgentDisk {
             } => json!(disk.corrupt_among(seed, places, &|file| files.contains(file))?),
             Order::Repair(flips) => json!(disk.repair(&flips)?),
         };
-        answers.insert(key, answer.clone());
+        responses.insert(key, answer.clone());
         Ok(answer)
     }
 
@@ -165,7 +165,7 @@ impl AgentDisk {
         Ok(disk)
     }
 
-    /// Lets go of all that wait for it, so that they can end.
+    /// Clears the disk fault, so that processes that are blocked on the disk can exit.
     pub fn calm(&self) {
         if let Some((_, disk)) = lock(&self.mounted).as_ref() {
             disk.set_trouble(Trouble::None);
@@ -175,18 +175,18 @@ impl AgentDisk {
     pub fn unmount(&self) {
         if let Some((folder, disk)) = lock(&self.mounted).take() {
             drop(disk);
-            // Fails unless something still used it.
+            // This fails unless the mount was still busy.
             let _ = umount2(&folder, MntFlags::MNT_DETACH);
         }
     }
 }
 
-/// The controller's end.
+/// The controller's side of a remote disk.
 pub(super) struct RemoteDisk {
     folder: PathBuf,
     channel: Arc<Channel>,
     runtime: Handle,
-    orders: AtomicU64,
+    next_key: AtomicU64,
     /// The last [`Method::SetFilesystem`], which a new agent needs too.
     filesystem: Mutex<Option<Method>>,
 }
@@ -197,19 +197,19 @@ impl RemoteDisk {
             folder,
             channel,
             runtime: Handle::current(),
-            orders: AtomicU64::new(0),
+            next_key: AtomicU64::new(0),
             filesystem: Mutex::default(),
         }
     }
 
-    /// Unless it is mounted: the agent may be a new one.
+    /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
     pub async fn mount(&self) -> Result<()> {
         self.ask(Order::Met).await?;
         let filesystem = lock(&self.filesystem).clone();
         if let Some(method) = filesystem {
             let folder = self.folder.clone();
             self.channel
-                .ask_disk(DiskRequest { folder, method }, LIMIT)
+                .request_disk(DiskRequest { folder, method }, TIMEOUT)
                 .await?;
         }
         Ok(())
@@ -218,37 +218,39 @@ impl RemoteDisk {
     async fn ask(&self, order: Order) -> Result<Json> {
         let (folder, key) = (
             self.folder.clone(),
-            self.orders.fetch_add(1, Ordering::Relaxed),
+            self.next_key.fetch_add(1, Ordering::Relaxed),
         );
-        ask_for!(
+        request_as!(
             AgentAnswer::Disk,
             self.channel,
             Ask::Disk { folder, key, order },
-            LIMIT
+            TIMEOUT
         )
     }
 
     fn order<T: DeserializeOwned>(&self, order: Order) -> Result<T> {
         let answer = tokio::task::block_in_place(|| self.runtime.block_on(self.ask(order)))?;
-        serde_json::from_value(answer).map_err(|_| self.channel.astray())
+        serde_json::from_value(answer).map_err(|_| self.channel.unexpected_response())
     }
 
     fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
         let folder = self.folder.clone();
-        let response = self.channel.ask_disk(DiskRequest { folder, method }, LIMIT);
+        let response = self
+            .channel
+            .request_disk(DiskRequest { folder, method }, TIMEOUT);
         match tokio::task::block_in_place(|| self.runtime.block_on(response))? {
             AgentAnswer::Disk(value) => serde_json::from_value(value).ok(),
             _ => None,
         }
-        .ok_or_else(|| self.channel.astray())
+        .ok_or_else(|| self.channel.unexpected_response())
     }
 }
 
 impl Disk for RemoteDisk {
     fn set_trouble(&self, trouble: Trouble) {
-        // The probe that follows shows it.
+        // The probe that follows detects a failure.
         if let Err(error) = self.order::<()>(Order::Trouble(trouble)) {
-            tracing::warn!(%error, ?trouble, "a disk was not told");
+            tracing::warn!(%error, ?trouble, "cannot set the fault of a remote disk");
         }
     }
 

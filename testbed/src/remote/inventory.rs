@@ -1,4 +1,5 @@
-//! Which machines there are and how to log in: a file of ours, or what `vagrant ssh-config` prints.
+//! The list of remote machines and their logins, read from an inventory file or from the output of `vagrant
+//! ssh-config`.
 
 use crate::{Error, NodeId, Result};
 use serde::Deserialize;
@@ -11,42 +12,45 @@ use wildmatch::WildMatch;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
     pub node: NodeId,
-    /// Name or address for ssh.
+    /// Host name or address for ssh.
     pub host: String,
     pub port: u16,
     pub user: String,
-    /// Private keys to try, in this order, after those of the ssh agent.
+    /// Private key files to try, in this order.
     pub keys: Vec<PathBuf>,
-    /// Commands are run as root by `sudo -n`.
+    /// Whether commands are run as root with `sudo -n`.
     pub sudo: bool,
-    /// The folder there that is shakedown's.
+    /// The base directory of shakedown on that machine.
     pub dir: PathBuf,
-    /// Where the other nodes and the controller's clients reach it, if that is not where ssh does.
+    /// The address for the other nodes and the controller's clients, if it differs from the one for ssh.
     pub address: Option<IpAddr>,
     pub host_keys: HostKeys,
     pub known_hosts: PathBuf,
-    /// Programs that were brought stay there for the next run.
+    /// Whether uploaded programs are kept for the next run.
     pub keep_program: bool,
 }
 
 impl Login {
-    /// Whether its keys are others than those that ssh tries by itself.
+    /// Returns whether the login names keys other than ssh's default ones.
     pub fn names_keys(&self) -> bool {
-        !self.keys.iter().filter_map(|key| key.file_name()).eq(KEYS)
+        !self
+            .keys
+            .iter()
+            .filter_map(|key| key.file_name())
+            .eq(DEFAULT_KEYS)
     }
 }
 
-/// What is done about a machine's own key.
+/// The policy for verifying a machine's host key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum HostKeys {
-    /// It must be the known one.
+    /// The key must be in `known_hosts`.
     #[default]
     Strict,
-    /// A machine that is not known yet is trusted and written down; one whose key changed is not.
+    /// An unknown machine's key is accepted and added to `known_hosts`. A changed key is rejected.
     AcceptNew,
-    /// None is looked at: for machines that were made a moment ago and are reached within this one, such as those of
-    /// vagrant.
+    /// The key is not checked. This is meant for newly created local machines, such as those of Vagrant.
     Ignore,
 }
 
@@ -58,7 +62,7 @@ struct Document {
     hosts: Vec<Fields>,
 }
 
-/// Of one machine, or of all that don't say otherwise.
+/// The settings of one machine, or the defaults for all.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Fields {
@@ -66,7 +70,7 @@ struct Fields {
     port: Option<u16>,
     user: Option<String>,
     key: Option<PathBuf>,
-    /// Of an ssh configuration, where they add up.
+    /// The `IdentityFile` entries of an ssh configuration, which accumulate.
     #[serde(skip)]
     identities: Vec<PathBuf>,
     sudo: Option<bool>,
@@ -78,20 +82,20 @@ struct Fields {
     keep_program: Option<bool>,
 }
 
-const PORT: u16 = 22;
-/// Where only root makes folders: what lies there is run as root.
-const DIR: &str = "/var/lib/shakedown";
-/// As OpenSSH tries them.
-const KEYS: [&str; 3] = ["id_ed25519", "id_ecdsa", "id_rsa"];
+const DEFAULT_PORT: u16 = 22;
+/// The default base directory. Only root can create it, which matters because its content is run as root.
+const DEFAULT_DIR: &str = "/var/lib/shakedown";
+/// The default key files of OpenSSH.
+const DEFAULT_KEYS: [&str; 3] = ["id_ed25519", "id_ecdsa", "id_rsa"];
 
-/// Whose inventory it is.
+/// The local user, whose name and home directory provide the defaults for an inventory.
 pub struct Home {
     pub user: String,
     pub folder: PathBuf,
 }
 
 impl Home {
-    /// Of who runs this program.
+    /// Returns the user who runs this program.
     pub fn here() -> Self {
         let variable = |name| {
             std::env::var(name)
@@ -108,7 +112,7 @@ impl Home {
         self.folder.join(".ssh").join(file)
     }
 
-    /// A path as written, where `~/` is this home.
+    /// Expands a leading `~/` to the home directory.
     fn path(&self, path: &Path) -> PathBuf {
         match path.strip_prefix("~") {
             Ok(rest) => self.folder.join(rest),
@@ -117,7 +121,7 @@ impl Home {
     }
 }
 
-/// Reads a file that lists machines: an inventory, or an ssh configuration, which begins with a `Host`. `origin` names it
+/// Parses a list of machines: an inventory, or an ssh configuration if it begins with `Host`. `origin` names the file
 /// in errors.
 pub fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
     let lines = text.lines().map(str::trim);
@@ -132,14 +136,14 @@ pub fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
     }
 }
 
-/// Reads an inventory; `origin` names it in errors.
+/// Parses an inventory. `origin` names the file in errors.
 pub fn parse(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
     let failed = |what: String| Error::Failed(format!("{origin}: {what}"));
     let document: Document =
         text::yaml::parse(text, origin).map_err(|error| Error::Failed(error.to_string()))?;
     if document.defaults.host.is_some() || document.defaults.address.is_some() {
         return Err(failed(
-            "defaults: host and address belong to single hosts".into(),
+            "defaults: host and address can only be set for a single host".into(),
         ));
     }
     let hosts = document.hosts.into_iter().enumerate();
@@ -176,26 +180,26 @@ impl Fields {
 
 fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login, String> {
     let host = fields.host.filter(|host| !host.is_empty());
-    let host = host.ok_or("host: missing: its name or address")?;
+    let host = host.ok_or("host: missing; give the machine's name or address")?;
     let user = fields.user.unwrap_or_else(|| home.user.clone());
-    let dir = fields.dir.unwrap_or_else(|| DIR.into());
-    // All below it is removed again.
+    let dir = fields.dir.unwrap_or_else(|| DEFAULT_DIR.into());
+    // The directory's content is deleted after a run.
     let leads_up = dir.components().any(|part| part == Component::ParentDir);
     if !dir.is_absolute() || leads_up || dir.components().count() < 3 {
         return Err(format!(
-            "dir: {} is no folder of its own: it must be absolute, without .., and at least two levels deep",
+            "dir: {} is not a dedicated directory: it must be absolute, without .., and at least two levels deep",
             dir.display()
         ));
     }
     let named = fields.key.iter().chain(&fields.identities);
     let mut keys: Vec<PathBuf> = named.map(|key| home.path(key)).collect();
     if keys.is_empty() {
-        keys.extend(KEYS.map(|key| home.ssh(key)));
+        keys.extend(DEFAULT_KEYS.map(|key| home.ssh(key)));
     }
     Ok(Login {
         node,
         host,
-        port: fields.port.unwrap_or(PORT),
+        port: fields.port.unwrap_or(DEFAULT_PORT),
         sudo: fields.sudo.unwrap_or(user != "root"),
         user,
         keys,
@@ -209,16 +213,17 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
     })
 }
 
-/// Two nodes on one machine would end each other's processes and cut each other's links.
+/// Fails if the list is empty or has duplicates. Two nodes on one machine would interfere with each other's processes
+/// and links.
 fn distinct(logins: &[Login]) -> std::result::Result<(), String> {
     if logins.is_empty() {
-        return Err("hosts: there is none".into());
+        return Err("hosts: the list is empty".into());
     }
     let mut seen = BTreeSet::new();
     for login in logins {
         if !seen.insert((&login.host, login.port)) {
             return Err(format!(
-                "hosts: {}: {}:{} stands there twice",
+                "hosts: {}: {}:{} is listed twice",
                 login.node, login.host, login.port
             ));
         }
@@ -226,7 +231,7 @@ fn distinct(logins: &[Login]) -> std::result::Result<(), String> {
     Ok(())
 }
 
-/// Whether a name fits one of ssh's patterns, with `*` and `?`, and none that begins with `!`.
+/// Returns whether a name matches one of these ssh patterns (with `*` and `?`), and none of those negated by `!`.
 pub(crate) fn is_among<'p>(
     name: &str,
     mut patterns: impl Iterator<Item = &'p str> + Clone,
@@ -240,9 +245,9 @@ pub(crate) fn is_among<'p>(
         && patterns.any(fits)
 }
 
-/// Reads what `vagrant ssh-config` prints, or an ssh configuration of that form: a block `Host NAME` for each machine.
-/// The nodes are those blocks whose names are `n1`, `n2`, ...; where there is no `n1`, all that name one machine, in their
-/// order.
+/// Parses the output of `vagrant ssh-config`, or a similar ssh configuration with a `Host NAME` block for each machine.
+/// The nodes are the blocks named `n1`, `n2`, ... If there is no `n1`, they are all blocks that name a single machine,
+/// in order.
 pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
     let mut blocks: Vec<(String, Fields)> = Vec::new();
     for (number, line) in text.lines().enumerate() {
@@ -253,10 +258,10 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
         }
         let (word, value) = line
             .split_once([' ', '\t', '='])
-            .ok_or_else(|| failed("expected a word and a value"))?;
+            .ok_or_else(|| failed("expected a keyword and a value"))?;
         let value = value.trim_start_matches([' ', '\t', '=']).trim_matches('"');
         if word.eq_ignore_ascii_case("match") {
-            // Its conditions are not evaluated: what follows holds for no machine.
+            // `Match` conditions are not evaluated, so the block applies to no machine.
             blocks.push(("!*".to_owned(), Fields::default()));
             continue;
         }
@@ -285,27 +290,28 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
             "userknownhostsfile" if value != "/dev/null" => {
                 fields.known_hosts = Some(value.into());
             }
-            // Of no meaning here.
+            // Other keywords are ignored.
             _ => {}
         }
     }
     let named = |at: usize| NodeId::numbered(at).to_string();
-    let nodes: Vec<(String, Fields)> = match blocks.iter().any(|(name, _)| *name == named(1)) {
-        true => (1..)
+    let nodes: Vec<(String, Fields)> = if blocks.iter().any(|(name, _)| *name == named(1)) {
+        (1..)
             .map_while(|at| blocks.iter().find(|(name, _)| *name == named(at)).cloned())
-            .collect(),
-        // A pattern names no machine.
-        false => blocks
+            .collect()
+    } else {
+        // Skip patterns, which do not name a single machine.
+        blocks
             .iter()
             .filter(|(name, _)| !name.contains(['*', '?', '!', ' ']))
             .cloned()
-            .collect(),
+            .collect()
     };
     let mut logins = Vec::new();
     for (number, (name, mut fields)) in (1..).zip(nodes) {
-        // A block without a HostName is called by its own.
+        // `HostName` defaults to the block's name.
         fields.host.get_or_insert_with(|| name.clone());
-        // What is said of a pattern holds for those that fit it and don't say otherwise.
+        // Blocks with matching patterns provide defaults.
         let wider = blocks.iter().filter(|(patterns, _)| {
             *patterns != name && is_among(&name, patterns.split_whitespace())
         });
@@ -334,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_has_what_it_says_then_the_defaults_then_what_ssh_would_do() {
+    fn host_settings_override_the_defaults_which_override_those_of_ssh() {
         let logins = parse(
             "defaults: {user: debian, port: 2222}\n\
              hosts:\n\
@@ -362,11 +368,14 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_be_is_refused_with_its_place() {
-        assert_eq!(refused("hosts: []"), "hosts.yaml: hosts: there is none");
+    fn invalid_entries_are_rejected_with_their_location() {
+        assert_eq!(refused("hosts: []"), "hosts.yaml: hosts: the list is empty");
         assert!(refused("hosts: [{user: x}]").contains("hosts: n1: host: missing"));
-        assert!(refused("hosts: [{host: a}, {host: a}]").contains("n2: a:22 stands there twice"));
-        assert!(refused("hosts: [{host: a, dir: /tmp}]").contains("n1: dir: /tmp is no folder"));
+        assert!(refused("hosts: [{host: a}, {host: a}]").contains("n2: a:22 is listed twice"));
+        assert!(
+            refused("hosts: [{host: a, dir: /tmp}]")
+                .contains("n1: dir: /tmp is not a dedicated directory")
+        );
         assert!(refused("hosts: [{host: a, dir: /a/../..}]").contains("n1: dir: /a/../.. is"));
         assert!(refused("hosts: [{host: a, colour: red}]").contains("colour"));
         assert!(refused("defaults: {host: a}\nhosts: [{host: b}]").contains("defaults: host"));
@@ -376,18 +385,18 @@ mod tests {
     fn an_ssh_configuration_names_its_machines_in_their_order() {
         let text = "# Mine\n\nHost east\n  HostName 192.0.2.1\n  Port 2222\nHost west\nHost *\n  User debian\n";
         let logins = read(text, "~/.ssh/config", &home()).unwrap();
-        let told: Vec<_> = logins
+        let parsed: Vec<_> = logins
             .iter()
             .map(|login| (login.node.as_str(), login.host.as_str(), login.port))
             .collect();
-        assert_eq!(told, [("n1", "192.0.2.1", 2222), ("n2", "west", 22)]);
+        assert_eq!(parsed, [("n1", "192.0.2.1", 2222), ("n2", "west", 22)]);
         assert!(logins.iter().all(|login| login.user == "debian"));
         let yaml = read("hosts: [{host: a}]", "hosts.yaml", &home()).unwrap();
         assert_eq!(yaml[0].host, "a");
     }
 
     #[test]
-    fn what_vagrant_prints_is_understood() {
+    fn the_output_of_vagrant_ssh_config_is_parsed() {
         let text = "\
 Host n1
   HostName 192.168.121.11
@@ -430,7 +439,7 @@ Host controller
     }
 
     #[test]
-    fn identities_add_up_over_all_blocks_that_fit() {
+    fn identities_accumulate_over_all_matching_blocks() {
         let text = "Host db1\nIdentityFile /a\nIdentityFile = /b\nMatch user x\nPort 1\nHost db2\nHost db? !db2\nIdentityFile /c\n";
         let logins = read(text, "config", &home()).unwrap();
         assert_eq!(logins[0].keys, ["/a", "/b", "/c"].map(PathBuf::from));

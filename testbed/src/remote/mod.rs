@@ -1,7 +1,8 @@
-//! Nodes on other machines, each spoken to through a small agent that runs there.
+//! Nodes on other machines, each controlled through a small agent that runs there.
 //!
-//! A [`Host`] says how the agent of one machine is reached and how files get there; everything else is the same for
-//! all: [`protocol`] is what is said, `channel` one conversation, `node` and `network` what they come to for a run.
+//! A [`Host`] defines how one machine's agent is reached and how files are uploaded. The rest is independent of the
+//! transport: [`protocol`] defines the messages, `channel` manages one connection, and `node` and `network` implement
+//! the testbed's traits on top of it.
 
 mod channel;
 mod clocks;
@@ -29,27 +30,28 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// For an agent to answer what takes no time.
-const ANSWER: Duration = Duration::from_secs(5);
-/// For an agent to change or look at rules: it calls some programs for that, one after the other, and a slow machine under
-/// load may need most of what each of them is given.
-const RULES: Duration = protocol::TOOL.saturating_mul(4);
-/// For an agent to end everything, and to remove an image.
-const LEAVE: Duration = Duration::from_secs(40);
+/// Timeout of a request that the agent can serve immediately.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a request that changes or reads firewall rules. The agent runs several programs in sequence for that, and
+/// on a slow machine under load each may use most of its own timeout.
+const RULES_TIMEOUT: Duration = protocol::TOOL.saturating_mul(4);
+/// Timeout for an agent to kill all processes and delete a container image.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// A machine that takes part.
+/// A machine that takes part in a run.
 pub struct Member {
     pub node: NodeId,
-    /// Where the others and the controller's clients reach it.
+    /// The address at which the other nodes and the controller's clients reach it.
     pub address: IpAddr,
-    /// TCP ports of the controller's own connection, which no fault may touch.
+    /// TCP ports of the controller's own connection, which are exempt from faults.
     pub spared: Vec<u16>,
-    /// The node's folder there.
+    /// The node's directory on that machine.
     pub dir: PathBuf,
     pub host: Arc<dyn Host>,
 }
 
-/// Machines with agents on them. They outlive a connection that breaks, and undo everything when none comes back.
+/// An environment of remote machines with agents. The agents survive a lost connection, and clean up if it is not
+/// restored.
 pub struct Remote {
     name: &'static str,
     nodes: Vec<Arc<dyn Node>>,
@@ -60,7 +62,7 @@ pub struct Remote {
 }
 
 impl Remote {
-    /// Starts all agents, and joins the machines by links. What a machine lacks is said by its name.
+    /// Starts all agents, and sets up the links between the machines. An error names each machine and what it lacks.
     pub async fn new(name: &'static str, members: Vec<Member>) -> Result<Arc<Self>> {
         let opening = members.iter().map(|member| async move {
             let channel = Channel::open(member.node.clone(), member.host.clone()).await?;
@@ -69,20 +71,21 @@ impl Remote {
                 leave(&[channel]).await;
                 let node = &member.node;
                 return Err(Error::Unsupported(format!(
-                    "{node}: links can't be cut: {why}"
+                    "{node}: cannot block links: {why}"
                 )));
             }
             Ok(channel)
         });
-        let (channels, failed) = sort_out(join_all(opening).await);
-        let joined = match failed.is_empty() {
-            true => RemoteNetwork::join(&members, &channels).await,
-            false => Err(Error::Unsupported(failed.join("\n"))),
+        let (channels, failed) = partition_results(join_all(opening).await);
+        let joined = if failed.is_empty() {
+            RemoteNetwork::join(&members, &channels).await
+        } else {
+            Err(Error::Unsupported(failed.join("\n")))
         };
         let network = match joined {
             Ok(network) => network,
             Err(error) => {
-                // Those that are there already would hold their machines until their patience ends.
+                // Otherwise the started agents would keep their machines locked until their idle timeout.
                 leave(&channels).await;
                 return Err(error);
             }
@@ -91,10 +94,10 @@ impl Remote {
             let node = RemoteNode::new(member, channel.clone(), network.clone());
             Arc::new(node) as Arc<dyn Node>
         });
-        let asking = channels
+        let queries = channels
             .iter()
-            .map(|channel| channel.ask(Ask::HasDisks, RULES));
-        let (_, refusals) = sort_out(join_all(asking).await);
+            .map(|channel| channel.ask(Ask::HasDisks, RULES_TIMEOUT));
+        let (_, refusals) = partition_results(join_all(queries).await);
         let no_disks = (!refusals.is_empty()).then(|| refusals.join("; "));
         Ok(Arc::new(Self {
             name,
@@ -106,32 +109,34 @@ impl Remote {
         }))
     }
 
-    /// Names the [`Environment::client_folder`], once.
-    pub fn keep_clients_in(&self, folder: PathBuf) {
-        self.client_folder.get_or_init(|| folder);
+    /// Sets the [`Environment::client_folder`]. Only the first call has an effect.
+    pub fn keep_clients_in(&self, dir: PathBuf) {
+        self.client_folder.get_or_init(|| dir);
     }
 
     fn facts(&self) -> impl Iterator<Item = (&NodeId, &Facts)> {
         self.channels.iter().map(|to| (to.node(), to.facts()))
     }
 
-    /// How the nodes' clocks go.
+    /// Measures the offsets of the nodes' clocks.
     pub async fn clocks(&self) -> Result<Vec<(NodeId, ClockOffset)>> {
-        let asking = self.channels.iter().map(|channel| async move {
+        let queries = self.channels.iter().map(|channel| async move {
             Ok((channel.node().clone(), channel.clock_offset().await?))
         });
-        try_join_all(asking).await
+        try_join_all(queries).await
     }
 }
 
-/// Tells all agents to undo everything and leave; why those that don't.
+/// Shuts down all agents, and returns the errors of those that failed.
 async fn leave(channels: &[Arc<Channel>]) -> Vec<String> {
-    let leaving = channels.iter().map(|to| to.close(Ask::Leave, LEAVE));
-    sort_out(join_all(leaving).await).1
+    let leaving = channels
+        .iter()
+        .map(|to| to.close(Ask::Leave, SHUTDOWN_TIMEOUT));
+    partition_results(join_all(leaving).await).1
 }
 
-/// What some machines gave, and the errors of the others.
-pub(crate) fn sort_out<T>(results: Vec<Result<T>>) -> (Vec<T>, Vec<String>) {
+/// Splits the results of several machines into values and error messages.
+pub(crate) fn partition_results<T>(results: Vec<Result<T>>) -> (Vec<T>, Vec<String>) {
     let errors = results.iter().filter_map(|result| result.as_ref().err());
     let errors = errors.map(Error::to_string).collect();
     (results.into_iter().flatten().collect(), errors)
@@ -176,13 +181,13 @@ impl Environment for Remote {
             );
             (node.to_string(), text)
         });
-        // One that can't be reached now was heard before.
+        // For a node that is unreachable now, earlier samples are used.
         if let Err(error) = self.clocks().await {
-            tracing::warn!(%error, "a clock was not asked once more");
+            tracing::warn!(%error, "cannot take a final clock sample");
         }
         let clocks = self.channels.iter().map(|channel| {
             let name = format!("clock of {}", channel.node());
-            (name, channel.clock_so_far())
+            (name, channel.describe_clock())
         });
         machines.chain(clocks).collect()
     }
@@ -205,11 +210,12 @@ impl Environment for Remote {
     fn no_clocks(&self) -> Option<String> {
         let here = process::boot();
         self.facts().find_map(|(node, facts)| {
-            let why = match facts.boot == here {
-                true => Some("it is that of the controller's machine".to_owned()),
-                false => facts.no_clock.clone(),
+            let why = if facts.boot == here {
+                Some("it is the clock of the controller's machine".to_owned())
+            } else {
+                facts.no_clock.clone()
             };
-            Some(format!("the clock of {node} can't be set wrong: {}", why?))
+            Some(format!("the clock of {node} cannot be skewed: {}", why?))
         })
     }
 
@@ -220,12 +226,14 @@ impl Environment for Remote {
 
     async fn teardown(&self) -> Result<()> {
         let failed = leave(&self.channels).await;
-        match failed.is_empty() {
-            true => Ok(()),
-            false => Err(Error::Failed(format!(
-                "not undone everywhere: {}; agents undo it by themselves when nobody comes back, and shakedown heal does it now",
+        if failed.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::Failed(format!(
+                "cleanup failed on some machines: {}; their agents clean up after a timeout, or run shakedown heal \
+                 to do it now",
                 failed.join("; ")
-            ))),
+            )))
         }
     }
 }

@@ -1,12 +1,12 @@
-//! Links between machines, cut and shaped by the agents at their ends.
+//! Links between machines, which the agents at their endpoints cut and shape.
 //!
-//! A link from one node to another is cut where it comes in; one to the controller, which has no agent, where it goes
-//! out. What the controller itself sends is cut where it comes in, except to the ports of its own connection.
+//! A link to a node is cut at the receiver. A link to the controller, which has no agent, is cut at the sender. The
+//! ports of the controller's own connection are exempt.
 
-use super::channel::{Channel, ask_for};
+use super::channel::{Channel, request_as};
 use super::probes::Probes;
 use super::protocol::{AgentAnswer, Ask, Links, Peers};
-use super::{Member, RULES};
+use super::{Member, RULES_TIMEOUT};
 use crate::{Error, Link, LinkCounters, LinkQuality, Network, NodeId, Result};
 use async_trait::async_trait;
 use futures::future::{join_all, try_join_all};
@@ -16,26 +16,26 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// For a first token between two machines that can reach each other.
-const REACH: Duration = Duration::from_secs(2);
-const TRIES: u32 = 3;
+/// Timeout of the initial probe that checks whether two machines can reach each other.
+const REACH_TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_ATTEMPTS: u32 = 3;
 
 pub(super) struct RemoteNetwork {
-    ends: BTreeMap<NodeId, End>,
-    /// The controller's own.
+    ends: BTreeMap<NodeId, Endpoint>,
+    /// The controller's probe socket.
     probes: Probes,
     token: AtomicU64,
 }
 
-/// A node's end of its links.
-struct End {
+/// A node's endpoint of its links.
+struct Endpoint {
     channel: Arc<Channel>,
-    /// Where tokens for it go.
+    /// The address of the node's probe socket.
     sink: SocketAddr,
 }
 
 impl RemoteNetwork {
-    /// Tells all agents of each other, and tries every link.
+    /// Sends each agent its peers, and tests every link.
     pub async fn join(members: &[Member], channels: &[Arc<Channel>]) -> Result<Arc<Self>> {
         let addresses: BTreeMap<NodeId, IpAddr> = members
             .iter()
@@ -53,23 +53,23 @@ impl RemoteNetwork {
                     spared: member.spared.clone(),
                 };
                 let join = Ask::Join(links.clone());
-                let port = ask_for!(AgentAnswer::Port, channel, join, RULES)?;
-                channel.tell_first(Ask::Join(Links { port, ..links }));
+                let port = request_as!(AgentAnswer::Port, channel, join, RULES_TIMEOUT)?;
+                channel.set_init_request(Ask::Join(Links { port, ..links }));
                 let (channel, sink) = (channel.clone(), SocketAddr::new(member.address, port));
-                Ok::<_, Error>((member.node.clone(), End { channel, sink }))
+                Ok::<_, Error>((member.node.clone(), Endpoint { channel, sink }))
             }
         });
         let network = Self {
             ends: try_join_all(joining).await?.into_iter().collect(),
             probes: Probes::open(NodeId::controller(), &addresses, 0).await?,
-            // Those of an earlier controller must not count as ours.
+            // Tokens of an earlier controller must not be mistaken for this one's.
             token: AtomicU64::new(super::unix_ns()),
         };
         network.try_all().await?;
         Ok(Arc::new(network))
     }
 
-    /// Where all reach a port of a node. An unknown one refuses.
+    /// Returns the address of a port of a node. For an unknown node, returns one that refuses connections.
     pub fn route(&self, node: &NodeId, port: u16) -> SocketAddr {
         match self.ends.get(node) {
             Some(end) => SocketAddr::new(end.sink.ip(), port),
@@ -77,8 +77,8 @@ impl RemoteNetwork {
         }
     }
 
-    /// Every link carries something before anything is tested. The controller's tokens go first: they show the nodes
-    /// where it listens.
+    /// Checks that every link works before the test starts. The controller's probes go first, because they give the
+    /// nodes its address.
     async fn try_all(&self) -> Result<()> {
         let controller = &NodeId::controller();
         try_join_all(self.ends.keys().map(|to| self.try_link(controller, to))).await?;
@@ -90,9 +90,9 @@ impl RemoteNetwork {
     }
 
     async fn try_link(&self, from: &NodeId, to: &NodeId) -> Result<()> {
-        // One that is lost, as may be the first, tells nothing.
-        for _ in 0..TRIES {
-            if self.probe(from, to, REACH).await? {
+        // Retry, because a single probe may be lost, especially the first.
+        for _ in 0..MAX_ATTEMPTS {
+            if self.probe(from, to, REACH_TIMEOUT).await? {
                 return Ok(());
             }
         }
@@ -103,28 +103,36 @@ impl RemoteNetwork {
         )))
     }
 
-    fn end(&self, node: &NodeId) -> Result<&End> {
+    fn end(&self, node: &NodeId) -> Result<&Endpoint> {
         self.ends.get(node).ok_or_else(|| Error::unknown(node))
     }
 
-    /// One message to each node that is concerned; when the last had done it.
+    /// Sends one request to each affected node, and returns when the last one completed it.
     async fn change(&self, links: &[Link], ask: fn(Peers) -> Ask) -> Result<Option<Instant>> {
         let mut changes: BTreeMap<&NodeId, Peers> = BTreeMap::new();
         for link in links {
-            let peers = changes.entry(keeper(link)).or_default();
-            match link.to == NodeId::controller() {
-                true => peers.to.push(link.to.clone()),
-                false => peers.from.push(link.from.clone()),
+            let peers = changes.entry(filtering_node(link)).or_default();
+            if link.to == NodeId::controller() {
+                peers.to.push(link.to.clone())
+            } else {
+                peers.from.push(link.from.clone())
             }
         }
         let changing = changes.into_iter().map(|(node, peers)| async move {
-            self.end(node)?.channel.done(ask(peers), RULES).await
+            self.end(node)?
+                .channel
+                .done(ask(peers), RULES_TIMEOUT)
+                .await
         });
         Ok(try_join_all(changing).await?.into_iter().max())
     }
 
     async fn done(&self, at: &NodeId, ask: Ask) -> Result<()> {
-        self.end(at)?.channel.done(ask, RULES).await.map(drop)
+        self.end(at)?
+            .channel
+            .done(ask, RULES_TIMEOUT)
+            .await
+            .map(drop)
     }
 }
 
@@ -135,28 +143,30 @@ fn link(from: &NodeId, to: &NodeId) -> Link {
     }
 }
 
-/// The node that cuts a link and counts what passes: that at its end, or where it goes out to the controller.
-fn keeper(link: &Link) -> &NodeId {
-    match link.to == NodeId::controller() {
-        true => &link.from,
-        false => &link.to,
+/// Returns the node that cuts a link and counts its packets: the receiver, or the sender if the receiver is the
+/// controller.
+fn filtering_node(link: &Link) -> &NodeId {
+    if link.to == NodeId::controller() {
+        &link.from
+    } else {
+        &link.to
     }
 }
 
-/// The address that a node sees the controller's packets come from, unless it is changed on the way.
+/// Returns the source address of the controller's packets to a node, assuming that there is no NAT.
 fn own_address(member: &Member) -> Result<IpAddr> {
     let any: SocketAddr = match member.address {
         IpAddr::V4(_) => ([0, 0, 0, 0], 0).into(),
         IpAddr::V6(_) => ([0u16; 8], 0).into(),
     };
-    // Connecting such a socket sends nothing: it only finds the way.
+    // Connecting a UDP socket sends nothing. It only selects the route.
     UdpSocket::bind(any)
         .and_then(|socket| {
             socket.connect((member.address, 9))?;
             Ok(socket.local_addr()?.ip())
         })
         .map_err(Error::io(format!(
-            "{}: no way to {}",
+            "{}: no route to {}",
             member.node, member.address
         )))
 }
@@ -183,7 +193,7 @@ impl Network for RemoteNetwork {
     fn no_shapes(&self) -> Option<String> {
         self.ends.iter().find_map(|(node, end)| {
             let why = end.channel.facts().no_shapes.as_ref()?;
-            Some(format!("links of {node} can't be slowed: {why}"))
+            Some(format!("links of {node} cannot be degraded: {why}"))
         })
     }
 
@@ -198,7 +208,7 @@ impl Network for RemoteNetwork {
 
     async fn heal(&self) -> Result<()> {
         let healing = self.ends.keys().map(|node| self.done(node, Ask::HealLinks));
-        // All are healed that can be, whatever becomes of one.
+        // Heal all nodes even if one fails.
         join_all(healing).await.into_iter().collect()
     }
 
@@ -208,20 +218,21 @@ impl Network for RemoteNetwork {
     }
 
     async fn counters_of_all(&self, links: &[Link]) -> Result<Vec<LinkCounters>> {
-        let nodes: BTreeSet<&NodeId> = links.iter().map(keeper).collect();
-        let asking = nodes.into_iter().map(|node| async move {
+        let nodes: BTreeSet<&NodeId> = links.iter().map(filtering_node).collect();
+        let queries = nodes.into_iter().map(|node| async move {
             let channel = &self.end(node)?.channel;
-            match channel.ask(Ask::Counters, RULES).await? {
+            match channel.ask(Ask::Counters, RULES_TIMEOUT).await? {
                 AgentAnswer::Counters { from, to } => Ok((node, (from, to))),
-                _ => Err(channel.astray()),
+                _ => Err(channel.unexpected_response()),
             }
         });
-        let counted: BTreeMap<_, _> = try_join_all(asking).await?.into_iter().collect();
+        let counted: BTreeMap<_, _> = try_join_all(queries).await?.into_iter().collect();
         let counters = links.iter().map(|link| {
-            let (from, to) = counted.get(keeper(link))?;
-            match link.to == NodeId::controller() {
-                true => to.get(&link.to).copied(),
-                false => from.get(&link.from).copied(),
+            let (from, to) = counted.get(filtering_node(link))?;
+            if link.to == NodeId::controller() {
+                to.get(&link.to).copied()
+            } else {
+                from.get(&link.from).copied()
             }
         });
         Ok(counters.map(Option::unwrap_or_default).collect())
@@ -243,6 +254,6 @@ impl Network for RemoteNetwork {
         }
         let channel = &self.end(to)?.channel;
         let ask = Ask::Arrived { token, limit };
-        ask_for!(AgentAnswer::Yes, channel, ask, limit + RULES)
+        request_as!(AgentAnswer::Yes, channel, ask, limit + RULES_TIMEOUT)
     }
 }

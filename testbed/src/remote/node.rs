@@ -1,9 +1,9 @@
 //! A node on another machine.
 
-use super::channel::{AgentId, Channel, ask_for};
+use super::channel::{AgentId, Channel, request_as};
 use super::disk::RemoteDisk;
 use super::protocol::{AgentAnswer, Ask, READ_MOST, Start};
-use super::{ANSWER, ClockOffset, Member, RemoteNetwork};
+use super::{ClockOffset, Member, RESPONSE_TIMEOUT, RemoteNetwork};
 use crate::disk::Disk;
 use crate::process::{self, lock};
 use crate::tree::Tree;
@@ -16,23 +16,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-/// For removing a folder with much in it, and for a piece of a file over a slow line.
-const REMOVE: Duration = Duration::from_secs(60);
-/// How a server's memory is looked at many times a second: better no figure than one that comes late.
-const GLANCE: Duration = Duration::from_millis(500);
+/// Timeout for removing a large directory, or for reading a chunk of a file over a slow connection.
+const FILE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of frequent queries such as a server's memory usage, for which no sample is better than a late one.
+const QUICK_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// For a machine that is reset to answer no more.
-const GO_DOWN: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_millis(10);
+/// Maximum time for a machine to stop responding after a reset.
+const RESET_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct RemoteNode {
     member: Member,
     network: Arc<RemoteNetwork>,
     channel: Arc<Channel>,
     disk: OnceLock<Arc<RemoteDisk>>,
-    /// How many programs were started.
+    /// Number of programs started so far.
     started: AtomicU64,
-    /// By which agent each was.
+    /// The agent that started each process.
     starters: Mutex<Vec<(Process, Option<AgentId>)>>,
 }
 
@@ -53,7 +53,7 @@ impl RemoteNode {
     }
 
     async fn number(&self, ask: Ask, limit: Duration) -> Result<u64> {
-        ask_for!(AgentAnswer::Number, self.channel, ask, limit)
+        request_as!(AgentAnswer::Number, self.channel, ask, limit)
     }
 }
 
@@ -87,8 +87,8 @@ impl Node for RemoteNode {
         self.member.host.agent().unwrap_or_default()
     }
 
-    async fn mount_disk(&self, folder: &Path) -> Result<()> {
-        let new = || Arc::new(RemoteDisk::new(folder.to_owned(), self.channel.clone()));
+    async fn mount_disk(&self, dir: &Path) -> Result<()> {
+        let new = || Arc::new(RemoteDisk::new(dir.to_owned(), self.channel.clone()));
         self.disk.get_or_init(new).mount().await
     }
 
@@ -109,17 +109,17 @@ impl Node for RemoteNode {
             dir: self.member.dir.clone(),
             log: program.log.clone(),
         };
-        let process = ask_for!(
+        let process = request_as!(
             AgentAnswer::Process,
             self.channel,
             Ask::Spawn(start),
-            ANSWER
+            RESPONSE_TIMEOUT
         )?;
         lock(&self.starters).push((process.clone(), self.channel.agent()));
         Ok(process)
     }
 
-    /// With an agent its servers end, and with a machine its agent.
+    /// Servers die with their agent, and an agent dies with its machine.
     fn taken_down(&self, process: &Process) -> Option<String> {
         let starters = lock(&self.starters);
         let (_, starter) = starters.iter().find(|(known, _)| known == process)?;
@@ -127,24 +127,25 @@ impl Node for RemoteNode {
         match (then.0 == now.0, then.1 == now.1) {
             (true, true) => None,
             (true, false) => {
-                Some("the agent that had started it has ended, and with it its servers".into())
+                Some("the agent that started it has exited, which kills its servers".into())
             }
-            (false, _) => Some("its machine has started anew, without our doing".into()),
+            (false, _) => Some("its machine rebooted unexpectedly".into()),
         }
     }
 
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
         let process = process.clone();
-        self.done(Ask::Signal { process, signal }, ANSWER).await
+        self.done(Ask::Signal { process, signal }, RESPONSE_TIMEOUT)
+            .await
     }
 
     async fn state(&self, process: &Process) -> Result<ProcessState> {
         let process = process.clone();
-        ask_for!(
+        request_as!(
             AgentAnswer::State,
             self.channel,
             Ask::State { process },
-            ANSWER
+            RESPONSE_TIMEOUT
         )
     }
 
@@ -159,7 +160,7 @@ impl Node for RemoteNode {
             state,
             limit,
         };
-        self.channel.done(ask, limit + ANSWER).await
+        self.channel.done(ask, limit + RESPONSE_TIMEOUT).await
     }
 
     async fn clock_offset(&self) -> Result<ClockOffset> {
@@ -167,66 +168,67 @@ impl Node for RemoteNode {
     }
 
     async fn set_clock(&self, ahead_ms: i64) -> Result<()> {
-        self.done(Ask::SetClock { ahead_ms }, ANSWER).await
+        self.done(Ask::SetClock { ahead_ms }, RESPONSE_TIMEOUT)
+            .await
     }
 
     async fn boot(&self) -> Result<String> {
-        ask_for!(AgentAnswer::Boot, self.channel, Ask::Boot, ANSWER)
+        request_as!(AgentAnswer::Boot, self.channel, Ask::Boot, RESPONSE_TIMEOUT)
     }
 
     async fn reboot(&self, boot: &str) -> Result<()> {
         if boot == process::boot() {
             return Err(Error::Unsupported(format!(
-                "{}: it is the controller's own machine, which is not started anew",
+                "{}: cannot reboot the controller's own machine",
                 self.member.node
             )));
         }
         self.channel.resetting(true);
         let ask = Ask::Reboot { boot: boot.into() };
-        self.done(ask, ANSWER).await?;
-        let end = Instant::now() + GO_DOWN;
+        self.done(ask, RESPONSE_TIMEOUT).await?;
+        let end = Instant::now() + RESET_TIMEOUT;
         loop {
-            match self.channel.glance(Ask::Boot, GLANCE).await {
+            match self.channel.try_request(Ask::Boot, QUICK_TIMEOUT).await {
                 Ok(AgentAnswer::Boot(same)) if same == boot => {}
                 _ => return Ok(()),
             }
             if Instant::now() >= end {
                 self.channel.resetting(false);
                 return Err(Error::Failed(format!(
-                    "{}: it was told to start anew and answers still after {GO_DOWN:?}; its agent's log says why",
+                    "{}: the machine still responds {RESET_TIMEOUT:?} after the request to reboot; see its agent's log",
                     self.member.node
                 )));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn make_folder(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(Ask::MakeFolder { path }, ANSWER).await
+        self.done(Ask::MakeFolder { path }, RESPONSE_TIMEOUT).await
     }
 
     async fn remove_folder(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(Ask::RemoveFolder { path }, REMOVE).await
+        self.done(Ask::RemoveFolder { path }, FILE_TIMEOUT).await
     }
 
-    async fn read(&self, path: &Path, offset: Option<u64>, most: u64) -> Result<Vec<u8>> {
+    async fn read(&self, path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         loop {
-            let left = most - bytes.len() as u64;
+            let left = max_bytes - bytes.len() as u64;
             let ask = Ask::Read {
                 path: path.to_owned(),
                 offset: offset.map(|offset| offset + bytes.len() as u64),
                 most: left.min(READ_MOST),
             };
-            let text = ask_for!(AgentAnswer::Bytes, self.channel, ask, REMOVE)?;
-            let piece = BASE64_STANDARD
+            let text = request_as!(AgentAnswer::Bytes, self.channel, ask, FILE_TIMEOUT)?;
+            let chunk = BASE64_STANDARD
                 .decode(text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", self.member.node)))?;
-            let ended = piece.is_empty() || offset.is_none();
-            bytes.extend(piece);
-            if ended || bytes.len() as u64 >= most {
+            let ended = chunk.is_empty() || offset.is_none();
+            bytes.extend(chunk);
+            if ended || bytes.len() as u64 >= max_bytes {
                 return Ok(bytes);
             }
         }
@@ -235,7 +237,7 @@ impl Node for RemoteNode {
     async fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
         if bytes.len() as u64 > READ_MOST {
             return Err(Error::Failed(format!(
-                "{}: {}: files of more than {READ_MOST} bytes are brought as programs are",
+                "{}: {}: cannot write more than {READ_MOST} bytes; upload larger files as programs",
                 self.member.node,
                 path.display()
             )));
@@ -244,29 +246,31 @@ impl Node for RemoteNode {
             path: path.to_owned(),
             bytes: BASE64_STANDARD.encode(bytes),
         };
-        self.done(write, ANSWER).await
+        self.done(write, RESPONSE_TIMEOUT).await
     }
 
     async fn bytes(&self, path: &Path) -> Result<u64> {
         let path = path.to_owned();
-        self.number(Ask::Bytes { path }, REMOVE).await
+        self.number(Ask::Bytes { path }, FILE_TIMEOUT).await
     }
 
     async fn resident(&self, process: &Process) -> Result<u64> {
         let process = process.clone();
         match self
             .channel
-            .glance(Ask::Resident { process }, GLANCE)
+            .try_request(Ask::Resident { process }, QUICK_TIMEOUT)
             .await?
         {
             AgentAnswer::Number(bytes) => Ok(bytes),
-            _ => Err(self.channel.astray()),
+            _ => Err(self.channel.unexpected_response()),
         }
     }
 
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
         let process = process.clone();
-        let nanoseconds = self.number(Ask::ProcessorTime { process }, GLANCE).await?;
+        let nanoseconds = self
+            .number(Ask::ProcessorTime { process }, QUICK_TIMEOUT)
+            .await?;
         Ok(Duration::from_nanos(nanoseconds))
     }
 }

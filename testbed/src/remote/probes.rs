@@ -1,4 +1,4 @@
-//! Tokens that show whether a link carries anything: numbered datagrams, sent and awaited.
+//! Sends and awaits probes: datagrams with numbered tokens that show whether a link carries traffic.
 
 use super::protocol;
 use crate::{Error, NodeId, Result};
@@ -9,44 +9,45 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 
-/// So many of the newest tokens are remembered.
-const REMEMBERED: usize = 10_000;
+/// Number of recent tokens that are remembered.
+const MAX_TOKENS: usize = 10_000;
 
 pub struct Probes {
     own: NodeId,
     socket: Arc<UdpSocket>,
     port: u16,
-    came: watch::Sender<Came>,
+    received: watch::Sender<Received>,
     listening: tokio::task::JoinHandle<()>,
 }
 
 pub struct Arrival {
     token: u64,
-    came: watch::Receiver<Came>,
+    received: watch::Receiver<Received>,
 }
 
 #[derive(Default)]
-struct Came {
+struct Received {
     tokens: BTreeSet<u64>,
-    /// How many came twice from each peer.
+    /// Number of duplicate tokens from each peer.
     doubled: BTreeMap<NodeId, u64>,
-    /// Where each peer's newest one came from.
+    /// Source address of each peer's latest token.
     from: BTreeMap<NodeId, SocketAddr>,
 }
 
 impl Probes {
-    /// Listens on every address of this machine, in the family of its peers.
-    /// `port`: 0 for any.
+    /// Listens on all addresses of this machine, in the address family of its peers. A `port` of 0 selects any free
+    /// port.
     pub async fn open(own: NodeId, peers: &BTreeMap<NodeId, IpAddr>, port: u16) -> Result<Self> {
-        let address: IpAddr = match peers.values().all(IpAddr::is_ipv4) {
-            true => Ipv4Addr::UNSPECIFIED.into(),
-            false => Ipv6Addr::UNSPECIFIED.into(),
+        let address: IpAddr = if peers.values().all(IpAddr::is_ipv4) {
+            Ipv4Addr::UNSPECIFIED.into()
+        } else {
+            Ipv6Addr::UNSPECIFIED.into()
         };
         let socket = std::net::UdpSocket::bind((address, port));
         Self::on(own, socket.map_err(Error::io("listen for probes"))?)
     }
 
-    /// Listens on this socket, in whatever network that is. Must be called within a tokio runtime.
+    /// Listens on this socket, which may be in another network namespace. Must be called within a tokio runtime.
     pub(crate) fn on(own: NodeId, socket: std::net::UdpSocket) -> Result<Self> {
         let open = || {
             socket.set_nonblocking(true)?;
@@ -54,13 +55,13 @@ impl Probes {
             Ok((Arc::new(UdpSocket::from_std(socket)?), port))
         };
         let (socket, port) = open().map_err(Error::io("listen for probes"))?;
-        let came = watch::Sender::new(Came::default());
-        let listening = tokio::spawn(listen(socket.clone(), came.clone()));
+        let received = watch::Sender::new(Received::default());
+        let listening = tokio::spawn(listen(socket.clone(), received.clone()));
         Ok(Self {
             own,
             socket,
             port,
-            came,
+            received,
             listening,
         })
     }
@@ -70,29 +71,29 @@ impl Probes {
     }
 
     pub async fn send(&self, peer: &NodeId, to: Option<SocketAddr>, token: u64) -> Result<()> {
-        let known = || self.came.borrow().from.get(peer).copied();
+        let known = || self.received.borrow().from.get(peer).copied();
         let to = to
             .or_else(known)
-            .ok_or_else(|| Error::Failed(format!("it is not known where {peer} listens")))?;
+            .ok_or_else(|| Error::Failed(format!("the probe address of {peer} is unknown")))?;
         let datagram = protocol::datagram(&self.own, token);
         match self.socket.send_to(&datagram, to).await {
             Ok(_) => Ok(()),
-            // What our own rules drop on its way out is lost, as it is to be.
+            // The agent's own firewall rule has dropped the probe, as intended.
             Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(()),
             Err(error) => Err(Error::io(format!("send a probe to {to}"))(error)),
         }
     }
 
-    /// How many tokens came twice from each peer, because the way there doubles them.
+    /// Returns the number of tokens from each peer that the link has duplicated.
     pub fn doubled(&self) -> BTreeMap<NodeId, u64> {
-        self.came.borrow().doubled.clone()
+        self.received.borrow().doubled.clone()
     }
 
-    /// A token that came, or is still to come.
+    /// Returns a handle to wait for a token, which may already have arrived.
     pub fn arrival(&self, token: u64) -> Arrival {
         Arrival {
             token,
-            came: self.came.subscribe(),
+            received: self.received.subscribe(),
         }
     }
 }
@@ -100,7 +101,9 @@ impl Probes {
 impl Arrival {
     pub async fn within(mut self, limit: Duration) -> bool {
         let token = self.token;
-        let arrival = self.came.wait_for(|came| came.tokens.contains(&token));
+        let arrival = self
+            .received
+            .wait_for(|received| received.tokens.contains(&token));
         let arrived = tokio::time::timeout(limit, arrival).await;
         arrived.is_ok_and(|arrived| arrived.is_ok())
     }
@@ -112,24 +115,24 @@ impl Drop for Probes {
     }
 }
 
-async fn listen(socket: Arc<UdpSocket>, came: watch::Sender<Came>) {
+async fn listen(socket: Arc<UdpSocket>, received: watch::Sender<Received>) {
     let mut bytes = [0; 128];
     loop {
-        // An error is that of an earlier datagram which nobody took; it concerns no other.
+        // An error refers to an earlier datagram that could not be delivered, and does not affect others.
         let Ok((length, from)) = socket.recv_from(&mut bytes).await else {
             continue;
         };
         let Some((sender, token)) = protocol::token(&bytes[..length]) else {
             continue;
         };
-        came.send_modify(|came| {
-            if !came.tokens.insert(token) {
-                *came.doubled.entry(sender.clone()).or_default() += 1;
+        received.send_modify(|received| {
+            if !received.tokens.insert(token) {
+                *received.doubled.entry(sender.clone()).or_default() += 1;
             }
-            while came.tokens.len() > REMEMBERED {
-                came.tokens.pop_first();
+            while received.tokens.len() > MAX_TOKENS {
+                received.tokens.pop_first();
             }
-            came.from.insert(sender, from);
+            received.from.insert(sender, from);
         });
     }
 }
@@ -139,7 +142,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_token_arrives_and_shows_the_way_back() {
+    async fn a_token_arrives_and_reveals_the_return_address() {
         let local: IpAddr = Ipv4Addr::LOCALHOST.into();
         let (n1, n2) = (NodeId::numbered(1), NodeId::numbered(2));
         let peers = BTreeMap::from([(n1.clone(), local), (n2.clone(), local)]);

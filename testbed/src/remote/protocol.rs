@@ -1,4 +1,5 @@
-//! What controller and agent say to each other: a JSON document a line, requests with numbers, replies in any order.
+//! The protocol between controller and agent: one JSON document per line. Requests have ids, and replies may arrive in
+//! any order.
 
 use crate::{Error, LinkCounters, LinkQuality, NodeId, Process, ProcessState, Signal};
 use serde::{Deserialize, Serialize};
@@ -7,21 +8,21 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Both sides have the same, or the agent is one of another build.
+/// The protocol version. Both sides must have the same one.
 pub const VERSION: u32 = 3;
 
-/// A controller says something so often, and the agent answers: who is silent for some times as long is gone, whatever
-/// becomes of the connection.
+/// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
+/// [`SILENCE_MOST`] is considered dead, even if the connection stays open.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 pub const SILENCE_MOST: Duration = Duration::from_secs(15);
 
-/// For a program that an agent calls on its machine, such as `nft`: one that hangs must not hold up the rest.
+/// Timeout of an external program that an agent runs, such as `nft`, so that one that hangs does not block the rest.
 pub const TOOL: Duration = Duration::from_secs(15);
 
-/// The longest line that is read.
+/// Maximum length of a line in bytes.
 pub const LINE_MOST: usize = 1 << 20;
 
-/// The most of a file that is read at once: in Base64 it fits into a line.
+/// Maximum number of bytes in one read of a file. They fit into a line when encoded in Base64.
 pub const READ_MOST: u64 = 512 << 10;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,7 +37,7 @@ pub struct Request {
 #[non_exhaustive]
 pub enum AnyRequest {
     Ask(Request),
-    /// Answered with [`AgentAnswer::Disk`].
+    /// A disk request, whose response is [`AgentAnswer::Disk`].
     Disk {
         id: u64,
         disk: super::disk::DiskRequest,
@@ -44,7 +45,7 @@ pub enum AnyRequest {
 }
 
 impl AnyRequest {
-    /// Returns the number that the reply must carry.
+    /// Returns the id that the reply must carry.
     pub fn id(&self) -> u64 {
         match self {
             Self::Ask(Request { id, .. }) | Self::Disk { id, .. } => *id,
@@ -54,9 +55,9 @@ impl AnyRequest {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reply {
-    /// Of the request.
+    /// The id of the request.
     pub id: u64,
-    /// When it had been done, on the machine's monotonic clock.
+    /// Completion time on the machine's monotonic clock.
     pub at_ns: u64,
     pub answer: Result<AgentAnswer, Refusal>,
 }
@@ -64,23 +65,23 @@ pub struct Reply {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ask {
-    /// Who and where the agent is. The first request on every connection.
+    /// Returns the agent's [`Facts`]. This is the first request on every connection.
     Hello {
         version: u32,
     },
-    /// The machine's clocks.
+    /// Reads the machine's clocks.
     Clock,
-    /// Sets the wall clock so far ahead of what it would show without us, or behind it; 0 sets it right.
+    /// Sets the wall clock `ahead_ms` ahead of the correct time, or behind it if negative. 0 restores it.
     SetClock {
         ahead_ms: i64,
     },
-    /// What changes whenever the machine starts anew.
+    /// Returns the boot id, which changes with every boot.
     Boot,
-    /// Starts the machine anew at once, as its reset button does, if it is in this boot still.
+    /// Hard-resets the machine if its boot id is still `boot`.
     Reboot {
         boot: String,
     },
-    /// How many controllers there are: connections that began with a hello, and that something came over lately.
+    /// Returns the number of controllers: connections that have sent [`Ask::Hello`] and were recently active.
     Controllers,
     Spawn(Start),
     Signal {
@@ -103,7 +104,7 @@ pub enum Ask {
     },
     Write {
         path: PathBuf,
-        /// In base 64.
+        /// The content in Base64.
         bytes: String,
     },
     MakeFolder {
@@ -112,7 +113,7 @@ pub enum Ask {
     RemoveFolder {
         path: PathBuf,
     },
-    /// Without an offset its last bytes.
+    /// Reads up to `most` bytes of a file, starting at `offset`, or the end of the file if there is no offset.
     Read {
         path: PathBuf,
         offset: Option<u64>,
@@ -121,74 +122,75 @@ pub enum Ask {
     Bytes {
         path: PathBuf,
     },
-    /// To the disk under this folder, which is mounted first. An order that comes again with its key is not followed again.
+    /// Sends a request to the disk over this directory, mounting it if necessary. A request with a repeated key is not
+    /// executed again.
     Disk {
         folder: PathBuf,
         key: u64,
         order: super::disk::Order,
     },
-    /// Refused, with the reason, where there can be no such disk.
+    /// Fails with the reason if this machine cannot have a fault-injecting disk.
     HasDisks,
-    /// Makes the table of rules, with nothing cut, and the socket that probes come to.
+    /// Creates the firewall table, with no link cut, and the probe socket.
     Join(Links),
-    /// Nothing passes any more from and to these peers.
+    /// Blocks traffic from and to these peers.
     Cut(Peers),
     Mend(Peers),
-    /// How well what goes out to this peer travels.
+    /// Sets the quality of the outgoing link to a peer.
     Shape {
         peer: NodeId,
         quality: LinkQuality,
     },
-    /// Everything passes, as well as it does without us.
+    /// Removes all cuts and all traffic shaping.
     HealLinks,
     Counters,
-    /// Sends a token to a socket for probes; without an address to where the peer's last one came from.
+    /// Sends a token to a probe socket. The address defaults to the source of the peer's last token.
     Probe {
         peer: NodeId,
         to: Option<SocketAddr>,
         token: u64,
     },
-    /// Whether a token came, or comes within the limit.
+    /// Returns whether a token has arrived, or arrives within the limit.
     Arrived {
         token: u64,
         limit: Duration,
     },
-    /// Ends all that was started, removes all rules, and then the agent itself.
+    /// Kills all started processes, removes all firewall rules, and shuts the agent down.
     Leave,
 }
 
 /// A program to start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Start {
-    /// Of this start alone: one that is asked for again is not made again.
+    /// Idempotency key. A repeated request with the same key starts no second process.
     pub key: u64,
     pub node: NodeId,
     pub path: PathBuf,
     pub args: Vec<String>,
     pub env: Vec<(String, String)>,
-    /// Where it runs.
+    /// The working directory.
     pub dir: PathBuf,
     /// Standard output and error are appended to this file.
     pub log: PathBuf,
 }
 
-/// Links of a node that are cut together.
+/// The links of a node that are cut together.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Peers {
-    /// What they send does not get in.
+    /// Peers whose incoming packets are dropped.
     pub from: Vec<NodeId>,
-    /// Nothing gets out to them: for an end that has no agent.
+    /// Peers to which outgoing packets are dropped. Used for an endpoint without an agent.
     pub to: Vec<NodeId>,
 }
 
-/// The other ends of a node's links.
+/// A node's peers and ports.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Links {
     pub own: NodeId,
-    /// The port for probes to come to; 0: any.
+    /// The port of the probe socket, or 0 for any.
     pub port: u16,
     pub peers: BTreeMap<NodeId, IpAddr>,
-    /// TCP ports of this machine that no rule of ours touches: the way in for the controller.
+    /// TCP ports of the controller's connection, which are exempt from all rules.
     pub spared: Vec<u16>,
 }
 
@@ -202,27 +204,27 @@ pub enum AgentAnswer {
     Process(Process),
     State(ProcessState),
     Number(u64),
-    /// In Base64.
+    /// File content in Base64.
     Bytes(String),
     Yes(bool),
-    /// What the method of an order to a disk returns.
+    /// The return value of a disk request.
     Disk(serde_json::Value),
-    /// The port of the socket that probes come to.
+    /// The port of the probe socket.
     Port(u16),
-    /// What came in, by sender; and what went out to ends without an agent, by receiver.
+    /// Incoming packets by sender, and outgoing packets to endpoints without an agent by receiver.
     Counters {
         from: BTreeMap<NodeId, LinkCounters>,
         to: BTreeMap<NodeId, LinkCounters>,
     },
 }
 
-/// What an agent says of itself and its machine.
+/// The properties that an agent reports about itself and its machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Facts {
     pub version: u32,
     /// The agent's process id.
     pub pid: i32,
-    /// Changes with every boot.
+    /// The boot id, which changes with every boot.
     pub boot: String,
     pub hostname: String,
     pub kernel: String,
@@ -230,28 +232,28 @@ pub struct Facts {
     pub cores: usize,
     pub memory_bytes: u64,
     pub root: bool,
-    /// Of the file system of its folder.
+    /// Free space on the file system of the run directory.
     pub free_bytes: u64,
-    /// Why links can't be cut here; nothing if they can.
+    /// Why links cannot be cut on this machine, or `None` if they can.
     pub no_rules: Option<String>,
-    /// Why links can't be slowed or made lossy here; nothing if they can.
+    /// Why links cannot be delayed or made lossy on this machine, or `None` if they can.
     pub no_shapes: Option<String>,
-    /// Why the clock can't be set wrong here; nothing if it can.
+    /// Why the clock cannot be skewed on this machine, or `None` if it can.
     pub no_clock: Option<String>,
-    /// Nothing of this run was on the machine when the agent came up.
+    /// Whether the machine had no state of this run when the agent started.
     pub is_first: bool,
 }
 
-/// Read one right after the other.
+/// Consecutive readings of a machine's two clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clocks {
-    /// Since 1970 UTC.
+    /// Time since the Unix epoch.
     pub unix_ns: u64,
-    /// Since the boot, without suspensions.
+    /// Time since boot, excluding suspension.
     pub monotonic_ns: u64,
 }
 
-/// Why something was not done.
+/// An error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Refusal {
@@ -271,7 +273,7 @@ impl From<Error> for Refusal {
 }
 
 impl Refusal {
-    /// As an error of this node.
+    /// Converts the response to an error that names the node.
     pub fn at(self, node: &NodeId) -> Error {
         match self {
             Refusal::Gone(process) => Error::Gone(process),
@@ -281,21 +283,21 @@ impl Refusal {
     }
 }
 
-/// A token as it travels: its number, then the name of its sender.
+/// Encodes a probe: its token, followed by the name of its sender.
 pub fn datagram(from: &NodeId, token: u64) -> Vec<u8> {
     let mut bytes = token.to_be_bytes().to_vec();
     bytes.extend(from.as_str().as_bytes());
     bytes
 }
 
-/// What [`datagram`] made; nothing of anything else.
+/// Decodes a [`datagram`]. Returns `None` if it is malformed.
 pub fn token(datagram: &[u8]) -> Option<(NodeId, u64)> {
     let (token, name) = datagram.split_first_chunk()?;
     let name = std::str::from_utf8(name).ok()?;
     Some((NodeId::new(name), u64::from_be_bytes(*token)))
 }
 
-#[deprecated(note = "it is called AgentAnswer")]
+#[deprecated(note = "renamed to `AgentAnswer`")]
 pub type Answer = AgentAnswer;
 
 #[cfg(test)]
@@ -303,7 +305,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_one_line_and_comes_back_as_it_was() {
+    fn a_request_is_one_line_and_round_trips() {
         let process = Process {
             node: NodeId::new("n1"),
             pid: 7,
@@ -324,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_says_who_sent_it() {
+    fn a_token_names_its_sender() {
         let node = NodeId::new("n12");
         assert_eq!(token(&datagram(&node, 77)), Some((node, 77)));
         assert_eq!(token(b"short"), None);

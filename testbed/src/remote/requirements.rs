@@ -1,39 +1,39 @@
-//! What a store asks of the machines that it runs on.
+//! A store's requirements on the machines that it runs on.
 
 use std::collections::BTreeSet;
 use text::shell::quoted;
 
 #[derive(Clone, Debug, Default)]
 pub struct Requirements {
-    /// Programs by their names, and files by their whole paths.
+    /// Required programs by name, and files by absolute path.
     pub installed: BTreeSet<String>,
-    /// Where programs are looked for first: see [`set_path`].
+    /// Directories that are searched for programs first; see [`set_path`].
     pub paths: Vec<String>,
-    /// The packages of Debian that bring them.
+    /// The Debian packages that provide the required programs and files.
     pub packages: Option<String>,
-    /// Files that no package brings, with `*` for anything: one of them must be there.
+    /// Patterns (with `*`) of files that no package provides. At least one must exist.
     pub one_of: Vec<String>,
-    /// Appended to the refusal if none is.
+    /// Advice that is appended to the error if none exists.
     pub one_of_remedy: String,
-    /// Of the files that will be brought.
+    /// Total size of the files to upload.
     pub bytes: u64,
-    /// That its image is made for, as `uname -m` says it.
+    /// The CPU architecture of the store's container image, as `uname -m` prints it.
     pub processor: Option<String>,
     pub user_namespaces: bool,
 }
 
-/// Commands of a shell that put these folders before those of `PATH`. A `*` stands for the newest version.
-pub fn set_path(folders: &[String]) -> String {
+/// Returns shell commands that prepend these directories to `PATH`. A `*` selects the newest version.
+pub fn set_path(dirs: &[String]) -> String {
     let mut script = "export PATH=\"$PATH:/usr/local/sbin:/usr/sbin:/sbin\"; ".to_owned();
-    for folder in folders.iter().rev() {
-        let pattern = pattern(folder);
+    for dir in dirs.iter().rev() {
+        let pattern = pattern(dir);
         script +=
             &format!("d=$(ls -dv -- {pattern} 2> /dev/null | tail -n 1); PATH=${{d:+$d:}}$PATH; ");
     }
     script
 }
 
-/// As a word of a shell, in which only `*` means something.
+/// Quotes a path for the shell, leaving only `*` special.
 pub fn pattern(path: &str) -> String {
     Vec::from_iter(path.split('*').map(quoted)).join("*")
 }

@@ -1,20 +1,22 @@
-//! Which build of a program runs on a machine: the controller's own, or a static one for the machine's processor.
+//! Selects the build of a program for a remote machine: the controller's own, or a static one for the machine's
+//! architecture.
 //!
-//! Static ones are looked for where cargo puts them: beside `target/release` in
-//! `target/<processor>-unknown-linux-musl/release` or `target/<processor>-unknown-linux-gnu/release`.
+//! Static builds are expected where cargo puts them: next to `target/release`, in
+//! `target/<arch>-unknown-linux-musl/release` or `target/<arch>-unknown-linux-gnu/release`.
 
 use std::path::{Path, PathBuf};
 
-/// What is known of a machine's needs.
+/// The kind of build that a machine needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Needs {
-    /// Its processor, as `uname -m` says.
+pub(super) struct BuildTarget {
+    /// The CPU architecture, as `uname -m` prints it.
     pub processor: String,
-    /// What is built for here does not start there, though the processor is the same: an older libc, or another one.
+    /// Whether the local build fails to start there despite the same architecture, because of an older or different
+    /// libc.
     pub is_static: bool,
 }
 
-impl Needs {
+impl BuildTarget {
     pub fn of(processor: &str) -> Self {
         Self {
             processor: processor.to_owned(),
@@ -22,24 +24,27 @@ impl Needs {
         }
     }
 
-    /// The build of a program; an error says how to get it.
+    /// Returns the path of a suitable build of a program. An error explains how to build one.
     pub fn build(&self, program: &Path) -> Result<PathBuf, String> {
         if self.processor == std::env::consts::ARCH && !self.is_static {
             return Ok(program.to_owned());
         }
-        let places = ["musl", "gnu"].map(|libc| {
-            let folder = program.parent()?;
+        let candidates = ["musl", "gnu"].map(|libc| {
+            let dir = program.parent()?;
             let target = format!("{}-unknown-linux-{libc}", self.processor);
-            let root = folder.parent()?.join(target);
-            Some(root.join(folder.file_name()?).join(program.file_name()?))
+            let root = dir.parent()?.join(target);
+            Some(root.join(dir.file_name()?).join(program.file_name()?))
         });
-        let build = places.iter().flatten().find(|build| build.is_file());
+        let build = candidates.iter().flatten().find(|build| build.is_file());
         build.cloned().ok_or_else(|| {
-            let [place, _] = places;
+            let [candidate, _] = candidates;
             format!(
                 "there is no static build of {} for it{}: {}",
                 program.file_name().unwrap_or_default().display(),
-                place.map_or(String::new(), |place| format!(" ({})", place.display())),
+                candidate.map_or(String::new(), |candidate| format!(
+                    " ({})",
+                    candidate.display()
+                )),
                 self.how_to_build()
             )
         })
@@ -48,14 +53,15 @@ impl Needs {
     fn how_to_build(&self) -> String {
         let processor = &self.processor;
         let build = "cargo build --release -p agent -p cluster --target";
-        match processor == std::env::consts::ARCH {
-            // The toolchain that made the controller's own build has what this one needs.
-            true => format!(
+        if processor == std::env::consts::ARCH {
+            // The toolchain that produced the controller's own build can also produce this one.
+            format!(
                 "RUSTFLAGS='-C target-feature=+crt-static' {build} {processor}-unknown-linux-gnu"
-            ),
-            false => format!(
+            )
+        } else {
+            format!(
                 "rustup target add {processor}-unknown-linux-musl && {build} {processor}-unknown-linux-musl"
-            ),
+            )
         }
     }
 }
@@ -68,7 +74,7 @@ mod tests {
     fn a_machine_of_the_same_kind_gets_the_program_itself_and_another_a_static_build() {
         let root = tempfile::tempdir().unwrap();
         let program = root.path().join("release/strata");
-        let needs = |processor: &str, is_static| Needs {
+        let needs = |processor: &str, is_static| BuildTarget {
             processor: processor.into(),
             is_static,
         };
@@ -80,21 +86,21 @@ mod tests {
                 && error.contains("rustup target add riscv64-unknown-linux-musl"),
             "{error}"
         );
-        let folder = root
+        let dir = root
             .path()
             .join(format!("{here}-unknown-linux-musl/release"));
-        std::fs::create_dir_all(&folder).unwrap();
+        std::fs::create_dir_all(&dir).unwrap();
         let error = needs(here, true).build(&program).unwrap_err();
         assert!(error.contains("+crt-static"), "{error}");
-        std::fs::write(folder.join("strata"), "").unwrap();
-        assert_eq!(needs(here, true).build(&program), Ok(folder.join("strata")));
-        // What was linked statically against glibc does as well.
-        let folder = root.path().join("riscv64-unknown-linux-gnu/release");
-        std::fs::create_dir_all(&folder).unwrap();
-        std::fs::write(folder.join("strata"), "").unwrap();
+        std::fs::write(dir.join("strata"), "").unwrap();
+        assert_eq!(needs(here, true).build(&program), Ok(dir.join("strata")));
+        // A build that is statically linked against glibc is also accepted.
+        let dir = root.path().join("riscv64-unknown-linux-gnu/release");
+        std::fs::create_dir_all(&dir).unwrap();
+        std::fs::write(dir.join("strata"), "").unwrap();
         assert_eq!(
             needs("riscv64", false).build(&program),
-            Ok(folder.join("strata"))
+            Ok(dir.join("strata"))
         );
     }
 }

@@ -1,8 +1,8 @@
-//! Programs on other machines: brought there once, told by their content.
+//! Uploads programs to remote machines, skipping those whose content is already there, and runs the agent's commands.
 
 use super::PATIENCE;
-use super::parcel::Parcel;
 use super::session::Shell;
+use super::upload::Upload;
 use crate::Result;
 use crate::remote::inventory::Login;
 use crate::tree::Tree;
@@ -10,53 +10,62 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::shell;
 
-/// For everything on a machine to be undone.
-const HEAL: Duration = Duration::from_secs(120);
+/// Timeout for cleaning up a machine.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl Shell {
-    /// Brings a program there unless it is there; whether it did. Blocks.
-    pub fn deliver(&self, name: &str, parcel: &Parcel, there: &Path) -> Result<bool> {
-        let (hash, folder, target) = (&parcel.sha256, quoted(&bin(&self.login)), quoted(there));
-        // By its content: its name alone tells nothing.
+    /// Uploads a program unless it is already there, and returns whether it was uploaded. Blocks.
+    pub fn deliver(&self, name: &str, upload: &Upload, remote_path: &Path) -> Result<bool> {
+        let (hash, bin_dir, target) = (
+            &upload.sha256,
+            quoted(&bin(&self.login)),
+            quoted(remote_path),
+        );
+        // Compare the content, because the name alone proves nothing.
         let same =
             format!("test -x {target} && echo {hash}' '{target} | sha256sum --check --quiet");
         if self.run(&self.script(&same))?.status == 0 {
             return Ok(false);
         }
-        // Under another name until it is whole.
+        // Write to a temporary name until the file is complete.
         let script = format!(
-            "umask 022 && mkdir -p {folder} && t=$(mktemp {folder}/new.XXXXXX) && trap 'rm -f \"$t\"' EXIT && \
+            "umask 022 && mkdir -p {bin_dir} && t=$(mktemp {bin_dir}/new.XXXXXX) && trap 'rm -f \"$t\"' EXIT && \
              gzip -dc > \"$t\" && chmod 755 \"$t\" && echo \"{hash}  $t\" | sha256sum --check --quiet && sync \"$t\" && mv \"$t\" {target} && \
              echo brought"
         );
-        match &*self.run_well(&self.script(&script), &parcel.packed)? {
+        match &*self.run_checked(&self.script(&script), &upload.packed)? {
             "brought" => Ok(true),
-            said => Err(self.failed(&format!("{name} was not brought"), said)),
+            outcome => Err(self.failed(&format!("cannot upload {name}"), outcome)),
         }
     }
 
-    /// Has the agent make a folder of a tree. Blocks.
-    pub fn deliver_tree(&self, agent: &Path, tree: &Tree, there: &Path) -> Result<()> {
-        // It says nothing while it waits for its disk.
-        self.session.set_timeout(super::WORK.as_millis() as u32);
-        let command = self.as_root(&format!("{} receive {}", quoted(agent), quoted(there)));
-        let said = self.feed(&command, |to| tree.pack(to))?;
-        self.output("files were not brought", said).map(drop)
+    /// Uploads a tree, which the agent unpacks into a directory. Blocks.
+    pub fn deliver_tree(&self, agent: &Path, tree: &Tree, remote_path: &Path) -> Result<()> {
+        // The agent prints nothing while it waits for its disk.
+        self.session
+            .set_timeout(super::WORK_TIMEOUT.as_millis() as u32);
+        let command = self.as_root(&format!(
+            "{} receive {}",
+            quoted(agent),
+            quoted(remote_path)
+        ));
+        let outcome = self.feed(&command, |to| tree.pack(to))?;
+        self.output("cannot upload the files", outcome).map(drop)
     }
 
-    /// Whether what was brought before is there still, as far as its name tells.
+    /// Returns whether an earlier upload still exists, without checking its content.
     pub fn has(&self, path: &Path) -> Result<bool> {
-        let look = self.as_root(&format!("test -x {}", quoted(path)));
-        Ok(self.run(&look)?.status == 0)
+        let test_command = self.as_root(&format!("test -x {}", quoted(path)));
+        Ok(self.run(&test_command)?.status == 0)
     }
 
-    /// Why a program that was brought does not start there; nothing if it does.
-    pub fn does_not_run(&self, program: &Path) -> Result<Option<String>> {
-        let said = self.run(&self.as_root(&format!("{} --version", quoted(program))))?;
-        Ok((said.status != 0).then(|| said.errors.trim().to_owned()))
+    /// Returns why an uploaded program does not start, or `None` if it does.
+    pub fn startup_error(&self, program: &Path) -> Result<Option<String>> {
+        let outcome = self.run(&self.as_root(&format!("{} --version", quoted(program))))?;
+        Ok((outcome.status != 0).then(|| outcome.errors.trim().to_owned()))
     }
 
-    /// Starts the command that converses with the agent of a run.
+    /// Starts the command that connects to the agent of a run.
     pub fn attach(&self, agent: &Path, run: &str) -> Result<ssh2::Channel> {
         let command = format!(
             "{} attach --base {} --run {} --patience {}s{}",
@@ -64,35 +73,36 @@ impl Shell {
             quoted(&self.login.dir),
             shell::quoted(run),
             PATIENCE.as_secs(),
-            keeping(&self.login)
+            keep_flag(&self.login)
         );
-        let failed = |error| self.failed("the agent", error);
+        let failed = |error| self.failed("cannot start the agent", error);
         let mut channel = self.session.channel_session().map_err(failed)?;
         channel.exec(&self.as_root(&command)).map_err(failed)?;
         Ok(channel)
     }
 
-    /// Undoes what is left there, by the newest agent that was brought; `None` if there is none.
+    /// Cleans up the machine with the newest uploaded agent. Returns `None` if there is none.
     pub fn heal(&self) -> Result<Option<String>> {
         let (base, bin) = (quoted(&self.login.dir), quoted(&bin(&self.login)));
         let newest = format!("ls -t {bin}/*-shakedown-agent 2>/dev/null | head -n 1");
-        let agent = self.run_well(&self.script(&newest), &[])?;
+        let agent = self.run_checked(&self.script(&newest), &[])?;
         if agent.is_empty() {
             return Ok(None);
         }
-        // It waits for agents to end what they started.
-        self.session.set_timeout(HEAL.as_millis() as u32);
-        let (agent, keeping) = (shell::quoted(&agent), keeping(&self.login));
-        let heal = self.as_root(&format!("{agent} heal --base {base}{keeping}"));
-        self.output("not healed", self.run(&heal)?).map(Some)
+        // The command waits for agents to kill their processes.
+        self.session.set_timeout(HEAL_TIMEOUT.as_millis() as u32);
+        let (agent, keep_flag) = (shell::quoted(&agent), keep_flag(&self.login));
+        let heal = self.as_root(&format!("{agent} heal --base {base}{keep_flag}"));
+        self.output("cleanup failed", self.run(&heal)?).map(Some)
     }
 }
 
-/// What the agent is told of the programs that were brought.
-fn keeping(login: &Login) -> &'static str {
-    match login.keep_program {
-        true => " --keep-programs",
-        false => "",
+/// Returns the agent's flag for keeping uploaded programs, if that is configured.
+fn keep_flag(login: &Login) -> &'static str {
+    if login.keep_program {
+        " --keep-programs"
+    } else {
+        ""
     }
 }
 

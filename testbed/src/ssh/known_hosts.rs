@@ -1,22 +1,22 @@
-//! What a `known_hosts` file says of one machine, read as OpenSSH reads it.
+//! Looks up one machine in a `known_hosts` file, with the same rules as OpenSSH.
 //!
-//! The library knows neither patterns nor markers, and gives up on a file at the first line that it does not understand.
-//! It is asked about hashed names only.
+//! libssh2 supports neither patterns nor markers, and gives up at the first line that it cannot parse. It is therefore
+//! used only for hashed names.
 
 use crate::remote::inventory::is_among;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ssh2::{CheckResult, KnownHostFileKind, Session};
 
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Known {
+pub(super) struct KnownKeys {
     pub keys: Vec<Vec<u8>>,
     pub revoked: Vec<Vec<u8>>,
-    /// An authority vouches for it, by certificates that the library can't verify.
+    /// Whether a certificate authority is listed for the machine. libssh2 cannot verify certificates.
     pub has_authority: bool,
 }
 
-impl Known {
-    /// `host` as the file names it: `name`, or `[name]:port`. Lines that make no sense are passed over.
+impl KnownKeys {
+    /// Parses the entries for `host`, which is `name` or `[name]:port`. Malformed lines are skipped.
     pub fn of(text: &str, host: &str, session: &Session) -> Self {
         let mut known = Self::default();
         for line in text.trim_start_matches('\u{feff}').lines() {
@@ -28,9 +28,10 @@ impl Known {
             ) else {
                 continue;
             };
-            let is_meant = match names.starts_with('|') {
-                true => is_hash_of(names, &host.to_lowercase(), session),
-                false => is_among(host, names.split(',')),
+            let is_meant = if names.starts_with('|') {
+                is_hash_of(names, &host.to_lowercase(), session)
+            } else {
+                is_among(host, names.split(','))
             };
             match marker {
                 _ if !is_meant => {}
@@ -59,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_markers_and_hashes_are_understood_and_odd_lines_passed_over() {
+    fn patterns_markers_and_hashes_are_parsed_and_malformed_lines_skipped() {
         let text = "\u{feff}*.lab,!db?.lab ssh-ed25519 AQ== a comment\r
 half a-line
 web.lab ssh-ed25519 not/base64!
@@ -72,7 +73,7 @@ web.lab ssh-ed25519 not/base64!
 |1|AAECAwQFBgcICQoLDA0ODxAREhM=|wnuEyVNwLIbJJNdcuTFET3xTFkc= ssh-ed25519 BA==";
         let session = Session::new().unwrap();
         let of = |host| {
-            let known = Known::of(text, host, &session);
+            let known = KnownKeys::of(text, host, &session);
             (
                 known.keys.concat(),
                 known.revoked.concat(),

@@ -1,15 +1,15 @@
-//! Machines reached by ssh.
+//! Remote machines that are reached over ssh.
 //!
-//! [`session`] connects and logs in, `pump` carries the conversation with an agent, `preflight` finds what a machine
-//! lacks before anything is changed on it. Needs the feature `ssh`, which links OpenSSL.
+//! `session` connects and logs in, `pump` relays the traffic to and from an agent, and `preflight` checks a machine
+//! before anything is changed on it. Requires the feature `ssh`, which links libssh2.
 
 mod builds;
 mod deliver;
 mod known_hosts;
-mod parcel;
 mod preflight;
 mod pump;
 mod session;
+mod upload;
 
 use crate::process::lock;
 use crate::remote::inventory::Login;
@@ -18,9 +18,8 @@ use crate::remote::{Host, Member, Remote, Said, Stream};
 use crate::tree::Tree;
 use crate::{Error, Result};
 use async_trait::async_trait;
-use builds::Needs;
+use builds::BuildTarget;
 use futures::future::{join_all, try_join_all};
-use parcel::Parcels;
 use session::Shell;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -28,25 +27,26 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use upload::UploadCache;
 
-/// Everything on a machine is undone when no controller has been connected for so long.
+/// The agents' idle timeout: a machine is cleaned up when no controller has been connected for this long.
 pub const PATIENCE: Duration = Duration::from_secs(45);
 
-/// For logging in and what is done then, such as bringing a program over a slow line.
-const WORK: Duration = Duration::from_secs(600);
+/// Timeout for logging in and the work that follows, such as uploading a program over a slow connection.
+const WORK_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// What all machines of a run have in common.
+/// The settings that all machines of a run share.
 #[derive(Clone)]
 pub struct SshRun {
-    /// Name of the run, plain enough for a folder.
+    /// Name of the run, which must be valid as a directory name.
     pub run: String,
-    /// The agent's program on this machine.
+    /// Local path of the agent's executable.
     pub agent: PathBuf,
-    /// Others that will be brought: what can't run on a machine is said before anything is changed there.
+    /// Other programs to upload. A missing build for a machine is reported before anything is changed there.
     pub programs: Vec<PathBuf>,
-    /// `ssh` or `vagrant`.
+    /// The environment's name: `ssh` or `vagrant`.
     pub name: &'static str,
-    /// Is told what was brought where, as it comes.
+    /// Callback that receives a progress message for each upload.
     pub told: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
@@ -55,50 +55,50 @@ pub struct SshRun {
 struct SshHost {
     login: Login,
     plan: SshRun,
-    parcels: Parcels,
-    /// Once it was brought.
+    uploads: UploadCache,
+    /// Set once the agent has been uploaded.
     agent: Arc<Mutex<Option<Agent>>>,
     processor: String,
 }
 
-/// An agent's program on its machine.
+/// The agent's executable on a remote machine.
 #[derive(Clone)]
 struct Agent {
-    there: PathBuf,
-    /// What the machine needs of others.
-    needs: Needs,
+    remote_path: PathBuf,
+    /// The kind of build that the machine needs for other programs.
+    needs: BuildTarget,
 }
 
-/// Looks at all machines, brings the agent to them and starts it. What any of them lacks is said, of all at once, before
-/// anything is changed on one.
+/// Checks all machines, uploads the agent and starts it. The problems of all machines are reported together, before any
+/// machine is changed.
 pub async fn open(logins: Vec<Login>, plan: SshRun) -> Result<Arc<Remote>> {
     open_for(logins, plan, Requirements::default()).await
 }
 
-/// The same for a store that needs more of them than strata does.
+/// Like [`open`], for a store with more requirements than strata has.
 pub async fn open_for(
     logins: Vec<Login>,
     plan: SshRun,
     required: Requirements,
 ) -> Result<Arc<Remote>> {
-    let looked = logins.iter().map(|login| {
+    let checks = logins.iter().map(|login| {
         let (login, plan, required) = (login.clone(), plan.clone(), required.clone());
-        blocking(move || preflight::look(&login, &plan, &required))
+        blocking(move || preflight::check(&login, &plan, &required))
     });
-    let (seen, problems) = crate::remote::sort_out(join_all(looked).await);
+    let (seen, problems) = crate::remote::partition_results(join_all(checks).await);
     if !problems.is_empty() {
         return Err(Error::Unsupported(problems.join("\n")));
     }
-    // The controller may run on one of them, whose connections to the others are its own as well.
+    // Exempt the ssh ports of all machines everywhere, because the controller may run on one of them.
     let spared: BTreeSet<u16> = seen.iter().map(|seen| seen.ssh_port).collect();
-    let parcels = Parcels::default();
+    let uploads = UploadCache::default();
     let addresses = try_join_all(logins.iter().map(address)).await?;
     let mut members = Vec::new();
     for ((login, seen), address) in logins.into_iter().zip(seen).zip(addresses) {
         let host = SshHost {
             login,
             plan: plan.clone(),
-            parcels: parcels.clone(),
+            uploads: uploads.clone(),
             agent: Arc::default(),
             processor: seen.processor,
         };
@@ -106,19 +106,19 @@ pub async fn open_for(
             node: host.login.node.clone(),
             address,
             spared: spared.iter().copied().collect(),
-            dir: host.run_folder().join(host.login.node.as_str()),
+            dir: host.run_dir().join(host.login.node.as_str()),
             host: Arc::new(host),
         });
     }
     Remote::new(plan.name, members).await
 }
 
-/// What was undone on a machine, as its agent says it in JSON; `None`: nothing of shakedown is there.
+/// Cleans up a machine, and returns its agent's report in JSON. Returns `None` if shakedown has left no agent there.
 pub async fn heal(login: Login) -> Result<Option<String>> {
     blocking(move || Shell::open(&login)?.heal()).await
 }
 
-/// Where the others reach it.
+/// Returns the address at which the other nodes reach a machine.
 async fn address(login: &Login) -> Result<IpAddr> {
     if let Some(address) = login.address {
         return Ok(address);
@@ -130,8 +130,8 @@ async fn address(login: &Login) -> Result<IpAddr> {
         let first = first.ok_or_else(|| Error::Failed(format!("{node}: {host} has no address")))?;
         match first.ip() {
             ip if ip.is_loopback() => Err(Error::Unsupported(format!(
-                "{node}: {host} is an address of this machine, where the other nodes don't reach it: name the node's \
-                 own as `address` in the inventory"
+                "{node}: {host} is a loopback address, which the other nodes cannot reach: set the node's `address` \
+                 in the inventory"
             ))),
             ip => Ok(ip),
         }
@@ -142,27 +142,27 @@ async fn address(login: &Login) -> Result<IpAddr> {
 #[async_trait]
 impl Host for SshHost {
     async fn connect(&self) -> Result<Stream> {
-        let (ours, theirs) = UnixStream::pair().map_err(Error::io("a pair of sockets"))?;
+        let (ours, theirs) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
         let attached = self.logged_in(|host, shell| {
             let before = lock(&host.agent).clone();
             let agent = match before {
-                Some(agent) if shell.has(&agent.there)? => agent,
-                _ => host.bring_agent(&shell)?,
+                Some(agent) if shell.has(&agent.remote_path)? => agent,
+                _ => host.upload_agent(&shell)?,
             };
             *lock(&host.agent) = Some(agent.clone());
-            Ok((shell.attach(&agent.there, &host.plan.run)?, shell))
+            Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))
         });
         let (channel, shell) = attached.await?;
         let said = Said::default();
-        let heard = said.clone();
+        let stderr = said.clone();
         std::thread::Builder::new()
             .name(format!("ssh-{}", self.login.node))
-            .spawn(move || pump::run(&shell, channel, theirs, &heard))
+            .spawn(move || pump::run(&shell, channel, theirs, &stderr))
             .map_err(Error::io("start the thread of a connection"))?;
         let (from, to) = ours
             .set_nonblocking(true)
             .and_then(|()| tokio::net::UnixStream::from_std(ours))
-            .map_err(Error::io("a pair of sockets"))?
+            .map_err(Error::io("create a socket pair"))?
             .into_split();
         Ok(Stream {
             from: Box::new(from),
@@ -172,41 +172,45 @@ impl Host for SshHost {
     }
 
     fn agent(&self) -> Option<PathBuf> {
-        Some(lock(&self.agent).as_ref()?.there.clone())
+        Some(lock(&self.agent).as_ref()?.remote_path.clone())
     }
 
     async fn deliver_tree(&self, name: &str, sha256: &str, tree: Arc<Tree>) -> Result<PathBuf> {
-        let folder = match self.login.keep_program {
-            true => deliver::bin(&self.login),
-            false => self.run_folder(),
+        let base_dir = if self.login.keep_program {
+            deliver::bin(&self.login)
+        } else {
+            self.run_dir()
         };
-        let (there, name) = (folder.join(format!("{sha256:.16}-{name}")), name.to_owned());
+        let (remote_path, name) = (
+            base_dir.join(format!("{sha256:.16}-{name}")),
+            name.to_owned(),
+        );
         self.logged_in(move |host, shell| {
             let began = Instant::now();
-            if !shell.has(&there)? {
-                shell.deliver_tree(&host.agent().unwrap_or_default(), &tree, &there)?;
-                host.tell_brought(&name, tree.bytes(), began);
+            if !shell.has(&remote_path)? {
+                shell.deliver_tree(&host.agent().unwrap_or_default(), &tree, &remote_path)?;
+                host.report_upload(&name, tree.bytes(), began);
             }
-            Ok(there)
+            Ok(remote_path)
         })
         .await
     }
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
         let agent = lock(&self.agent).clone();
-        let needs = agent.map_or_else(|| Needs::of(&self.processor), |agent| agent.needs);
+        let needs = agent.map_or_else(|| BuildTarget::of(&self.processor), |agent| agent.needs);
         let build = build(&self.login, &needs, program);
-        self.logged_in(|host, shell| host.bring(&shell, &build?))
+        self.logged_in(|host, shell| host.upload_program(&shell, &build?))
             .await
     }
 }
 
 impl SshHost {
-    fn run_folder(&self) -> PathBuf {
+    fn run_dir(&self) -> PathBuf {
         self.login.dir.join("runs").join(&self.plan.run)
     }
 
-    /// Does this in a session of its own.
+    /// Runs `work` in a new ssh session.
     async fn logged_in<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self, Shell) -> Result<T> + Send + 'static,
@@ -215,66 +219,66 @@ impl SshHost {
         blocking(move || work(&host, Shell::open(&host.login)?)).await
     }
 
-    /// Brings the agent there, in a build that runs there. Blocks.
-    fn bring_agent(&self, shell: &Shell) -> Result<Agent> {
+    /// Uploads a build of the agent that runs on the machine. Blocks.
+    fn upload_agent(&self, shell: &Shell) -> Result<Agent> {
         let (login, program) = (&self.login, &self.plan.agent);
-        let mut needs = Needs::of(&self.processor);
-        let there = self.bring(shell, &build(login, &needs, program)?)?;
-        let Some(why) = shell.does_not_run(&there)? else {
-            return Ok(Agent { there, needs });
+        let mut needs = BuildTarget::of(&self.processor);
+        let remote_path = self.upload_program(shell, &build(login, &needs, program)?)?;
+        let Some(why) = shell.startup_error(&remote_path)? else {
+            return Ok(Agent { remote_path, needs });
         };
         needs.is_static = true;
         let build = build(login, &needs, program).map_err(|error| {
             Error::Unsupported(format!(
-                "{error}; the build of this machine does not start there: {why}"
+                "{error}; the local build does not start there: {why}"
             ))
         })?;
-        let there = self.bring(shell, &build)?;
-        match shell.does_not_run(&there)? {
-            None => Ok(Agent { there, needs }),
+        let remote_path = self.upload_program(shell, &build)?;
+        match shell.startup_error(&remote_path)? {
+            None => Ok(Agent { remote_path, needs }),
             Some(why) => Err(Error::Unsupported(format!(
                 "{}: {} does not start there: {why}",
-                session::place(login),
+                session::host_label(login),
                 build.display()
             ))),
         }
     }
 
-    /// Brings a program there unless it is there, and tells if it was not; where it is. Blocks.
-    fn bring(&self, shell: &Shell, program: &Path) -> Result<PathBuf> {
-        let parcel = self.parcels.of(program)?;
+    /// Uploads a program unless it is already there, reports the upload, and returns the remote path. Blocks.
+    fn upload_program(&self, shell: &Shell, program: &Path) -> Result<PathBuf> {
+        let upload = self.uploads.of(program)?;
         let began = Instant::now();
         let name = program.file_name().unwrap_or_default().to_string_lossy();
-        let there = deliver::bin(&self.login).join(format!("{:.16}-{name}", parcel.sha256));
-        if shell.deliver(&name, &parcel, &there)? {
-            self.tell_brought(&name, parcel.packed.len() as u64, began);
+        let remote_path = deliver::bin(&self.login).join(format!("{:.16}-{name}", upload.sha256));
+        if shell.deliver(&name, &upload, &remote_path)? {
+            self.report_upload(&name, upload.packed.len() as u64, began);
         }
-        Ok(there)
+        Ok(remote_path)
     }
 
-    fn tell_brought(&self, name: &str, bytes: u64, began: Instant) {
+    fn report_upload(&self, name: &str, bytes: u64, began: Instant) {
         (self.plan.told)(&format!(
-            "{}: {name} brought, {:.1} MiB in {:.1} s",
-            session::place(&self.login),
+            "{}: uploaded {name}, {:.1} MiB in {:.1} s",
+            session::host_label(&self.login),
             bytes as f64 / f64::from(1 << 20),
             began.elapsed().as_secs_f64()
         ));
     }
 }
 
-fn build(login: &Login, needs: &Needs, program: &Path) -> Result<PathBuf> {
-    let place = session::place(login);
+fn build(login: &Login, needs: &BuildTarget, program: &Path) -> Result<PathBuf> {
+    let host_label = session::host_label(login);
     let build = needs.build(program);
     build.map_err(|error| {
         Error::Unsupported(format!(
-            "{place}: it is a Linux {}, and {error}",
+            "{host_label}: it runs Linux on {}, and {error}",
             needs.processor
         ))
     })
 }
 
-/// Does what waits for a machine on a thread of its own. The library waits for the ssh agent without a bound, which may
-/// ask its user something: then the thread is left behind.
+/// Runs blocking ssh work on a new thread. libssh2 has no timeout for the ssh agent, which may prompt its user. In that
+/// case the thread is abandoned.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
@@ -282,18 +286,18 @@ async fn blocking<T: Send + 'static>(
     std::thread::Builder::new()
         .name("ssh".to_owned())
         .spawn(move || {
-            // Nobody waits any more.
+            // The caller may have timed out.
             let _ = done.send(work());
         })
         .map_err(Error::io("start a thread for ssh"))?;
-    match tokio::time::timeout(WORK, outcome).await {
+    match tokio::time::timeout(WORK_TIMEOUT, outcome).await {
         Ok(Ok(outcome)) => outcome,
-        Ok(Err(_)) => Err(Error::Failed("a thread for ssh ended abnormally".into())),
+        Ok(Err(_)) => Err(Error::Failed("an ssh thread panicked".into())),
         Err(_) => Err(Error::Failed(format!(
-            "no end of logging in and what is done then within {WORK:?}: does the ssh agent wait for somebody?"
+            "the ssh operation did not finish within {WORK_TIMEOUT:?}: is the ssh agent waiting for a confirmation?"
         ))),
     }
 }
 
-#[deprecated(note = "it is called SshRun")]
+#[deprecated(note = "renamed to `SshRun`")]
 pub type Plan = SshRun;

@@ -1,7 +1,7 @@
-//! What a machine must have, looked at before anything is changed on it.
+//! Checks that a machine meets all requirements before anything is changed on it.
 
-use super::builds::Needs;
-use super::session::{Shell, place};
+use super::builds::BuildTarget;
+use super::session::{Shell, host_label};
 use super::{SshRun, build};
 use crate::remote::inventory::Login;
 use crate::remote::requirements::{Requirements, pattern, set_path};
@@ -9,57 +9,57 @@ use crate::{Error, Result};
 use std::time::UNIX_EPOCH;
 use text::shell;
 
-/// Programs, logs and the data of a short run.
-const FREE_LEAST: u64 = 512 << 20;
-/// Timings don't compare across machines, and certificates and leases go wrong, where clocks are as far apart.
-const CLOCK_MOST_S: i64 = 60;
+/// Minimum free space, for the programs, logs and data of a short run.
+const MIN_FREE_BYTES: u64 = 512 << 20;
+/// Maximum clock offset. Beyond it, times are not comparable across machines, and certificates and leases break.
+const MAX_CLOCK_OFFSET_S: i64 = 60;
 
-/// What is known of a machine after a look at it.
-pub(super) struct Seen {
-    /// The port of ssh there, which need not be the one that was dialled.
+/// The properties of a machine that the check has found.
+pub(super) struct MachineInfo {
+    /// The port that sshd listens on, which may differ from the one that was dialled.
     pub ssh_port: u16,
-    /// As `uname -m` says.
+    /// The CPU architecture, as `uname -m` prints it.
     pub processor: String,
 }
 
-/// Looks at a machine; an error names it and says what to do. Blocks.
-pub(super) fn look(login: &Login, plan: &SshRun, required: &Requirements) -> Result<Seen> {
+/// Checks a machine. An error names the machine and the remedy. Blocks.
+pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Result<MachineInfo> {
     let shell = Shell::open(login)?;
-    let said = shell.run("uname -sm; echo $SSH_CONNECTION")?;
-    let mut lines = said.output.lines();
+    let outcome = shell.run("uname -sm; echo $SSH_CONNECTION")?;
+    let mut lines = outcome.output.lines();
     let processor = processor(login, lines.next().unwrap_or_default().trim())?;
     if let Some(other) = required
         .processor
         .as_ref()
         .filter(|other| **other != processor)
     {
-        let what = format!("it is a Linux {processor}, and the image is made for {other}");
+        let what = format!("it runs Linux on {processor}, but the image is built for {other}");
         return Err(lacks(
             login,
             &what,
-            "name the image for that processor by its digest, or an archive of it",
+            "name the image for that architecture by its digest, or use an archive of it",
         ));
     }
     for program in plan.programs.iter().chain([&plan.agent]) {
-        build(login, &Needs::of(&processor), program)?;
+        build(login, &BuildTarget::of(&processor), program)?;
     }
-    // Client and its port, server and its port.
+    // The fields are the client's address and port, and the server's address and port.
     let port = lines
         .next()
         .and_then(|line| line.split(' ').nth(3)?.trim().parse().ok());
-    let seen = Seen {
+    let seen = MachineInfo {
         ssh_port: port.unwrap_or(login.port),
         processor,
     };
     if login.sudo {
-        let said = shell.run("sudo -n true")?;
-        if said.status != 0 {
+        let outcome = shell.run("sudo -n true")?;
+        if outcome.status != 0 {
             return Err(lacks(
                 login,
                 &format!(
-                    "sudo does not let {} be root without a password ({})",
+                    "{} cannot use sudo without a password ({})",
                     login.user,
-                    said.errors.trim()
+                    outcome.errors.trim()
                 ),
                 &format!(
                     "as root there: echo '{} ALL=(ALL) NOPASSWD:ALL' > /etc/sudoers.d/shakedown; or log in as root (user: root)",
@@ -68,28 +68,27 @@ pub(super) fn look(login: &Login, plan: &SshRun, required: &Requirements) -> Res
             ));
         }
     }
-    let said = shell.run(&shell.script(&questions(login, required)))?;
-    let answers = Answers::parse(&said.output).ok_or_else(|| {
-        let said = format!("{} {}", said.output.trim(), said.errors.trim());
-        shell.failed("it does not say what it has", said)
+    let outcome = shell.run(&shell.script(&inspection_script(login, required)))?;
+    let inspection = Inspection::parse(&outcome.output).ok_or_else(|| {
+        let outcome = format!("{} {}", outcome.output.trim(), outcome.errors.trim());
+        shell.failed("cannot parse the output of the preflight check", outcome)
     })?;
-    judge(login, &answers, required, now_s())?;
+    validate(login, &inspection, required, now_s())?;
     Ok(seen)
 }
 
-/// What is asked, as a script of lines `name value`.
-fn questions(login: &Login, required: &Requirements) -> String {
+/// Returns a script that prints the machine's properties as `name value` lines.
+fn inspection_script(login: &Login, required: &Requirements) -> String {
     let path = set_path(&required.paths);
     let installed = shell::command(required.installed.iter().map(String::as_str));
     let one_of = Vec::from_iter(required.one_of.iter().map(|path| pattern(path))).join(" ");
-    let namespaces = match required.user_namespaces {
-        true => {
-            "! command -v unshare > /dev/null || unshare --user true || echo no user_namespaces"
-        }
-        false => "",
+    let namespaces = if required.user_namespaces {
+        "! command -v unshare > /dev/null || unshare --user true || echo no user_namespaces"
+    } else {
+        ""
     };
     let dir = shell::quoted(&login.dir.display().to_string());
-    // The folder may not exist yet: the nearest that does has the file system.
+    // The directory may not exist yet, so use the file system of its nearest existing ancestor.
     format!(
         "{path}echo uid $(id -u); d={dir}; \
          [ ! -e {dir} ] || echo owner $(stat -c '%u %a' {dir}); \
@@ -102,61 +101,66 @@ fn questions(login: &Login, required: &Requirements) -> String {
 }
 
 #[derive(Debug, Default, PartialEq)]
-struct Answers {
+struct Inspection {
     uid: u32,
     free_bytes: u64,
     clock_s: i64,
-    /// Of our folder, if it is there: user and mode.
+    /// Owner and mode of the base directory, if it exists.
     owner: Option<String>,
     missing: Vec<String>,
     no_user_namespaces: bool,
     found_one: bool,
 }
 
-impl Answers {
+impl Inspection {
     fn parse(text: &str) -> Option<Self> {
-        let mut answers = Self::default();
+        let mut inspection = Self::default();
         let mut known = 0;
         for line in text.lines() {
             let (name, value) = line.split_once(' ')?;
             match name {
-                "uid" => answers.uid = value.parse().ok()?,
-                "free_kib" => answers.free_bytes = value.parse::<u64>().ok()? << 10,
-                "clock" => answers.clock_s = value.parse().ok()?,
-                "owner" => answers.owner = Some(value.to_owned()),
-                "found" => answers.found_one = true,
-                "no" => answers.no_user_namespaces = true,
-                "missing" => answers.missing.push(value.to_owned()),
+                "uid" => inspection.uid = value.parse().ok()?,
+                "free_kib" => inspection.free_bytes = value.parse::<u64>().ok()? << 10,
+                "clock" => inspection.clock_s = value.parse().ok()?,
+                "owner" => inspection.owner = Some(value.to_owned()),
+                "found" => inspection.found_one = true,
+                "no" => inspection.no_user_namespaces = true,
+                "missing" => inspection.missing.push(value.to_owned()),
                 _ => return None,
             }
             known += usize::from(["uid", "free_kib", "clock"].contains(&name));
         }
-        (known == 3).then_some(answers)
+        (known == 3).then_some(inspection)
     }
 }
 
-fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) -> Result<()> {
+fn validate(
+    login: &Login,
+    inspection: &Inspection,
+    required: &Requirements,
+    now_s: i64,
+) -> Result<()> {
     let mut problems = Vec::new();
     let mut refuse =
         |what: &str, remedy: &str| problems.push(lacks(login, what, remedy).to_string());
-    if answers.uid != 0 {
+    if inspection.uid != 0 {
         refuse(
-            &format!("commands run as user {} there, not as root", answers.uid),
-            "sudo: true in the inventory, or user: root",
+            &format!("commands run as user {} there, not as root", inspection.uid),
+            "set `sudo: true` or `user: root` in the inventory",
         );
     }
-    if let Some(owner) = &answers.owner
-        && !is_root_s_own(owner)
+    if let Some(owner) = &inspection.owner
+        && !only_root_can_write(owner)
     {
         refuse(
             &format!(
-                "{} is not root's alone (user and mode {owner}), and what lies there is run as root",
+                "{} is writable by users other than root (user and mode {owner}), but its content is run as root",
                 login.dir.display()
             ),
-            "name a folder as `dir` in the inventory that only root can change",
+            "set `dir` in the inventory to a directory that only root can modify",
         );
     }
-    if !answers.missing.is_empty() {
+    if !inspection.missing.is_empty() {
         let package = |program: &String| match program.as_str() {
             "nft" => Some("nftables"),
             "ip" => Some("iproute2"),
@@ -166,7 +170,7 @@ fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) 
             _ => required.packages.as_deref(),
         };
         let packages =
-            std::collections::BTreeSet::from_iter(answers.missing.iter().filter_map(package));
+            std::collections::BTreeSet::from_iter(inspection.missing.iter().filter_map(package));
         let mut remedies = Vec::new();
         if !packages.is_empty() {
             remedies.push(format!(
@@ -174,44 +178,44 @@ fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) 
                 Vec::from_iter(packages).join(" ")
             ));
         }
-        if answers
+        if inspection
             .missing
             .iter()
             .any(|program| package(program).is_none())
         {
             remedies.push("install the store there, or let its description name an `image`".into());
         }
-        let what = format!("it has no {}", answers.missing.join(", "));
+        let what = format!("it has no {}", inspection.missing.join(", "));
         refuse(&what, &remedies.join("; "));
     }
-    if !required.one_of.is_empty() && !answers.found_one {
+    if !required.one_of.is_empty() && !inspection.found_one {
         let what = format!("it has no {}", required.one_of.join(" or "));
         refuse(
             &what,
             &format!("install the store there{}", required.one_of_remedy),
         );
     }
-    if answers.no_user_namespaces {
+    if inspection.no_user_namespaces {
         let remedy = "as root there: sysctl user.max_user_namespaces=1000";
         refuse(
             "it has no user namespaces, in which this store runs as an ordinary user",
             remedy,
         );
     }
-    let needed = FREE_LEAST + required.bytes;
-    if answers.free_bytes < needed {
+    let needed = MIN_FREE_BYTES + required.bytes;
+    if inspection.free_bytes < needed {
         refuse(
             &format!(
-                "{} MiB are free where {} is, and {} are needed",
-                answers.free_bytes >> 20,
+                "{} MiB are free for {}, but {} are needed",
+                inspection.free_bytes >> 20,
                 login.dir.display(),
                 needed >> 20
             ),
-            "make room, or name another folder as `dir` in the inventory",
+            "free some space, or set `dir` in the inventory to another directory",
         );
     }
-    let ahead = answers.clock_s - now_s;
-    if ahead.abs() > CLOCK_MOST_S {
+    let ahead = inspection.clock_s - now_s;
+    if ahead.abs() > MAX_CLOCK_OFFSET_S {
         refuse(
             &format!(
                 "its clock is {} s {} this one",
@@ -221,14 +225,15 @@ fn judge(login: &Login, answers: &Answers, required: &Requirements, now_s: i64) 
             "set it: timedatectl set-ntp true, or as root: date -s @$(date +%s) with the right time",
         );
     }
-    match problems.is_empty() {
-        true => Ok(()),
-        false => Err(Error::Unsupported(problems.join("\n"))),
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::Unsupported(problems.join("\n")))
     }
 }
 
-/// User 0, and nobody else may write.
-fn is_root_s_own(owner: &str) -> bool {
+/// Returns whether the owner is root and no other user may write.
+fn only_root_can_write(owner: &str) -> bool {
     let mode = owner
         .strip_prefix("0 ")
         .and_then(|mode| u32::from_str_radix(mode, 8).ok());
@@ -236,15 +241,15 @@ fn is_root_s_own(owner: &str) -> bool {
 }
 
 fn lacks(login: &Login, what: &str, remedy: &str) -> Error {
-    Error::Unsupported(format!("{}: {what}; {remedy}", place(login)))
+    Error::Unsupported(format!("{}: {what}; {remedy}", host_label(login)))
 }
 
-/// From what `uname -sm` prints.
+/// Parses the CPU architecture from the output of `uname -sm`.
 fn processor(login: &Login, kind: &str) -> Result<String> {
     let processor = kind.strip_prefix("Linux ").map(str::to_owned);
     let other = || {
-        let what = format!("it is a {kind}, and programs for Linux are brought there");
-        lacks(login, &what, "take a machine with Linux")
+        let what = format!("it runs {kind}, but shakedown's programs require Linux");
+        lacks(login, &what, "use a machine with Linux")
     };
     processor.ok_or_else(other)
 }
@@ -269,8 +274,8 @@ mod tests {
     }
 
     fn refused(text: &str) -> String {
-        let answers = Answers::parse(text).unwrap();
-        judge(&login(), &answers, &Requirements::default(), 1_000_000)
+        let inspection = Inspection::parse(text).unwrap();
+        validate(&login(), &inspection, &Requirements::default(), 1_000_000)
             .unwrap_err()
             .to_string()
     }
@@ -278,9 +283,9 @@ mod tests {
     #[test]
     fn what_is_missing_is_named_with_machine_and_remedy() {
         let good = "uid 0\nfree_kib 1000000\nclock 1000003\n";
-        judge(
+        validate(
             &login(),
-            &Answers::parse(good).unwrap(),
+            &Inspection::parse(good).unwrap(),
             &Requirements::default(),
             1_000_000,
         )
@@ -293,7 +298,7 @@ mod tests {
         assert!(error.ends_with("apt-get install nftables"), "{error}");
         let error = refused("uid 0\nfree_kib 12288\nclock 1000000\n");
         assert!(
-            error.contains("12 MiB are free where /var/lib/shakedown is"),
+            error.contains("12 MiB are free for /var/lib/shakedown,"),
             "{error}"
         );
         let error = refused("uid 0\nfree_kib 1000000\nclock 1003600\n");
@@ -305,15 +310,19 @@ mod tests {
         assert!(error.contains("user 1000"), "{error}");
         let error = refused("uid 0\nowner 1000 755\nfree_kib 1000000\nclock 1000000\n");
         assert!(
-            error.contains("/var/lib/shakedown is not root's alone"),
+            error.contains("/var/lib/shakedown is writable by users other than root"),
             "{error}"
         );
-        assert!(is_root_s_own("0 755") && is_root_s_own("0 700") && !is_root_s_own("0 1777"));
-        assert_eq!(Answers::parse("uid 0\n"), None);
+        assert!(
+            only_root_can_write("0 755")
+                && only_root_can_write("0 700")
+                && !only_root_can_write("0 1777")
+        );
+        assert_eq!(Inspection::parse("uid 0\n"), None);
     }
 
     #[test]
-    fn the_questions_are_answered_by_a_shell() {
+    fn the_inspection_script_runs_in_a_shell() {
         let folder = tempfile::tempdir().unwrap();
         for (version, program) in [("9", "old"), ("15", "new")] {
             let bin = folder.path().join("a b").join(version);
@@ -330,13 +339,13 @@ mod tests {
             ..Requirements::default()
         };
         let output = std::process::Command::new("sh")
-            .args(["-c", &questions(&login(), &required)])
+            .args(["-c", &inspection_script(&login(), &required)])
             .output()
             .unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        let answers = Answers::parse(&text).unwrap_or_else(|| panic!("{text}"));
-        assert!(answers.free_bytes > 0 && (answers.clock_s - now_s()).abs() < 10);
-        let all = judge(&login(), &answers, &required, now_s())
+        let inspection = Inspection::parse(&text).unwrap_or_else(|| panic!("{text}"));
+        assert!(inspection.free_bytes > 0 && (inspection.clock_s - now_s()).abs() < 10);
+        let all = validate(&login(), &inspection, &required, now_s())
             .unwrap_err()
             .to_string();
         assert!(

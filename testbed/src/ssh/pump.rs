@@ -1,7 +1,7 @@
-//! Bytes between a command on another machine and this program, both ways at once.
+//! Relays bytes in both directions between a remote command and this program.
 //!
-//! A session that waits for bytes can't send any, so nothing here waits inside the library: a thread waits for the
-//! socket of the session and for its own pair of sockets to the program, whichever has something first.
+//! A libssh2 session that is blocked on a read cannot write, so the session is non-blocking. One thread polls both the
+//! session's socket and a socket pair that leads to the rest of the program.
 
 use super::session::Shell;
 use crate::process::lock;
@@ -13,28 +13,28 @@ use std::io::{self, Read, Write};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 
-/// The connection is shown to be alive at least so often.
-const LOOK_MS: u16 = 1_000;
-/// Of what the command says on its second stream so much is kept.
-const ERRORS_MOST: usize = 4_000;
+/// Maximum time between two iterations of the relay loop, in milliseconds.
+const POLL_TIMEOUT_MS: u16 = 1_000;
+/// Maximum number of bytes of the command's standard error that are kept.
+const MAX_STDERR_BYTES: usize = 4_000;
 
-/// Passes bytes on until either side ends. `program` is the thread's end of a pair of sockets; `said` takes what the
-/// command says on its second stream.
-pub(super) fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, said: &Said) {
+/// Relays bytes until either side closes. `program` is this thread's end of the socket pair. `stderr` receives the
+/// command's standard error.
+pub(super) fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, stderr: &Said) {
     shell.session.set_blocking(false);
     let mut errors = Vec::new();
     let ended = program
         .set_nonblocking(true)
-        .and_then(|()| pass_on(shell, &mut channel, &mut program, &mut errors));
-    // Before the program learns that it is over.
-    *lock(said) = String::from_utf8_lossy(&errors).trim().to_owned();
+        .and_then(|()| relay(shell, &mut channel, &mut program, &mut errors));
+    // Store it before the program sees the end of the stream.
+    *lock(stderr) = String::from_utf8_lossy(&errors).trim().to_owned();
     if let Err(error) = ended {
-        tracing::debug!(%error, "a connection by ssh ended");
+        tracing::debug!(%error, "an ssh connection closed");
     }
-    // Dropping both ends closes what they belong to.
+    // Dropping `channel` and `program` closes both sides.
 }
 
-/// Bytes on their way to one side.
+/// A buffer of bytes for one direction.
 #[derive(Default)]
 struct Pending {
     bytes: Vec<u8>,
@@ -46,18 +46,18 @@ impl Pending {
         self.sent == self.bytes.len()
     }
 
-    /// Sends what can be sent now; whether anything went.
+    /// Sends as much as possible without blocking, and returns whether anything was sent.
     fn send(&mut self, to: &mut impl Write) -> io::Result<bool> {
         if self.is_empty() {
             return Ok(false);
         }
-        // Nothing while the window is full.
+        // Nothing is written while the window is full.
         let count = would_block(to.write(&self.bytes[self.sent..]))?.unwrap_or(0);
         self.sent += count;
         Ok(count > 0)
     }
 
-    /// Takes in what there is, once all before it has gone; whether there was anything. An error at the end.
+    /// Refills the buffer if it is empty, and returns whether anything was read. Fails at the end of the stream.
     fn fill(&mut self, from: &mut impl Read) -> io::Result<bool> {
         if !self.is_empty() {
             return Ok(false);
@@ -75,32 +75,32 @@ impl Pending {
     }
 }
 
-fn pass_on(
+fn relay(
     shell: &Shell,
     channel: &mut Channel,
     program: &mut UnixStream,
     errors: &mut Vec<u8>,
 ) -> io::Result<()> {
-    let (mut inwards, mut outwards) = (Pending::default(), Pending::default());
+    let (mut incoming, mut outgoing) = (Pending::default(), Pending::default());
     loop {
         let mut moved = false;
         moved |= drain(channel, errors)?;
-        moved |= inwards.fill(channel)?;
-        moved |= inwards.send(program)?;
-        moved |= outwards.fill(program)?;
-        moved |= outwards.send(channel)?;
+        moved |= incoming.fill(channel)?;
+        moved |= incoming.send(program)?;
+        moved |= outgoing.fill(program)?;
+        moved |= outgoing.send(channel)?;
         if !moved {
-            wait(shell, program, &inwards, &outwards)?;
+            wait(shell, program, &incoming, &outgoing)?;
         }
     }
 }
 
-/// Waits until one of the two sockets can go on.
+/// Waits until one of the two sockets is ready.
 fn wait(
     shell: &Shell,
     program: &UnixStream,
-    inwards: &Pending,
-    outwards: &Pending,
+    incoming: &Pending,
+    outgoing: &Pending,
 ) -> io::Result<()> {
     let wants_to_write = matches!(
         shell.session.block_directions(),
@@ -109,30 +109,31 @@ fn wait(
     let mut network = PollFlags::POLLIN;
     network.set(PollFlags::POLLOUT, wants_to_write);
     let mut local = PollFlags::empty();
-    local.set(PollFlags::POLLIN, outwards.is_empty());
-    local.set(PollFlags::POLLOUT, !inwards.is_empty());
+    local.set(PollFlags::POLLIN, outgoing.is_empty());
+    local.set(PollFlags::POLLOUT, !incoming.is_empty());
     let mut waiting = [
         PollFd::new(shell.socket.as_fd(), network),
         PollFd::new(program.as_fd(), local),
     ];
-    match poll(&mut waiting, PollTimeout::from(LOOK_MS)) {
+    match poll(&mut waiting, PollTimeout::from(POLL_TIMEOUT_MS)) {
         Ok(_) | Err(Errno::EINTR) => {}
         Err(errno) => return Err(errno.into()),
     }
     let ended = waiting[1].revents();
-    match ended.is_some_and(|events| events.contains(PollFlags::POLLHUP)) {
-        // Nobody here listens any more.
-        true => Err(io::ErrorKind::UnexpectedEof.into()),
-        false => Ok(()),
+    if ended.is_some_and(|events| events.contains(PollFlags::POLLHUP)) {
+        // The program has closed its end.
+        Err(io::ErrorKind::UnexpectedEof.into())
+    } else {
+        Ok(())
     }
 }
 
-/// Reads the second stream, which would stop the command if nobody did; whether there was anything.
+/// Reads the command's standard error, which would otherwise block it. Returns whether anything was read.
 fn drain(channel: &mut Channel, errors: &mut Vec<u8>) -> io::Result<bool> {
     let mut bytes = [0; 1024];
     let count = would_block(channel.stderr().read(&mut bytes))?.unwrap_or(0);
     errors.extend(&bytes[..count]);
-    errors.drain(..errors.len().saturating_sub(ERRORS_MOST));
+    errors.drain(..errors.len().saturating_sub(MAX_STDERR_BYTES));
     Ok(count > 0)
 }
 
@@ -150,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_does_not_go_at_once_goes_later_and_nothing_twice() {
+    fn buffered_bytes_are_sent_later_and_only_once() {
         let (mut near, mut far) = UnixStream::pair().unwrap();
         near.set_nonblocking(true).unwrap();
         let mut pending = Pending::default();

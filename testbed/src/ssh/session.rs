@@ -1,9 +1,9 @@
-//! One connection to a machine, logged in; and commands on it.
+//! An authenticated ssh connection to a machine, and running commands on it.
 //!
-//! The library's sessions block, and one session does one thing at a time: each has a thread of its own, and whatever
-//! may happen at once gets a session of its own.
+//! libssh2 sessions block and do one thing at a time. Each session therefore has its own thread, and concurrent
+//! operations use separate sessions.
 
-use super::known_hosts::Known;
+use super::known_hosts::KnownKeys;
 use crate::remote::inventory::{HostKeys, Login};
 use crate::{Error, Result};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -15,15 +15,15 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// For a connection to come about.
-const CONNECT: Duration = Duration::from_secs(10);
-/// For the other side to answer, while connecting and logging in and between two pieces of a command's output.
-const SILENCE: Duration = Duration::from_secs(20);
-/// What was sent and is not acknowledged for so long breaks the connection.
-const UNACKNOWLEDGED: Duration = Duration::from_secs(10);
+/// Timeout for establishing the TCP connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for a response during the handshake and the login, and between two chunks of a command's output.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The connection fails if sent data stays unacknowledged for this long.
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Kinds of host keys, the best first; those of the known keys go before them, since a key of another kind would look
-/// like a changed one.
+/// Host key algorithms in order of preference. Those of the known keys are tried first, since a key of another type
+/// would look like a changed one.
 const HOST_KEY_KINDS: [&str; 7] = [
     "ssh-ed25519",
     "ecdsa-sha2-nistp256",
@@ -34,31 +34,32 @@ const HOST_KEY_KINDS: [&str; 7] = [
     "ssh-rsa",
 ];
 
-/// What a command came to.
+/// The exit status and output of a command.
 #[derive(Debug)]
-pub(super) struct Said {
+pub(super) struct CommandOutput {
     pub status: i32,
     pub output: String,
     pub errors: String,
 }
 
-/// A machine that we are logged in to.
+/// An authenticated session with a machine.
 pub(super) struct Shell {
     pub login: Login,
     pub session: Session,
-    /// Another handle of the session's socket, to wait for.
+    /// A second handle to the session's socket, for polling.
     pub socket: TcpStream,
 }
 
 impl Shell {
-    /// Connects and logs in. An error names the machine and says what to do. Blocks.
+    /// Connects and logs in. An error names the machine and the remedy. Blocks.
     pub fn open(login: &Login) -> Result<Self> {
         let stream = connect(login)?;
         let socket = stream
             .try_clone()
-            .map_err(|error| failed(login, "start", error))?;
-        let mut session = Session::new().map_err(|error| failed(login, "start", error))?;
-        session.set_timeout(SILENCE.as_millis() as u32);
+            .map_err(|error| failed(login, "cannot start an ssh session", error))?;
+        let mut session =
+            Session::new().map_err(|error| failed(login, "cannot start an ssh session", error))?;
+        session.set_timeout(RESPONSE_TIMEOUT.as_millis() as u32);
         session.set_tcp_stream(stream);
         let known = known_hosts(login, &session)?;
         let kinds = kinds(&known);
@@ -66,14 +67,14 @@ impl Shell {
             let known_first: Vec<&str> = kinds.into_iter().chain(HOST_KEY_KINDS).collect();
             session
                 .method_pref(MethodType::HostKey, &known_first.join(","))
-                .map_err(|error| failed(login, "the handshake", error))?;
+                .map_err(|error| failed(login, "the handshake failed", error))?;
         }
         session
             .handshake()
-            .map_err(|error| failed(login, "the handshake", error))?;
+            .map_err(|error| failed(login, "the handshake failed", error))?;
         let (key, _) = session
             .host_key()
-            .ok_or_else(|| failed(login, "the handshake", "it showed no host key"))?;
+            .ok_or_else(|| failed(login, "the handshake failed", "the server sent no host key"))?;
         check_host_key(login, key, &known)?;
         authenticate(login, &session)?;
         Ok(Self {
@@ -83,36 +84,37 @@ impl Shell {
         })
     }
 
-    /// Blocks, and not for ever: a machine that says nothing for long is given up.
-    pub fn run(&self, command: &str) -> Result<Said> {
+    /// Runs a command. Blocks, and fails if the machine is silent for too long.
+    pub fn run(&self, command: &str) -> Result<CommandOutput> {
         self.feed(command, |_| Ok(()))
     }
 
-    /// The command as root. `-n`: it never asks for a password, which nobody could give.
+    /// Returns the command line that runs `command` as root. With `-n`, sudo never prompts for a password.
     pub fn as_root(&self, command: &str) -> String {
-        match self.login.sudo {
-            true => format!("sudo -n {command}"),
-            false => command.to_owned(),
+        if self.login.sudo {
+            format!("sudo -n {command}")
+        } else {
+            command.to_owned()
         }
     }
 
-    /// The command that runs a script as root.
+    /// Returns the command line that runs a script as root.
     pub fn script(&self, script: &str) -> String {
         self.as_root(&format!("sh -c {}", text::shell::quoted(script)))
     }
 
-    /// Runs a command with input that is written as it is made.
+    /// Runs a command, and streams input to it.
     pub fn feed(
         &self,
         command: &str,
         input: impl Fn(&mut dyn Write) -> std::io::Result<()>,
-    ) -> Result<Said> {
-        let run = || -> std::result::Result<Said, Box<dyn std::error::Error>> {
+    ) -> Result<CommandOutput> {
+        let run = || -> std::result::Result<CommandOutput, Box<dyn std::error::Error>> {
             let mut channel = self.session.channel_session()?;
-            // Nobody reads a second stream, and one that is not read stops the command.
+            // Keep standard error separate from standard output.
             channel.handle_extended_data(ExtendedData::Normal)?;
             channel.exec(command)?;
-            // A command that ended early says why.
+            // A write error is reported last, because a command that has exited early explains why.
             let written = input(&mut channel);
             let written = written.and(channel.send_eof().map_err(Into::into));
             let (mut output, mut errors) = (String::new(), String::new());
@@ -120,12 +122,12 @@ impl Shell {
             channel.stderr().read_to_string(&mut errors)?;
             channel.wait_close()?;
             if let Some(signal) = channel.exit_signal()?.exit_signal {
-                return Err(format!("it was ended by SIG{signal}").into());
+                return Err(format!("it was killed by SIG{signal}").into());
             }
             if channel.exit_status()? == 0 {
                 written?;
             }
-            Ok(Said {
+            Ok(CommandOutput {
                 status: channel.exit_status()?,
                 output,
                 errors,
@@ -137,17 +139,20 @@ impl Shell {
         })
     }
 
-    /// Runs a command that must succeed; what it printed.
-    pub fn run_well(&self, command: &str, input: &[u8]) -> Result<String> {
-        let said = self.feed(command, |to| to.write_all(input))?;
-        self.output(&format!("`{command}` ended with {}", said.status), said)
+    /// Runs a command that must succeed, and returns its output.
+    pub fn run_checked(&self, command: &str, input: &[u8]) -> Result<String> {
+        let outcome = self.feed(command, |to| to.write_all(input))?;
+        self.output(
+            &format!("`{command}` exited with status {}", outcome.status),
+            outcome,
+        )
     }
 
-    /// What a command printed, if it succeeded; else an error that begins with `failure`.
-    pub fn output(&self, failure: &str, said: Said) -> Result<String> {
-        match said.status {
-            0 => Ok(said.output.trim().to_owned()),
-            _ => Err(self.failed(failure, said.errors.trim())),
+    /// Returns a command's output if it succeeded, or else an error that begins with `failure`.
+    pub fn output(&self, failure: &str, outcome: CommandOutput) -> Result<String> {
+        match outcome.status {
+            0 => Ok(outcome.output.trim().to_owned()),
+            _ => Err(self.failed(failure, outcome.errors.trim())),
         }
     }
 
@@ -156,8 +161,8 @@ impl Shell {
     }
 }
 
-/// Node and machine, as errors name them.
-pub(super) fn place(login: &Login) -> String {
+/// Formats the node and its machine for error messages.
+pub(super) fn host_label(login: &Login) -> String {
     format!(
         "{} ({}@{}:{})",
         login.node, login.user, login.host, login.port
@@ -165,24 +170,24 @@ pub(super) fn place(login: &Login) -> String {
 }
 
 fn failed(login: &Login, what: &str, error: impl std::fmt::Display) -> Error {
-    Error::Failed(format!("{}: {what}: {error}", place(login)))
+    Error::Failed(format!("{}: {what}: {error}", host_label(login)))
 }
 
 fn connect(login: &Login) -> Result<TcpStream> {
     let unreachable = |error: String| {
         Error::Failed(format!(
             "{}: can't be reached: {error}; is the machine up, and does ssh listen on that port?",
-            place(login)
+            host_label(login)
         ))
     };
     let addresses = (login.host.as_str(), login.port)
         .to_socket_addrs()
         .map_err(|error| unreachable(error.to_string()))?;
-    let mut last = "its name has no address".to_owned();
+    let mut last = "its name resolves to no address".to_owned();
     for address in addresses {
-        match TcpStream::connect_timeout(&address, CONNECT) {
+        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             Ok(stream) => {
-                let limit = UNACKNOWLEDGED.as_millis() as u32;
+                let limit = TCP_USER_TIMEOUT.as_millis() as u32;
                 let set = stream.set_nodelay(true).map_err(|error| error.to_string());
                 set.and_then(|()| {
                     setsockopt(&stream, sockopt::TcpUserTimeout, &limit)
@@ -200,7 +205,7 @@ fn connect(login: &Login) -> Result<TcpStream> {
     Err(unreachable(last))
 }
 
-fn check_host_key(login: &Login, key: &[u8], known: &Known) -> Result<()> {
+fn check_host_key(login: &Login, key: &[u8], known: &KnownKeys) -> Result<()> {
     let (file, host) = (login.known_hosts.display(), known_name(login));
     let is_in = |keys: &[Vec<u8>]| keys.iter().any(|known| known == key);
     let problem = match login.host_keys {
@@ -208,43 +213,43 @@ fn check_host_key(login: &Login, key: &[u8], known: &Known) -> Result<()> {
         _ if is_in(&known.revoked) => format!("is marked as revoked in {file}"),
         _ if is_in(&known.keys) => return Ok(()),
         _ if !known.keys.is_empty() => format!(
-            "is not the one in {file}: if the machine was made anew, remove the old one: ssh-keygen -f {file} \
-             -R '{host}'; if not, somebody else answers in its place"
+            "is not the one in {file}: if the machine was recreated, remove the old key: ssh-keygen -f {file} -R \
+             '{host}'; otherwise another machine may be impersonating it"
         ),
         HostKeys::AcceptNew => {
-            return write_down(&login.known_hosts, &host, key)
+            return append_host_key(&login.known_hosts, &host, key)
                 .map_err(|error| failed(login, &file.to_string(), error));
         }
         HostKeys::Strict if known.has_authority => format!(
-            "is not in {file}, and certificates of a @cert-authority can't be verified here: add the key itself, or let \
-             the inventory say host_keys: accept-new"
+            "is not in {file}, and certificates of a @cert-authority cannot be verified: add the key itself, or set \
+             host_keys: accept-new in the inventory"
         ),
         HostKeys::Strict => format!(
-            "is not in {file}: log in once by ssh, or let the inventory say host_keys: accept-new"
+            "is not in {file}: log in once with ssh, or set host_keys: accept-new in the inventory"
         ),
     };
     Err(Error::Failed(format!(
         "{}: its host key {problem}",
-        place(login)
+        host_label(login)
     )))
 }
 
-fn known_hosts(login: &Login, session: &Session) -> Result<Known> {
+fn known_hosts(login: &Login, session: &Session) -> Result<KnownKeys> {
     let file = &login.known_hosts;
     if login.host_keys == HostKeys::Ignore || !file.exists() {
-        return Ok(Known::default());
+        return Ok(KnownKeys::default());
     }
     let text =
         std::fs::read(file).map_err(|error| failed(login, &file.display().to_string(), error))?;
-    Ok(Known::of(
+    Ok(KnownKeys::of(
         &String::from_utf8_lossy(&text),
         &known_name(login),
         session,
     ))
 }
 
-/// Those of [`HOST_KEY_KINDS`] of which a key is known.
-fn kinds(known: &Known) -> Vec<&'static str> {
+/// Returns the algorithms in [`HOST_KEY_KINDS`] for which a key is known.
+fn kinds(known: &KnownKeys) -> Vec<&'static str> {
     let is_known = |kind: &&str| {
         let kind = if kind.contains("rsa") {
             "ssh-rsa"
@@ -256,22 +261,22 @@ fn kinds(known: &Known) -> Vec<&'static str> {
     HOST_KEY_KINDS.into_iter().filter(is_known).collect()
 }
 
-/// The first string of a public key (RFC 4253, section 6.6).
+/// Returns the type of a public key, which is its first string (RFC 4253, section 6.6).
 fn kind_of(key: &[u8]) -> Option<&str> {
     let (length, rest) = key.split_first_chunk()?;
     let kind = rest.get(..u32::from_be_bytes(*length) as usize)?;
     std::str::from_utf8(kind).ok()
 }
 
-/// One line more, in one write: others may write at the same time, and what stands there stays.
-fn write_down(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
+/// Appends a host key to the file in a single write, because other processes may append concurrently.
+fn append_host_key(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
     if let Some(folder) = file.parent() {
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(folder)?;
     }
-    let kind = kind_of(key).ok_or_else(|| std::io::Error::other("a key of no kind"))?;
+    let kind = kind_of(key).ok_or_else(|| std::io::Error::other("the host key has no type"))?;
     let is_unended =
         std::fs::read(file).is_ok_and(|text| text.last().is_some_and(|last| *last != b'\n'));
     let end = if is_unended { "\n" } else { "" };
@@ -283,7 +288,7 @@ fn write_down(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
     file.write_all(line.as_bytes())
 }
 
-/// As OpenSSH writes it.
+/// Returns the machine's name as OpenSSH writes it in `known_hosts`.
 fn known_name(login: &Login) -> String {
     match login.port {
         22 => login.host.clone(),
@@ -291,7 +296,8 @@ fn known_name(login: &Login) -> String {
     }
 }
 
-/// Tries the keys of the inventory first if it names any, else those of the agent: a server takes a few attempts only.
+/// Logs in. The inventory's keys are tried first if it names any, and otherwise the ssh agent's, because a server
+/// allows only a few attempts.
 fn authenticate(login: &Login, session: &Session) -> Result<()> {
     let mut tried = Vec::new();
     let by_files = |tried: &mut Vec<String>| {
@@ -300,9 +306,10 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
             .iter()
             .any(|key| by_file(login, session, key, tried))
     };
-    let accepted = match login.names_keys() {
-        true => by_files(&mut tried) || by_agent(login, session, &mut tried),
-        false => by_agent(login, session, &mut tried) || by_files(&mut tried),
+    let accepted = if login.names_keys() {
+        by_files(&mut tried) || by_agent(login, session, &mut tried)
+    } else {
+        by_agent(login, session, &mut tried) || by_files(&mut tried)
     };
     if accepted && session.authenticated() {
         return Ok(());
@@ -310,10 +317,11 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
     Err(Error::Failed(format!(
         "{}: no key was accepted ({}): put the public key into ~{}/.ssh/authorized_keys there, or name the right one as \
          `key` in the inventory",
-        place(login),
-        match tried.is_empty() {
-            true => "there was none to try".to_owned(),
-            false => format!("tried: {}", tried.join(", ")),
+        host_label(login),
+        if tried.is_empty() {
+            "there was none to try".to_owned()
+        } else {
+            format!("tried: {}", tried.join(", "))
         },
         login.user
     )))
@@ -335,7 +343,7 @@ fn by_file(login: &Login, session: &Session, key: &Path, tried: &mut Vec<String>
     }
 }
 
-/// Every identity: the library's own way tries only the first.
+/// Tries every identity of the ssh agent. The library's own method tries only the first.
 fn by_agent(login: &Login, session: &Session, tried: &mut Vec<String>) -> bool {
     if std::env::var_os("SSH_AUTH_SOCK").is_none() {
         return false;

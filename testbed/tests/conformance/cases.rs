@@ -1,4 +1,4 @@
-//! What must hold in every environment. Each case gets a fresh environment of three nodes.
+//! Tests that every environment must pass. Each case gets a fresh environment of three nodes.
 
 use crate::programs;
 use std::net::SocketAddr;
@@ -11,9 +11,9 @@ use tokio::net::TcpStream;
 
 pub type CaseResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
-pub const LIMIT: Duration = Duration::from_secs(10);
-/// How long a probe of a cut link is given before it counts as stopped.
-const SILENCE: Duration = Duration::from_millis(300);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after which a probe on a cut link counts as blocked.
+const BLOCKED_TIMEOUT: Duration = Duration::from_millis(300);
 pub const PORT: u16 = 7100;
 
 macro_rules! ensure {
@@ -32,19 +32,19 @@ pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>
         "not running"
     );
     node.signal(&process, Signal::Stop).await?;
-    node.await_state(&process, ProcessState::Stopped, LIMIT)
+    node.await_state(&process, ProcessState::Stopped, TIMEOUT)
         .await?;
     node.signal(&process, Signal::Continue).await?;
-    node.await_state(&process, ProcessState::Running, LIMIT)
+    node.await_state(&process, ProcessState::Running, TIMEOUT)
         .await?;
     node.signal(&process, Signal::Stop).await?;
     node.signal(&process, Signal::Kill).await?;
-    node.await_state(&process, ProcessState::Gone, LIMIT)
+    node.await_state(&process, ProcessState::Gone, TIMEOUT)
         .await?;
     let again = node.signal(&process, Signal::Kill).await;
     ensure!(
         matches!(again, Err(Error::Gone(_))),
-        "signalled the dead: {again:?}"
+        "signalled an exited process: {again:?}"
     );
     Ok(())
 }
@@ -76,18 +76,21 @@ pub async fn a_client_reaches_a_node_and_is_refused_where_none_listens(
     await_refusal(address).await?;
     let process = programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let mut stream = connect(address).await?;
-    ensure!(echoes(&mut stream, b"hello", LIMIT).await?, "no answer");
+    ensure!(echoes(&mut stream, b"hello", TIMEOUT).await?, "no response");
     node.signal(&process, Signal::Kill).await?;
-    node.await_state(&process, ProcessState::Gone, LIMIT)
+    node.await_state(&process, ProcessState::Gone, TIMEOUT)
         .await?;
-    let after = tokio::time::timeout(LIMIT, stream.read(&mut [0; 8])).await?;
-    ensure!(!matches!(after, Ok(1..)), "the dead answered: {after:?}");
+    let after = tokio::time::timeout(TIMEOUT, stream.read(&mut [0; 8])).await?;
+    ensure!(
+        !matches!(after, Ok(1..)),
+        "a killed process responded: {after:?}"
+    );
     await_refusal(address).await?;
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let mut stream = connect(address).await?;
     ensure!(
-        echoes(&mut stream, b"again", LIMIT).await?,
-        "no answer after the restart"
+        echoes(&mut stream, b"again", TIMEOUT).await?,
+        "no response after the restart"
     );
     Ok(())
 }
@@ -101,22 +104,22 @@ pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseRe
         (&NodeId::controller(), &one),
     ] {
         ensure!(
-            network.probe(from, to, LIMIT).await?,
+            network.probe(from, to, TIMEOUT).await?,
             "{from} to {to} before the cut"
         );
         ensure!(
-            network.probe(to, from, LIMIT).await?,
+            network.probe(to, from, TIMEOUT).await?,
             "{to} to {from} before the cut"
         );
         let before = network.counters(from, to).await?;
         network.cut(from, to).await?;
         network.cut(from, to).await?;
         ensure!(
-            !network.probe(from, to, SILENCE).await?,
+            !network.probe(from, to, BLOCKED_TIMEOUT).await?,
             "{from} to {to} is not cut"
         );
         ensure!(
-            network.probe(to, from, LIMIT).await?,
+            network.probe(to, from, TIMEOUT).await?,
             "{to} to {from} was cut too"
         );
         let during = network.counters(from, to).await?;
@@ -130,7 +133,7 @@ pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseRe
         );
         network.mend(from, to).await?;
         ensure!(
-            network.probe(from, to, LIMIT).await?,
+            network.probe(from, to, TIMEOUT).await?,
             "{from} to {to} after mending"
         );
         let after = network.counters(from, to).await?;
@@ -148,14 +151,14 @@ pub async fn heal_mends_every_link(env: Arc<dyn Environment>) -> CaseResult {
         }
     }
     ensure!(
-        !network.probe(&nodes[0], &nodes[2], SILENCE).await?,
+        !network.probe(&nodes[0], &nodes[2], BLOCKED_TIMEOUT).await?,
         "not cut"
     );
     network.heal().await?;
     for from in &nodes {
         for to in nodes.iter().filter(|to| *to != from) {
             ensure!(
-                network.probe(from, to, LIMIT).await?,
+                network.probe(from, to, TIMEOUT).await?,
                 "{from} to {to} after healing"
             );
         }
@@ -172,29 +175,29 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
     connect(env.client_addr(two.id(), PORT)).await?;
     let process =
         programs::start(&**one, programs::chat(&**one, one.route(two.id(), PORT))).await?;
-    await_answers(&**one, 10).await?;
+    await_responses(&**one, 10).await?;
     for (from, to) in [(one.id(), two.id()), (two.id(), one.id())] {
         network.cut(from, to).await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
-        let frozen = programs::answers(&**one).await.len();
+        let frozen = programs::responses(&**one).await.len();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let still = programs::answers(&**one).await.len();
+        let still = programs::responses(&**one).await.len();
         ensure!(
             still == frozen,
-            "{} answers came through a cut",
+            "{} responses passed a cut link",
             still - frozen
         );
         network.mend(from, to).await?;
-        await_answers(&**one, still + 10).await?;
+        await_responses(&**one, still + 10).await?;
     }
-    let answers = programs::answers(&**one).await;
+    let responses = programs::responses(&**one).await;
     ensure!(
-        answers.iter().copied().eq(0..answers.len() as u64),
-        "out of step: {answers:?}"
+        responses.iter().copied().eq(0..responses.len() as u64),
+        "out of step: {responses:?}"
     );
     ensure!(
         one.state(&process).await? == ProcessState::Running,
-        "the chat broke off"
+        "the chat program exited"
     );
     Ok(())
 }
@@ -208,7 +211,7 @@ pub async fn a_resetting_cut_aborts_an_established_connection(
     connect(env.client_addr(two.id(), PORT)).await?;
     let chat = programs::chat(&**one, one.route(two.id(), PORT));
     let process = programs::start(&**one, chat).await?;
-    await_answers(&**one, 10).await?;
+    await_responses(&**one, 10).await?;
     network.cut(one.id(), two.id()).await?;
     if network.reset_until_mended(one.id(), two.id()).await? {
         one.await_state(&process, ProcessState::Gone, Duration::from_secs(10))
@@ -230,15 +233,15 @@ pub async fn a_connection_opened_during_a_cut_waits_for_its_end(
     network.cut(&NodeId::controller(), node.id()).await?;
     let attempt = tokio::spawn(async move {
         let mut stream = TcpStream::connect(address).await?;
-        echoes(&mut stream, b"patience", 3 * LIMIT).await
+        echoes(&mut stream, b"patience", 3 * TIMEOUT).await
     });
-    tokio::time::sleep(SILENCE).await;
+    tokio::time::sleep(BLOCKED_TIMEOUT).await;
     ensure!(
         !attempt.is_finished(),
         "a new connection went through a cut"
     );
     network.mend(&NodeId::controller(), node.id()).await?;
-    ensure!(attempt.await??, "no answer after mending");
+    ensure!(attempt.await??, "no response after the link was restored");
     Ok(())
 }
 
@@ -253,13 +256,13 @@ pub async fn bulk_data_arrives_whole(env: Arc<dyn Environment>) -> CaseResult {
     let copy = sent.clone();
     let sender = tokio::spawn(async move { forth.write_all(&copy).await.map(|()| forth) });
     let mut received = vec![0; sent.len()];
-    tokio::time::timeout(3 * LIMIT, back.read_exact(&mut received)).await??;
+    tokio::time::timeout(3 * TIMEOUT, back.read_exact(&mut received)).await??;
     sender.await??;
     ensure!(received == sent, "the bytes differ");
     Ok(())
 }
 
-pub async fn every_node_has_its_own_address_folder_and_name(
+pub async fn every_node_has_its_own_address_directory_and_name(
     env: Arc<dyn Environment>,
 ) -> CaseResult {
     let nodes = env.nodes();
@@ -292,31 +295,31 @@ pub async fn a_node_in_namespaces_has_its_hostname_and_knows_the_others(
     }
     let node = &env.nodes()[1];
     let process = programs::start(&**node, programs::name(&**node)).await?;
-    node.await_state(&process, ProcessState::Gone, LIMIT)
+    node.await_state(&process, ProcessState::Gone, TIMEOUT)
         .await?;
-    let said = std::fs::read_to_string(node.dir().join("name.log"))?;
-    ensure!(said.starts_with("I am n2\n"), "{said}");
+    let printed = std::fs::read_to_string(node.dir().join("name.log"))?;
+    ensure!(printed.starts_with("I am n2\n"), "{printed}");
     if Path::new("/etc/hosts").exists() {
-        ensure!(said.contains("10.88.0.3 n3"), "{said}");
+        ensure!(printed.contains("10.88.0.3 n3"), "{printed}");
     }
     Ok(())
 }
 
-pub async fn a_node_is_given_a_file_and_asked_for_it(env: Arc<dyn Environment>) -> CaseResult {
+pub async fn a_file_is_written_to_a_node_and_read_back(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
-    let folder = node.dir().join("conf");
-    let path = folder.join("server.conf");
+    let directory = node.dir().join("conf");
+    let path = directory.join("server.conf");
     ensure!(
         node.write(&path, b"early").await.is_err(),
-        "written into a folder that is not there"
+        "a write into a missing directory succeeded"
     );
-    node.make_folder(&folder).await?;
+    node.make_folder(&directory).await?;
     node.write(&path, b"port = 7100 and more").await?;
     node.write(&path, b"port = 7100").await?;
     let all = node.read(&path, Some(0), 100).await?;
     ensure!(all == b"port = 7100", "{:?}", String::from_utf8_lossy(&all));
-    ensure!(node.bytes(&folder).await? == 11, "another length");
-    node.remove_folder(&folder).await?;
+    ensure!(node.bytes(&directory).await? == 11, "wrong size");
+    node.remove_folder(&directory).await?;
     Ok(())
 }
 
@@ -325,18 +328,18 @@ pub async fn teardown_leaves_no_process(env: Arc<dyn Environment>) -> CaseResult
         let process = programs::start(&**node, programs::echo(&**node, PORT)).await?;
         node.signal(&process, Signal::Stop).await?;
     }
-    let folder = env.nodes()[0]
+    let directory = env.nodes()[0]
         .dir()
         .parent()
-        .ok_or("no parent folder")?
+        .ok_or("no parent directory")?
         .to_owned();
     ensure!(
-        programs::processes_of(&folder).len() >= 3,
+        programs::processes_of(&directory).len() >= 3,
         "nothing was running"
     );
     env.teardown().await?;
     ensure!(
-        programs::processes_of(&folder).is_empty(),
+        programs::processes_of(&directory).is_empty(),
         "processes are left"
     );
     env.teardown().await?;
@@ -357,7 +360,7 @@ pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -
                 "{reason}"
             );
         }
-        // A machine whose kernel lacks netem says so.
+        // A machine whose kernel lacks netem reports that.
         Err(Error::Unsupported(reason)) if env.name() == "ssh" => {
             ensure!(
                 reason.contains("n1") && reason.contains("modprobe sch_netem"),
@@ -371,12 +374,12 @@ pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -
                 .await?;
             ensure!(!early, "200 ms of delay took less than 100 ms");
             ensure!(
-                network.probe(&one, &two, LIMIT).await?,
+                network.probe(&one, &two, TIMEOUT).await?,
                 "nothing came through"
             );
             ensure!(
-                network.probe(&two, &one, LIMIT).await?,
-                "the way back was hit"
+                network.probe(&two, &one, TIMEOUT).await?,
+                "the reverse link was affected"
             );
             let lossy = LinkQuality {
                 loss: 1.0,
@@ -384,14 +387,14 @@ pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -
             };
             network.shape(&one, &two, lossy).await?;
             ensure!(
-                !network.probe(&one, &two, SILENCE).await?,
-                "all lost, and yet it came"
+                !network.probe(&one, &two, BLOCKED_TIMEOUT).await?,
+                "a probe arrived despite 100% loss"
             );
             let lost = network.counters(&one, &two).await?.lost;
             ensure!(lost > 0, "the loss was not counted");
             network.heal().await?;
             ensure!(
-                network.probe(&one, &two, LIMIT).await?,
+                network.probe(&one, &two, TIMEOUT).await?,
                 "healing left it lossy"
             );
         }
@@ -407,23 +410,23 @@ fn network(env: &Arc<dyn Environment>) -> Result<Arc<dyn Network>, String> {
 pub async fn connect(
     address: SocketAddr,
 ) -> Result<TcpStream, Box<dyn std::error::Error + Send + Sync>> {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Ok(mut stream) = TcpStream::connect(address).await {
             stream.set_nodelay(true)?;
-            if echoes(&mut stream, b"?", LIMIT).await.unwrap_or(false) {
+            if echoes(&mut stream, b"?", TIMEOUT).await.unwrap_or(false) {
                 return Ok(stream);
             }
         }
         if Instant::now() > deadline {
-            return Err(format!("{address} does not answer").into());
+            return Err(format!("{address} does not respond").into());
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
 async fn await_refusal(address: SocketAddr) -> CaseResult {
-    let deadline = Instant::now() + LIMIT;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let attempt = TcpStream::connect(address).await;
         if attempt.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused) {
@@ -434,10 +437,10 @@ async fn await_refusal(address: SocketAddr) -> CaseResult {
     }
 }
 
-async fn await_answers(node: &dyn Node, count: usize) -> CaseResult {
-    let deadline = Instant::now() + LIMIT;
-    while programs::answers(node).await.len() < count {
-        ensure!(Instant::now() < deadline, "fewer than {count} answers");
+async fn await_responses(node: &dyn Node, count: usize) -> CaseResult {
+    let deadline = Instant::now() + TIMEOUT;
+    while programs::responses(node).await.len() < count {
+        ensure!(Instant::now() < deadline, "fewer than {count} responses");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     Ok(())
@@ -445,9 +448,9 @@ async fn await_answers(node: &dyn Node, count: usize) -> CaseResult {
 
 pub async fn echoes(stream: &mut TcpStream, text: &[u8], limit: Duration) -> std::io::Result<bool> {
     stream.write_all(text).await?;
-    let mut answer = vec![0; text.len()];
-    match tokio::time::timeout(limit, stream.read_exact(&mut answer)).await {
-        Ok(read) => read.map(|_| answer == text),
+    let mut response = vec![0; text.len()];
+    match tokio::time::timeout(limit, stream.read_exact(&mut response)).await {
+        Ok(read) => read.map(|_| response == text),
         Err(_) => Ok(false),
     }
 }

@@ -1,4 +1,4 @@
-//! The ssh environment on machines made for it, each an sshd in namespaces of its own (`agent/tests/lab.sh`).
+//! Tests the ssh environment on simulated machines, each an sshd in its own namespaces (`agent/tests/lab.sh`).
 
 use crate::{NODES, cases::CaseResult};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use testbed::Environment;
 use testbed::remote::inventory::{self, Home};
 
-/// All cases on machines; whether they passed.
+/// Runs all cases on the simulated machines, and returns whether they passed.
 pub fn in_lab(filters: &[&str]) -> bool {
     println!("\nssh on {NODES} machines of a lab");
     if let Some(reason) = obstacle() {
@@ -15,13 +15,13 @@ pub fn in_lab(filters: &[&str]) -> bool {
         return true;
     }
     let own = std::env::current_exe().expect("a running program has a path");
-    let folder = tempfile::tempdir().expect("a folder for the tests");
+    let directory = tempfile::tempdir().expect("a directory for the tests");
     let lab = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/tests/lab.sh");
     Command::new(lab)
         .arg(NODES.to_string())
         .arg(own)
         .args(["suite", "ssh"])
-        .arg(folder.path())
+        .arg(directory.path())
         .args(filters)
         .status()
         .is_ok_and(|status| status.success())
@@ -37,8 +37,12 @@ fn obstacle() -> Option<String> {
             agent().display()
         ));
     }
-    let folders = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(Path::new);
-    let there = |program: &&str| folders.iter().any(|folder| folder.join(program).exists());
+    let directories = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(Path::new);
+    let there = |program: &&str| {
+        directories
+            .iter()
+            .any(|directory| directory.join(program).exists())
+    };
     let needed = [
         "sshd",
         "ssh-keygen",
@@ -54,24 +58,24 @@ fn obstacle() -> Option<String> {
     ))
 }
 
-/// Beside the folder of the test programs.
+/// Returns the path of the agent, which is next to the directory of the test programs.
 fn agent() -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
-    let folder = own
+    let directory = own
         .parent()
         .and_then(Path::parent)
         .unwrap_or(Path::new("."));
-    folder.join("shakedown-agent")
+    directory.join("shakedown-agent")
 }
 
-/// On the machines of the lab that this program runs in.
+/// Opens the ssh environment on the machines of the lab that this program runs in.
 pub async fn open(
-    folder: &Path,
+    directory: &Path,
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
-    let lab = PathBuf::from(std::env::var_os("LAB").ok_or("this is no lab")?);
+    let lab = PathBuf::from(std::env::var_os("LAB").ok_or("LAB is not set")?);
     let text = std::fs::read_to_string(lab.join("hosts.yaml"))?;
     let logins = inventory::parse(&text, "hosts.yaml", &Home::here())?;
-    let run = folder
+    let run = directory
         .file_name()
         .unwrap_or_default()
         .to_string_lossy()
@@ -86,8 +90,8 @@ pub async fn open(
     Ok(testbed::ssh::open(logins, plan).await?)
 }
 
-/// How long an order to an agent takes, and a fault: a cut until it is in the kernel.
-pub async fn info_orders(env: Arc<dyn Environment>) -> CaseResult {
+/// Measures the latency of a request to an agent: the time until a cut is in effect in the kernel.
+pub async fn info_cut_latency(env: Arc<dyn Environment>) -> CaseResult {
     let network = env.network().ok_or("no network")?;
     let (one, two) = (testbed::NodeId::numbered(1), testbed::NodeId::numbered(2));
     let mut took = Vec::new();
@@ -99,7 +103,7 @@ pub async fn info_orders(env: Arc<dyn Environment>) -> CaseResult {
     }
     took.sort();
     println!(
-        "info: a link was cut within {:?} of the order at the median, {:?} at the most (n {})",
+        "info: cutting a link took {:?} at the median, {:?} at the maximum (n {})",
         took[25],
         took[49],
         took.len()

@@ -1,12 +1,12 @@
-//! One body of tests that every environment must pass ([`cases`]), and what must hold of the processes
-//! around it ([`life`]). The program has a `main` of its own, because an environment of namespaces is
-//! entered by starting the program again; it also plays the parts of controllers and node programs.
+//! Conformance tests that every environment must pass ([`cases`]), and tests of the processes around it ([`lifecycle`]).
+//! This program has its own `main`, because namespaces are entered by re-executing it. It also acts as the controllers
+//! and node programs that the tests start.
 
 mod cases;
-mod figures;
-mod life;
+mod lifecycle;
 #[cfg(feature = "ssh")]
 mod machines;
+mod measurements;
 mod programs;
 mod suite;
 #[path = "../../../harness/tests/tools/mod.rs"]
@@ -19,24 +19,24 @@ use suite::Suite;
 use testbed::doctor::{self, Wanted};
 use testbed::netns::{self, Entered};
 
-/// How many nodes every environment gets.
+/// Number of nodes in every environment.
 const NODES: usize = 3;
 
-/// The user and group that own nothing.
+/// The uid and gid of the unprivileged user `nobody`.
 const NOBODY: u32 = 65534;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    let outcome = match words[..] {
-        ["part", ..] => programs::play(&args[1..]).map_err(Into::into),
+    let arguments: Vec<&str> = args.iter().map(String::as_str).collect();
+    let outcome = match arguments[..] {
+        ["part", ..] => programs::run_program(&args[1..]).map_err(Into::into),
         ["able"] => doctor::choose(Wanted::Netns).map(drop).map_err(Into::into),
         ["suite", "netns", ..] | ["controller", "netns", ..] => match netns::enter() {
-            Ok(Entered::Inside) => inner(&words),
+            Ok(Entered::Inside) => inner(&arguments),
             Ok(Entered::Done(code)) => return ExitCode::from(code),
             Err(error) => Err(error.into()),
         },
-        ["suite" | "controller", ..] => inner(&words),
+        ["suite" | "controller", ..] => inner(&arguments),
         _ => return all(&args),
     };
     match outcome {
@@ -48,18 +48,20 @@ fn main() -> ExitCode {
     }
 }
 
-/// The parts that run in an environment.
-fn inner(words: &[&str]) -> cases::CaseResult {
-    match words {
-        ["suite", name, folder, filters @ ..] => suite::cases(name, Path::new(folder), filters),
-        ["controller", name, folder, behaviour] => {
-            life::controller(name, Path::new(folder), behaviour)
+/// Runs a subcommand inside an environment.
+fn inner(arguments: &[&str]) -> cases::CaseResult {
+    match arguments {
+        ["suite", name, directory, filters @ ..] => {
+            suite::cases(name, Path::new(directory), filters)
+        }
+        ["controller", name, directory, behaviour] => {
+            lifecycle::controller(name, Path::new(directory), behaviour)
         }
         other => Err(format!("unknown part {other:?}").into()),
     }
 }
 
-/// What `cargo test` starts: every environment, as every user we can be.
+/// The entry point for `cargo test`: tests every environment as every available user.
 fn all(args: &[String]) -> ExitCode {
     let filters: Vec<&str> = args
         .iter()
@@ -89,19 +91,19 @@ fn all(args: &[String]) -> ExitCode {
 
 fn in_environment(name: &'static str, user: &User, filters: &[&str]) -> bool {
     println!("\n{name} as {}", user.name);
-    let folder = user.folder();
+    let directory = user.directory();
     let cases = user
         .part(&["suite", name])
-        .arg(folder.path())
+        .arg(directory.path())
         .args(filters)
         .status()
         .is_ok_and(|status| status.success());
     let mut suite = Suite::new(name, filters);
-    life::every_case(&mut suite, name, user);
+    lifecycle::every_case(&mut suite, name, user);
     cases & suite.end().is_ok()
 }
 
-/// Whether a user can run the netns environment here, by the doctor's word.
+/// Checks with the doctor whether a user can run the netns environment on this machine.
 fn able(user: &User) -> Result<(), String> {
     match user.part(&["able"]).output() {
         Ok(output) if output.status.success() => Ok(()),
@@ -110,7 +112,7 @@ fn able(user: &User) -> Result<(), String> {
     }
 }
 
-/// Who runs a part of the tests.
+/// A user who runs some of the tests.
 pub struct User {
     name: &'static str,
     id: Option<u32>,
@@ -135,22 +137,23 @@ impl User {
         self.id.unwrap_or_else(|| nix::unistd::geteuid().as_raw())
     }
 
-    /// This program, started by this user in another part.
-    fn part(&self, words: &[&str]) -> Command {
+    /// Returns a command that runs a subcommand of this program as this user.
+    fn part(&self, arguments: &[&str]) -> Command {
         let own = std::env::current_exe().expect("a running program has a path");
         let mut command = Command::new(own);
         if let Some(id) = self.id {
             command.uid(id).gid(id);
         }
-        command.args(words);
+        command.args(arguments);
         command
     }
 
-    /// A folder of the user's own that is removed afterwards.
-    fn folder(&self) -> tempfile::TempDir {
-        let folder = tempfile::tempdir().expect("a folder for the tests");
-        std::os::unix::fs::chown(folder.path(), self.id, self.id).expect("give the folder away");
-        folder
+    /// Creates a temporary directory that this user owns.
+    fn directory(&self) -> tempfile::TempDir {
+        let directory = tempfile::tempdir().expect("a directory for the tests");
+        std::os::unix::fs::chown(directory.path(), self.id, self.id)
+            .expect("change the directory's owner");
+        directory
     }
 }
 

@@ -1,4 +1,4 @@
-//! The programs that the conformance tests run on nodes: this test program itself, in other parts.
+//! The programs that the conformance tests run on nodes. Each is a subcommand of the test program itself.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 use testbed::{Node, Process, Program};
 
-/// Answers every byte with the same byte, at an address.
+/// Returns an echo server on this port of the node.
 pub fn echo(node: &dyn Node, port: u16) -> Program {
     program(
         node,
@@ -14,17 +14,17 @@ pub fn echo(node: &dyn Node, port: u16) -> Program {
     )
 }
 
-/// Sends a counter to an echo over one connection, and logs each answer.
+/// Returns a program that sends a counter to an echo server over one connection, and logs each response.
 pub fn chat(node: &dyn Node, peer: SocketAddr) -> Program {
     program(node, &["chat", &peer.to_string()])
 }
 
-/// Prints the host's name and the names it knows, to `name.log`.
+/// Returns a program that prints the hostname and `/etc/hosts` to `name.log`.
 pub fn name(node: &dyn Node) -> Program {
     program(node, &["name", "0.0.0.0:0"])
 }
 
-/// Starts a program that need not be on the node yet.
+/// Installs a program on the node and starts it.
 pub async fn start(node: &dyn Node, mut program: Program) -> testbed::Result<Process> {
     program.path = node.install(&program.path).await?;
     node.spawn(&program).await
@@ -36,8 +36,8 @@ fn program(node: &dyn Node, args: &[&str]) -> Program {
         path: own,
         args: std::iter::once("part")
             .chain(args.iter().copied())
-            // The folder makes the program's command line unlike that of any other run.
-            .chain([node.dir().to_str().expect("test folders are UTF-8")])
+            // The directory makes the command line unique to this run.
+            .chain([node.dir().to_str().expect("test directories are UTF-8")])
             .map(String::from)
             .collect(),
         env: Vec::new(),
@@ -45,8 +45,8 @@ fn program(node: &dyn Node, args: &[&str]) -> Program {
     }
 }
 
-/// Plays the part named on the command line.
-pub fn play(args: &[String]) -> std::io::Result<()> {
+/// Runs the program that the command line names.
+pub fn run_program(args: &[String]) -> std::io::Result<()> {
     let address: SocketAddr = args[1].parse().map_err(std::io::Error::other)?;
     match args[0].as_str() {
         "echo" => serve_echo(TcpListener::bind(address)?),
@@ -82,16 +82,16 @@ fn hold_chat(address: SocketAddr) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     for count in 0u64.. {
         stream.write_all(&count.to_be_bytes())?;
-        let mut answer = [0; 8];
-        stream.read_exact(&mut answer)?;
-        println!("{}", u64::from_be_bytes(answer));
+        let mut response = [0; 8];
+        stream.read_exact(&mut response)?;
+        println!("{}", u64::from_be_bytes(response));
         std::thread::sleep(Duration::from_millis(5));
     }
     Ok(())
 }
 
-/// The counters that a chat has had answered so far.
-pub async fn answers(node: &dyn Node) -> Vec<u64> {
+/// Returns the responses that the chat program has logged so far.
+pub async fn responses(node: &dyn Node) -> Vec<u64> {
     let log = node.dir().join("chat.log");
     let bytes = node.read(&log, None, 1 << 20).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
@@ -99,10 +99,12 @@ pub async fn answers(node: &dyn Node) -> Vec<u64> {
     whole.lines().map_while(|line| line.parse().ok()).collect()
 }
 
-/// The processes, as far as `/proc` shows them, that name `folder` in their command line; without the
-/// caller's own.
-pub fn processes_of(folder: &Path) -> Vec<i32> {
-    let folder = folder.to_str().expect("test folders are UTF-8").as_bytes();
+/// Returns the other processes in `/proc` whose command line contains `directory`.
+pub fn processes_of(directory: &Path) -> Vec<i32> {
+    let directory = directory
+        .to_str()
+        .expect("test directories are UTF-8")
+        .as_bytes();
     let own = std::process::id() as i32;
     std::fs::read_dir("/proc")
         .expect("/proc is mounted")
@@ -111,12 +113,12 @@ pub fn processes_of(folder: &Path) -> Vec<i32> {
         .filter(|pid| *pid != own && *pid != 1)
         .filter(|pid| {
             std::fs::read(format!("/proc/{pid}/cmdline"))
-                .is_ok_and(|line| line.windows(folder.len()).any(|part| part == folder))
+                .is_ok_and(|line| line.windows(directory.len()).any(|part| part == directory))
         })
         .collect()
 }
 
-/// The processor time so far of this process's threads that move packets or bytes.
+/// Returns the CPU time so far of this process's forwarding threads.
 pub fn thread_time_ms(environment: &str) -> u64 {
     let name = match environment {
         "netns" => "(switch)",
@@ -128,7 +130,7 @@ pub fn thread_time_ms(environment: &str) -> u64 {
         .filter_map(|task| std::fs::read_to_string(task.path().join("stat")).ok())
         .filter(|stat| stat.contains(name))
         .filter_map(|stat| {
-            // Fields 14 and 15: ticks, of which there are 100 in a second, in user and system mode.
+            // Fields 14 and 15: time in user and system mode, in ticks of 10 ms.
             let (_, rest) = stat.rsplit_once(')')?;
             let mut ticks = rest.split_ascii_whitespace().skip(11);
             let user: u64 = ticks.next()?.parse().ok()?;
@@ -138,8 +140,8 @@ pub fn thread_time_ms(environment: &str) -> u64 {
         .sum()
 }
 
-/// How many TCP segments were sent again in this network namespace so far.
-pub fn segments_sent_again() -> u64 {
+/// Returns the number of TCP segments retransmitted in this network namespace so far.
+pub fn retransmitted_segments() -> u64 {
     let text = std::fs::read_to_string("/proc/self/net/snmp").unwrap_or_default();
     let mut lines = text.lines().filter_map(|line| line.strip_prefix("Tcp: "));
     let (Some(names), Some(values)) = (lines.next(), lines.next()) else {

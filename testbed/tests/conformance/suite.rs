@@ -1,7 +1,7 @@
-//! Runs test cases one after another, says how each ended, and counts.
+//! Runs test cases sequentially, prints the result of each, and counts them.
 
 use crate::cases::{self, CaseResult};
-use crate::figures;
+use crate::measurements;
 use std::path::Path;
 use std::sync::Arc;
 use testbed::Environment;
@@ -52,19 +52,19 @@ impl Suite {
     }
 }
 
-/// Every case of [`cases`] and [`figures`], each in a fresh environment.
-pub fn cases(name: &str, folder: &Path, filters: &[&str]) -> CaseResult {
+/// Runs every case of [`cases`] and [`measurements`], each in a fresh environment.
+pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
     let mut suite = Suite::new(name, filters);
     macro_rules! each {
-        ($room:ident: $($case:ident),+ $(,)?) => {
+        ($module:ident: $($case:ident),+ $(,)?) => {
             $( suite.run(stringify!($case), || {
-                fresh(name, &folder.join(stringify!($case)), $room::$case)
+                fresh(name, &directory.join(stringify!($case)), $module::$case)
             }); )+
         };
     }
     each!(
         cases:
-        every_node_has_its_own_address_folder_and_name,
+        every_node_has_its_own_address_directory_and_name,
         a_process_is_stopped_continued_and_killed,
         a_program_that_is_missing_is_named_in_the_error,
         a_client_reaches_a_node_and_is_refused_where_none_listens,
@@ -76,24 +76,28 @@ pub fn cases(name: &str, folder: &Path, filters: &[&str]) -> CaseResult {
         a_connection_opened_during_a_cut_waits_for_its_end,
         bulk_data_arrives_whole,
         a_node_in_namespaces_has_its_hostname_and_knows_the_others,
-        a_node_is_given_a_file_and_asked_for_it,
+        a_file_is_written_to_a_node_and_read_back,
         teardown_leaves_no_process,
     );
-    each!(figures: info_round_trip, info_throughput, info_bulk);
+    each!(measurements: info_round_trip, info_throughput, info_bulk);
     #[cfg(feature = "ssh")]
     if name == "ssh" {
         use crate::machines;
-        each!(machines: info_orders);
+        each!(machines: info_cut_latency);
     }
     suite.end()
 }
 
-fn fresh<F>(name: &str, folder: &Path, case: impl FnOnce(Arc<dyn Environment>) -> F) -> CaseResult
+fn fresh<F>(
+    name: &str,
+    directory: &Path,
+    case: impl FnOnce(Arc<dyn Environment>) -> F,
+) -> CaseResult
 where
     F: Future<Output = CaseResult>,
 {
     crate::runtime().block_on(async {
-        let env = open(name, folder).await?;
+        let env = open(name, directory).await?;
         let outcome = case(env.clone()).await;
         env.teardown().await?;
         outcome
@@ -102,11 +106,11 @@ where
 
 async fn open(
     name: &str,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
     #[cfg(feature = "ssh")]
     if name == "ssh" {
-        return crate::machines::open(folder).await;
+        return crate::machines::open(directory).await;
     }
-    Ok(testbed::open(name, crate::NODES, folder).await?)
+    Ok(testbed::open(name, crate::NODES, directory).await?)
 }

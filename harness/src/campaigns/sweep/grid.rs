@@ -328,7 +328,7 @@ mod tests {
             ),
             (
                 "{base: {env: loopback}, scenarios: [power-loss]}",
-                "cell power-loss: nemesis: fault `power-loss` can't be had",
+                "cell power-loss: nemesis: cannot inject `power-loss`",
             ),
             ("vary: {nodes: [3, 30]}", "nodes: 30 is outside 1 to 9"),
             (

@@ -66,11 +66,11 @@ fn agent_times_out() {
     let report = newest_report();
     for expected in [
         "n2: the controller had no connection to it from",
-        "it undid the run, with its servers' data, and takes no part in it any more",
+        "removed the run, including the servers' data, so the node can no longer take part",
     ] {
         assert!(report.contains(expected), "{expected}\n{text}");
     }
-    assert!(!report.contains("servers and faults went on"), "{text}");
+    assert!(!report.contains("servers and faults continued"), "{text}");
     for machine in &machines {
         assert_eq!(machine.left(), "", "{}", machine.name);
     }
@@ -110,7 +110,7 @@ fn slow() {
     let code = output.status.code();
     assert!(code.is_some_and(|code| code == 0 || code == 2), "{text}");
     assert!(!report.contains("not healed: network"), "{text}");
-    assert!(!report.contains("does not answer within"), "{text}");
+    assert!(!report.contains("did not respond within"), "{text}");
 }
 
 #[test]

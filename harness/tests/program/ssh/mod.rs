@@ -96,7 +96,7 @@ fn whole_test() {
     .unwrap();
     let text = output_text(&slow);
     assert!(
-        slow.status.success() || text.contains("links of n1 can't be slowed: "),
+        slow.status.success() || text.contains("links of n1 cannot be degraded: "),
         "{text}"
     );
     // With `keep-program`, the uploaded programs stay until `heal` removes them.
@@ -167,7 +167,7 @@ fn rebooted() {
     let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     let faults = std::fs::read_to_string(lab().join("runs/latest/faults.jsonl")).unwrap();
-    assert!(faults.contains("took the place of"), "{faults}");
+    assert!(faults.contains(" replaced "), "{faults}");
     for machine in lab::machines(3) {
         assert_eq!(machine.left(), "", "{}", machine.name);
     }
@@ -206,8 +206,8 @@ schedule:
     let text = output_text(&output);
     assert!(output.status.success(), "{text}");
     let faults = std::fs::read_to_string(lab().join("runs/latest/faults.jsonl")).unwrap();
-    assert!(faults.contains("took the place of"), "{faults}");
-    assert!(faults.contains(" ms from where it was"), "{faults}");
+    assert!(faults.contains(" replaced "), "{faults}");
+    assert!(faults.contains("its clock has moved by"), "{faults}");
     println!("{text}");
 }
 
@@ -457,7 +457,7 @@ fn lacking() {
     n2.run("mkdir -p /mnt/small && mount -t tmpfs -o size=8m tmpfs /mnt/small");
     assert_error(
         "{host: 10.77.0.12, dir: /mnt/small/shakedown}",
-        &["n2 (", "MiB are free", "make room"],
+        &["n2 (", "MiB are free", "free some space"],
     );
     n2.run("printf '#!/bin/sh\\necho $(($(/bin/date +%%s) + 3600))\\n' > /usr/local/sbin/date; chmod +x /usr/local/sbin/date");
     assert_error(

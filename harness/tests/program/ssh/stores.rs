@@ -151,7 +151,7 @@ fn described_stores() {
         let lack =
             format!("{address}:22): it has no etcd; as root there: apt-get install etcd-server");
         assert!(
-            refusal.contains(&lack) && !refusal.contains("brought,"),
+            refusal.contains(&lack) && !refusal.contains(": uploaded "),
             "{refusal}"
         );
     }

@@ -1,8 +1,8 @@
-//! Leaves a follower behind until the log no longer reaches back to it, and injects while it catches up.
+//! Keeps a follower out until the log has been compacted past it, and injects faults while it catches up.
 //!
-//! Unlike the fault `lag`, this works for stores that do not tell where their log begins: the absence is then lengthened until
-//! the follower reports a snapshot. If the store retains more of its log than the load writes in a moment, filler is written
-//! meanwhile. A replay writes the same, and keeps the follower away for the time that it took.
+//! Unlike the fault `lag`, this works for stores that do not report their first log index: the absence is then
+//! lengthened until the follower reports a snapshot. If the store retains more of its log than the load writes quickly,
+//! filler is written meanwhile. A replay writes the same amount, and keeps the follower out for the time that this took.
 
 use super::window::{Window, roles};
 use super::{Round, Victim};
@@ -13,7 +13,7 @@ use crate::hold::Packets;
 use crate::lag::FillerAmount;
 use crate::links::Shape;
 use crate::runner::injection::Injection;
-use crate::runner::{Go, SETTLE_PAUSE};
+use crate::runner::{Flow, SETTLE_POLL_INTERVAL};
 use crate::snapshots::SnapshotCounter;
 use crate::{Kind, PlannedFault, Result, Target, View};
 use std::time::Duration;
@@ -52,8 +52,9 @@ impl Round<'_, '_> {
         })))
     }
 
-    /// A kill is quickest. After a partition or a hold, old appends race with the snapshot. A follower that can still send
-    /// repeats the requests that it has forwarded, so that the snapshot holds one copy and the log another.
+    /// Chooses the fault that takes the follower out. A kill is quickest. After a partition or a hold, old appends race
+    /// with the snapshot. A follower that can still send repeats the requests that it has forwarded, so that the
+    /// snapshot holds one copy and the log another.
     fn draw_absence(&self) -> PlannedFault {
         let can = |action| self.actions.contains(&action);
         let (kind, variant) = match self.stream.lock().below(8) {
@@ -72,14 +73,14 @@ impl Round<'_, '_> {
     /// Waits until the others should have discarded the entries that the absent node needs. Returns their highest index.
     async fn await_compaction(&self, injection: &Injection) -> Result<u64> {
         let (ctx, began, absent) = (self.run.ctx, Instant::now(), &injection.aim.nodes[0]);
-        let look = || View::without(ctx, std::slice::from_ref(absent));
-        let needed = highest_index(&look().await) + ENTRIES_IN_FLIGHT;
+        let query = || View::without(ctx, std::slice::from_ref(absent));
+        let needed = highest_index(&query().await) + ENTRIES_IN_FLIGHT;
         self.run.write_filler(injection).await;
         let monitor = ctx.system.monitor();
         let entries_kept = monitor.and_then(|monitor| monitor.entries_kept());
         let absence = self.explorer.state().scenarios.absence;
         loop {
-            let view = look().await;
+            let view = query().await;
             let (index, elapsed) = (highest_index(&view), began.elapsed());
             let first_indexes =
                 Option::<Vec<u64>>::from_iter(view.answers().map(|(_, status)| status.first_index));
@@ -98,14 +99,19 @@ impl Round<'_, '_> {
             if is_compacted
                 || is_hopeless
                 || elapsed >= MAX_ABSENCE
-                || self.run.wait(Instant::now() + SETTLE_PAUSE, None).await? == Go::Stop
+                || self
+                    .run
+                    .wait(Instant::now() + SETTLE_POLL_INTERVAL, None)
+                    .await?
+                    == Flow::Stop
             {
                 return Ok(index);
             }
         }
     }
 
-    /// Counts the follower's new snapshots. An injection may have reset its counter, so none proves nothing then.
+    /// Counts the follower's new snapshots. An injection may have reset its counter, in which case a count of zero
+    /// proves nothing.
     async fn count_snapshots(&self, node: &NodeId, before: &View, was_hit: bool) {
         let status = self.run.ctx.status(node, Duration::from_secs(1)).await.ok();
         let counts = status.as_ref().is_some_and(|status| {
@@ -124,7 +130,7 @@ impl Round<'_, '_> {
             .lock()
             .faults
             .iter()
-            .any(|fault| fault.kind.silences())
+            .any(|fault| fault.kind.stops_servers())
         {
             before.snapshots_installed = Some(0);
         }

@@ -1,19 +1,19 @@
-//! A chain of injections: each crash opens a window on the recovery that follows, in which the next one may hit.
+//! A chain of injections: each crash opens a window on the following recovery, in which the next fault may be injected.
 
 use super::window::{Reached, Window};
 use super::{Round, Victim};
 use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role, fault};
-use crate::runner::aiming::WHEN;
 use crate::runner::injection::Injection;
+use crate::runner::targeting::WHEN;
 use crate::{Aim, Error, Kind, PlannedFault, Result, Target, View};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// After so many injections in a row, only new and rare sites are armed. After twice as many, the chain ends.
+/// After this many consecutive injections, only new and rare sites are armed. After twice as many, the chain ends.
 const MAX_ROUTINE_INJECTIONS: usize = 3;
-/// A replay waits for each point this many times as long as the exploration did, and at least this long.
+/// A replay waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
 const REPLAY_WAIT_FACTOR: u32 = 3;
 const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
 
@@ -90,7 +90,7 @@ impl Round<'_, '_> {
             .continued()
             .unwrap_or_else(|| Window::recovery(reached.node));
         next.is_degraded = window.is_degraded;
-        // Leaving a follower behind takes long, so its catch-up is interrupted more often than a recovery.
+        // Making a follower lag is slow, so its catch-up is interrupted more often than a recovery.
         let percent = if next.phase == Phase::CatchUp { 70 } else { 35 };
         let is_costly =
             next.phase == Phase::CatchUp && self.explorer.state().scenarios.is_catch_up_costly();
@@ -99,7 +99,7 @@ impl Round<'_, '_> {
         Some(next)
     }
 
-    /// Arms a window, heals the fault that is in force, and injects at the first site that is reached. If that breaks off the
+    /// Arms a window, heals the active fault, and injects at the first site that is reached. If that interrupts the
     /// healing, the fault is added to `interrupted`.
     async fn inject_in(
         &self,
@@ -133,7 +133,7 @@ impl Round<'_, '_> {
             };
             match aimed.await {
                 Ok(Some((reached, fault, aim))) => {
-                    // A maintenance task has no duration, so what hits it starts at its end too.
+                    // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
                     let fault =
                         self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
                     return self.inject_at(reached, &fault, aim).await;
@@ -150,7 +150,7 @@ impl Round<'_, '_> {
         healed.and(injected)
     }
 
-    /// Returns the fault for a site, as a schedule would have it.
+    /// Returns the fault for a site, in the form used by schedules.
     fn plan_at(
         &self,
         reached: &Reached,
@@ -210,7 +210,7 @@ impl Round<'_, '_> {
         }
         let started = self.run.start(fault, aim, || ()).await?;
         let mut state = self.explorer.state();
-        // A failed injection counts as a try too, or it would be repeated without end.
+        // A failed injection also counts as an attempt, or it would be repeated forever.
         state.sites.note_try(&reached.site, reached.action);
         let Some((injection, end)) = started else {
             return Ok(None);
@@ -224,7 +224,7 @@ impl Round<'_, '_> {
         Ok(Some((reached, injection, end)))
     }
 
-    /// Has the leader replaced while the fault on its follower is in force: by a transfer, or else by a kill.
+    /// Replaces the leader while the fault on its follower is active: by a transfer if possible, otherwise by a kill.
     async fn change_sender(&self, reached: &Reached) -> Result<Option<Injection>> {
         let view = View::without(self.run.ctx, std::slice::from_ref(&reached.node)).await;
         let mut change = fault(

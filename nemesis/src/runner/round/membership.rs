@@ -1,11 +1,11 @@
-//! Crashes a server while another one is out of the cluster, so that it recovers from a snapshot with other members than the
-//! cluster began with.
+//! Crashes a server while another one is out of the cluster, so that it recovers from a snapshot whose membership
+//! differs from the initial one.
 
 use super::window::Window;
 use super::{Round, Victim};
 use crate::explore::fault;
 use crate::members::Change;
-use crate::runner::RETRY_LIMIT;
+use crate::runner::RETRY_TIMEOUT;
 use crate::{Kind, Result, Target, View};
 use std::time::Duration;
 use systems::RemovedMember;
@@ -42,7 +42,7 @@ impl Round<'_, '_> {
         }
         run.announce_healing(&injection).await?;
         // If the crashed server has not returned, there is no majority that could add the member.
-        let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_LIMIT);
+        let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
         if let Some((left, error)) = run.heal(injection, limit).await? {
             run.leave_unhealed(left, &error).await?;
         }

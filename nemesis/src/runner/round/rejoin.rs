@@ -1,4 +1,4 @@
-//! Wipes a follower, and injects while it joins the cluster again.
+//! Wipes a follower, and injects faults while it rejoins the cluster.
 
 use super::window::Window;
 use super::{Round, Victim};
@@ -12,7 +12,8 @@ impl Round<'_, '_> {
         let Some((node, mut wipe)) = self.start_on_follower(wipe, &view).await? else {
             return Ok(None);
         };
-        // The operator's commands use the disk too, and must not be taken for the server. The healing reports their errors.
+        // The operator's commands also use the disk, and must not be mistaken for the server. The healing reports their
+        // errors.
         let _ = wipe.nemesis.prepare_healing(self.run.ctx).await;
         let window = Window::join(node.clone(), highest_index(&view));
         let victim = self.chain(window, Some(wipe), &view).await?;

@@ -1,7 +1,8 @@
 //! Cuts the power of a node that has closed a file without syncing it, before a later snapshot replaces that file.
 //!
-//! This happens at whichever point comes next. If the file is from a catch-up, a replay cannot wait for that point, which the
-//! follower passes before its snapshot too. It waits for the last point that only a catch-up passes.
+//! The power loss is injected at the next crash point. If the file is from a catch-up, a replay cannot wait for that
+//! point, because the follower also passes it before its snapshot. The replay instead waits for the last point that
+//! only a catch-up passes.
 
 use super::window::Window;
 use super::{Round, Victim};
@@ -13,7 +14,7 @@ use testbed::NodeId;
 /// How long a replay waits for that point.
 const REPLAY_WAIT: Duration = Duration::from_secs(15);
 
-/// A catch-up that has run to its end.
+/// A catch-up that has completed.
 pub(super) struct CaughtUp {
     pub node: NodeId,
     /// The last of its sites that the steady phase does not pass.
@@ -34,10 +35,11 @@ impl Round<'_, '_> {
             return Ok(victim);
         }
         for node in self.run.ctx.node_ids() {
-            let Ok(Ok(files)) = disks::order(&disks::of(self.run.ctx, &node)?, |disk| {
-                disk.unsynced_files()
-            })
-            .await
+            let Ok(Ok(files)) =
+                disks::run_blocking(&disks::for_node(self.run.ctx, &node)?, |disk| {
+                    disk.unsynced_files()
+                })
+                .await
             else {
                 continue;
             };
@@ -62,8 +64,8 @@ impl Round<'_, '_> {
         Ok(victim)
     }
 
-    /// Moves the power loss that has followed a catch-up to the end of that catch-up. Only an episode that has failed is changed,
-    /// so that no site counts as survived without having been hit.
+    /// Moves the power loss that followed a catch-up to the end of that catch-up. Only a failed episode is changed, so
+    /// that no site counts as survived without having been hit.
     pub(super) fn anchor_power_loss(&self, has_failed: bool) {
         self.caught_up.lock().take();
         let Some(CaughtUp { site, faults, .. }) =

@@ -1,12 +1,13 @@
-//! A window: the time in which some servers are in one phase. Their sites are armed, and what they pass is recorded.
+//! A window is the interval in which some servers are in one phase. Their sites are armed, and the sites that they pass
+//! are recorded.
 
 use super::Round;
 use super::unsynced::CaughtUp;
 use crate::crash_point::trap::Trap;
 use crate::explore::sites::Choice;
 use crate::explore::{Action, Phase, Role, Site};
-use crate::runner::{SETTLE_PAUSE, stopped};
-use crate::servers::STATUS_LIMIT;
+use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
+use crate::servers::STATUS_TIMEOUT;
 use crate::{Result, View, disks};
 use std::time::Duration;
 use testbed::NodeId;
@@ -14,9 +15,9 @@ use testbed::disk::Point;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
 
-/// Maximum time for which a follower's catch-up is watched. Whether it is stuck is for the observer to decide.
+/// Maximum time for which a follower's catch-up is watched. The observer decides whether it is stuck.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long it is watched if the store reports no applied index.
+/// How long a catch-up is watched if the store reports no applied index.
 const BLIND_CATCH_UP_TIME: Duration = Duration::from_secs(2);
 /// A phase is watched for this much longer, since servers clean up after they report that they are done.
 const CLEANUP_TIME: Duration = Duration::from_millis(40);
@@ -28,12 +29,12 @@ pub(super) struct Window {
     pub only_rare: bool,
     /// Whether a member is out of the cluster, and its node is to be left alone.
     pub is_degraded: bool,
-    /// Whether its node is the one that the fault before it has hit.
+    /// Whether the window's node is the target of the previous fault.
     pub is_on_victim: bool,
-    /// Present if this action is injected at whichever site comes first.
+    /// If set, this action is injected at the first site that is reached.
     action: Option<Action>,
     end: End,
-    /// Told when the sites are armed.
+    /// Notified when the sites are armed.
     armed: Option<oneshot::Sender<()>>,
 }
 
@@ -41,7 +42,7 @@ enum End {
     /// After this time, or else when the awaited sites are overdue.
     After(Option<Duration>),
     Signal(watch::Receiver<bool>),
-    /// When the fault before it is healed.
+    /// When the previous fault is healed.
     Healed,
     /// When the server has also applied this index.
     Applied(u64),
@@ -115,7 +116,7 @@ impl Window {
         }
     }
 
-    /// Returns the window that continues this catch-up after a fault, or `None` if this is no catch-up.
+    /// Returns the window that continues this catch-up after a fault, or `None` if this is not a catch-up.
     pub fn continued(&self) -> Option<Self> {
         let End::Applied(goal) = self.end else {
             return None;
@@ -189,7 +190,8 @@ impl Round<'_, '_> {
         Ok(choice)
     }
 
-    /// Waits until a node is frozen at a site, or the window ends. `is_healed` turns true when the fault before it is over.
+    /// Waits until a node is frozen at a site, or the window ends. `is_healed` becomes true when the previous fault is
+    /// over.
     pub(super) async fn watch(
         &self,
         window: &Window,
@@ -201,13 +203,15 @@ impl Round<'_, '_> {
         let frozen = tokio::select! {
             biased;
             () = stopped(self.run.stop.clone()) => None,
-            node = trap.sprung() => Some(node?),
-            // A slow machine may not have answered the other query yet.
+            node = trap.await_freeze() => Some(node?),
+            // A slow machine may not have responded to the other query yet.
             () = self.await_end(window, choice, is_healed) => trap.first_frozen().await?,
         };
-        let disk = frozen.as_ref().map(|node| disks::of(self.run.ctx, node));
+        let disk = frozen
+            .as_ref()
+            .map(|node| disks::for_node(self.run.ctx, node));
         let freeze = match disk {
-            Some(disk) => disks::order(&disk?, |disk| disk.frozen()).await??,
+            Some(disk) => disks::run_blocking(&disk?, |disk| disk.frozen()).await??,
             None => None,
         };
         let passes_before = self.explorer.state().sites.passes(window.phase);
@@ -228,7 +232,7 @@ impl Round<'_, '_> {
             .iter()
             .find(|(node, _)| Some(node) == frozen.as_ref());
         let Some(((node, role), freeze)) = node.zip(freeze) else {
-            // A task without file operations of its own says nothing about the sites of the other tasks.
+            // A task without file operations of its own gives no information about the sites of the other tasks.
             if window.phase != Phase::Maintenance || sites.passes(window.phase) > passes_before {
                 sites.note_miss(choice);
             }
@@ -263,16 +267,16 @@ impl Round<'_, '_> {
             return sleep(BLIND_CATCH_UP_TIME).await;
         }
         while !matches!(ctx.running(node).await, Ok(None)) {
-            let status = ctx.status(node, STATUS_LIMIT).await;
+            let status = ctx.status(node, STATUS_TIMEOUT).await;
             if status.is_ok_and(|status| status.applied.or(status.commit) >= Some(goal)) {
                 return;
             }
-            sleep(SETTLE_PAUSE / 2).await;
+            sleep(SETTLE_POLL_INTERVAL / 2).await;
         }
     }
 
-    /// Records the points that these nodes have passed since they were last asked. A disk that cannot be reached is skipped.
-    /// Returns the last of them that only this phase passes.
+    /// Records the points that these nodes have passed since the last query, skipping unreachable disks. Returns the
+    /// last of them that only this phase passes.
     pub(super) async fn record_passes(
         &self,
         phase: Phase,
@@ -298,6 +302,11 @@ impl Round<'_, '_> {
     }
 
     async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
-        Ok(disks::order(&disks::of(self.run.ctx, node)?, |disk| disk.drain_points()).await??)
+        Ok(
+            disks::run_blocking(&disks::for_node(self.run.ctx, node)?, |disk| {
+                disk.drain_points()
+            })
+            .await??,
+        )
     }
 }

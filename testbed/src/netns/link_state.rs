@@ -1,4 +1,4 @@
-//! What happens to packets on a directed link: its quality, its counters, and the decision on one packet.
+//! The state of a directed link: its quality, its counters, and the decision to pass or drop each packet.
 
 use crate::{LinkCounters, LinkQuality};
 use rand::RngExt;
@@ -6,16 +6,16 @@ use rand_pcg::Pcg64;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-/// Shared by the controller, which changes it, and the switch, which obeys it: plain numbers, so that
-/// neither ever waits for the other.
+/// The state of one link. The controller changes it and the switch reads it, through atomics so that neither blocks the
+/// other.
 #[derive(Debug, Default)]
 pub(super) struct Link {
     cut: AtomicBool,
     resets: AtomicBool,
     holds: AtomicBool,
     held: AtomicU64,
-    loss: Chance,
-    duplicate: Chance,
+    loss: Probability,
+    duplicate: Probability,
     delay_ns: AtomicU64,
     jitter_ns: AtomicU64,
     passed: AtomicU64,
@@ -25,9 +25,9 @@ pub(super) struct Link {
     doubled: AtomicU64,
 }
 
-/// A probability as a share of 2^32.
+/// A probability as a fraction of 2^32.
 #[derive(Debug, Default)]
-struct Chance(AtomicU32);
+struct Probability(AtomicU32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PacketAction {
@@ -49,7 +49,7 @@ impl Link {
         self.resets.store(true, Relaxed);
     }
 
-    /// Whether the link is cut and answers TCP segments with a reset.
+    /// Returns whether the link is cut and responds to TCP segments with a reset.
     pub fn resets(&self) -> bool {
         self.resets.load(Relaxed) && self.cut.load(Relaxed)
     }
@@ -62,7 +62,7 @@ impl Link {
         self.holds.load(Relaxed)
     }
 
-    /// Packets that the switch keeps for it now.
+    /// Returns the number of packets that the switch currently holds for this link.
     pub fn held(&self) -> u64 {
         self.held.load(Relaxed)
     }
@@ -87,21 +87,21 @@ impl Link {
         }
     }
 
-    /// Decides on one packet, and counts it unless it may go on: that is counted when it does.
-    pub fn decide(&self, dice: &mut Pcg64) -> PacketAction {
+    /// Decides what happens to one packet. A dropped packet is counted here, a passed one when it is sent.
+    pub fn decide(&self, rng: &mut Pcg64) -> PacketAction {
         if self.stops() {
             return PacketAction::Drop;
         }
-        if self.loss.hit(dice) {
+        if self.loss.hit(rng) {
             self.lost.fetch_add(1, Relaxed);
             return PacketAction::Drop;
         }
         let mut delay_ns = self.delay_ns.load(Relaxed);
         let jitter_ns = self.jitter_ns.load(Relaxed);
         if jitter_ns > 0 {
-            delay_ns = delay_ns.saturating_add(dice.random_range(0..jitter_ns));
+            delay_ns = delay_ns.saturating_add(rng.random_range(0..jitter_ns));
         }
-        let twice = self.duplicate.hit(dice);
+        let twice = self.duplicate.hit(rng);
         self.doubled.fetch_add(u64::from(twice), Relaxed);
         PacketAction::Pass {
             delay: Duration::from_nanos(delay_ns),
@@ -109,8 +109,8 @@ impl Link {
         }
     }
 
-    /// Whether the link is cut; counts the packet if so. Also asked when a delayed packet is due, for
-    /// nothing leaves a cut link.
+    /// Returns whether the link is cut, and if so counts the packet as dropped. Also called when a delayed packet is
+    /// due, because a cut link delivers nothing.
     pub fn stops(&self) -> bool {
         let cut = self.cut.load(Relaxed);
         if cut {
@@ -119,7 +119,7 @@ impl Link {
         cut
     }
 
-    /// Returns the total size of the frames that were sent on.
+    /// Returns the total size of the forwarded frames.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Relaxed)
     }
@@ -132,28 +132,28 @@ impl Link {
         self.passed.fetch_add(1, Relaxed);
     }
 
-    /// A packet that was counted as passed, and then the kernel had no room for it.
+    /// Recounts a packet as lost that was counted as passed, but that the kernel had no buffer space for.
     pub fn count_refused(&self) {
         self.passed.fetch_sub(1, Relaxed);
         self.count_overrun();
     }
 
-    /// A packet that there was no room for, though the link let it pass.
+    /// Counts a packet as lost because a queue was full.
     pub fn count_overrun(&self) {
         self.lost.fetch_add(1, Relaxed);
     }
 }
 
-impl Chance {
+impl Probability {
     fn set(&self, probability: f64) {
         let share = probability.clamp(0.0, 1.0) * f64::from(u32::MAX);
         self.0.store(share as u32, Relaxed);
     }
 
-    fn hit(&self, dice: &mut Pcg64) -> bool {
+    fn hit(&self, rng: &mut Pcg64) -> bool {
         match self.0.load(Relaxed) {
             0 => false,
-            share => dice.random_ratio(share, u32::MAX),
+            share => rng.random_ratio(share, u32::MAX),
         }
     }
 }
@@ -167,31 +167,31 @@ mod tests {
     use super::*;
     use rand::SeedableRng;
 
-    fn fates(quality: LinkQuality, packets: usize) -> (Link, Vec<PacketAction>) {
-        let (link, mut dice) = (Link::default(), Pcg64::seed_from_u64(7));
+    fn actions(quality: LinkQuality, packets: usize) -> (Link, Vec<PacketAction>) {
+        let (link, mut rng) = (Link::default(), Pcg64::seed_from_u64(7));
         link.shape(&quality);
-        let fates = (0..packets).map(|_| link.decide(&mut dice)).collect();
-        (link, fates)
+        let actions = (0..packets).map(|_| link.decide(&mut rng)).collect();
+        (link, actions)
     }
 
     #[test]
     fn a_perfect_link_passes_everything_at_once() {
-        let (link, fates) = fates(LinkQuality::default(), 1000);
+        let (link, actions) = actions(LinkQuality::default(), 1000);
         let pass = PacketAction::Pass {
             delay: Duration::ZERO,
             copies: 1,
         };
-        assert!(fates.iter().all(|fate| *fate == pass));
+        assert!(actions.iter().all(|action| *action == pass));
         assert_eq!(link.counters(), LinkCounters::default());
     }
 
     #[test]
     fn a_cut_link_passes_nothing_and_counts_it_until_mended() {
-        let (link, mut dice) = (Link::default(), Pcg64::seed_from_u64(1));
+        let (link, mut rng) = (Link::default(), Pcg64::seed_from_u64(1));
         link.cut();
-        assert_eq!(link.decide(&mut dice), PacketAction::Drop);
+        assert_eq!(link.decide(&mut rng), PacketAction::Drop);
         link.mend();
-        assert_ne!(link.decide(&mut dice), PacketAction::Drop);
+        assert_ne!(link.decide(&mut rng), PacketAction::Drop);
         assert_eq!(link.counters().cut, 1);
     }
 
@@ -201,7 +201,7 @@ mod tests {
             loss: 0.1,
             ..LinkQuality::default()
         };
-        let (link, _) = fates(quality, 100_000);
+        let (link, _) = actions(quality, 100_000);
         let lost = link.counters().lost;
         assert!((9_000..11_000).contains(&lost), "{lost} of 100000 lost");
         let everything = LinkQuality {
@@ -209,10 +209,10 @@ mod tests {
             ..LinkQuality::default()
         };
         assert!(
-            fates(everything, 100)
+            actions(everything, 100)
                 .1
                 .iter()
-                .all(|fate| *fate == PacketAction::Drop)
+                .all(|action| *action == PacketAction::Drop)
         );
     }
 
@@ -224,8 +224,8 @@ mod tests {
             jitter,
             ..LinkQuality::default()
         };
-        for fate in fates(quality, 1000).1 {
-            let PacketAction::Pass { delay: drawn, .. } = fate else {
+        for action in actions(quality, 1000).1 {
+            let PacketAction::Pass { delay: drawn, .. } = action else {
                 panic!("dropped")
             };
             assert!((delay..delay + jitter).contains(&drawn), "{drawn:?}");
@@ -238,12 +238,12 @@ mod tests {
             duplicate: 1.0,
             ..LinkQuality::default()
         };
-        let (link, fates) = fates(quality, 10);
+        let (link, actions) = actions(quality, 10);
         assert_eq!(link.counters().doubled, 10);
         assert!(
-            fates
+            actions
                 .iter()
-                .all(|fate| matches!(fate, PacketAction::Pass { copies: 2, .. }))
+                .all(|action| matches!(action, PacketAction::Pass { copies: 2, .. }))
         );
     }
 }

@@ -1,6 +1,6 @@
-//! What the links of an environment cost, printed for information: nothing here fails for being slow.
+//! Measures the overhead of an environment's links. The results are only printed, and no test fails for being slow.
 
-use crate::cases::{CaseResult, LIMIT, PORT, connect, echoes};
+use crate::cases::{CaseResult, PORT, TIMEOUT, connect, echoes};
 use crate::programs;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use testbed::Environment;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// the round trip of eight bytes from the controller to a node and back, beside
-/// one within the controller.
+/// Measures the round trip of eight bytes between the controller and a node, and for comparison one within the
+/// controller.
 pub async fn info_round_trip(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
@@ -25,8 +25,8 @@ pub async fn info_round_trip(env: Arc<dyn Environment>) -> CaseResult {
     Ok(())
 }
 
-/// how many round trips of 256 bytes the links carry with many connections at
-/// once, and what the thread that moves them costs.
+/// Measures the round trips of 256 bytes per second over many concurrent connections, and the CPU time of the
+/// forwarding thread.
 pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
     const CONNECTIONS: usize = 64;
     const TIME: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
         .map(|mut stream| {
             tokio::spawn(async move {
                 let (start, mut count) = (Instant::now(), 0);
-                while start.elapsed() < TIME && echoes(&mut stream, &[7; 256], LIMIT).await? {
+                while start.elapsed() < TIME && echoes(&mut stream, &[7; 256], TIMEOUT).await? {
                     count += 1;
                 }
                 Ok::<u32, std::io::Error>(count)
@@ -56,17 +56,15 @@ pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
         total += task.await??;
     }
     let spent = programs::thread_time_ms(env.name()) - before;
-    println!(
-        "info: {total} round trips a second, for which the links took {spent} ms of processor"
-    );
+    println!("info: {total} round trips a second, for which the links took {spent} ms of CPU time");
     Ok(())
 }
 
-/// how quickly bulk data goes to all nodes and back, and how many segments the
-/// controller had to send again because a queue was full.
+/// Measures the throughput of bulk data to all nodes and back, and how many segments the controller retransmitted
+/// because a queue was full.
 pub async fn info_bulk(env: Arc<dyn Environment>) -> CaseResult {
     const BYTES: usize = 32 << 20;
-    let (mut tasks, mut resent) = (Vec::new(), programs::segments_sent_again());
+    let (mut tasks, mut resent) = (Vec::new(), programs::retransmitted_segments());
     for node in env.nodes() {
         programs::start(&**node, programs::echo(&**node, PORT)).await?;
         let stream = connect(env.client_addr(node.id(), PORT)).await?;
@@ -83,8 +81,8 @@ pub async fn info_bulk(env: Arc<dyn Environment>) -> CaseResult {
         task.await??;
     }
     let rate = (2 * env.nodes().len() * BYTES) as f64 / 1e6 / start.elapsed().as_secs_f64();
-    resent = programs::segments_sent_again() - resent;
-    println!("info: bulk data at {rate:.0} MB a second; {resent} segments were sent again");
+    resent = programs::retransmitted_segments() - resent;
+    println!("info: bulk data at {rate:.0} MB a second; {resent} segments were retransmitted");
     Ok(())
 }
 
@@ -95,7 +93,7 @@ async fn round_trips_us(
     let mut times = Vec::new();
     for _ in 0..5000 {
         let start = Instant::now();
-        echoes(&mut stream, b"12345678", LIMIT).await?;
+        echoes(&mut stream, b"12345678", TIMEOUT).await?;
         times.push(start.elapsed().as_secs_f64() * 1e6);
     }
     times.sort_by(f64::total_cmp);

@@ -1,65 +1,69 @@
-//! The moment and the nodes of a fault: its turn among those that overlap, the state that it waits for, and a target that no
-//! other fault has.
+//! Determines when and where a fault is injected: its turn among overlapping faults, the condition that it waits for,
+//! and a target that no other fault is using.
 
 use super::group::{Group, Stage};
-use super::{Go, LEADER_LIMIT, Run, SETTLE_PAUSE};
-use crate::when::Watch;
+use super::{Flow, LEADER_TIMEOUT, Run, SETTLE_POLL_INTERVAL};
+use crate::when::ConditionWatcher;
 use crate::{Aim, Error, PlannedFault, Result, Stream, Target, View, When};
 use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::time::Instant;
 
-/// Where records say what was seen of the state that a fault has waited for.
+/// Key in a fault's records for the observation that satisfied its `when` condition.
 pub(super) const WHEN: &str = "when";
-/// Between two looks for that state.
-const LOOK_PAUSE: Duration = Duration::from_millis(5);
-/// How often a target is drawn to find one that is free.
-const DRAWS: usize = 200;
+/// Interval at which that condition is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Maximum number of attempts to draw a target that is free.
+const MAX_DRAWS: usize = 200;
 
 impl Run<'_> {
-    /// Waits until the fault in this place can begin, and takes its nodes. Nothing if it has failed, or the run is to stop.
-    pub(super) async fn aim(&self, group: &Group<'_>, place: usize) -> Result<Option<Aim>> {
-        let fault = &group.faults[place];
+    /// Waits until the fault at this index can begin, and reserves its nodes. Returns `None` if it has failed or the
+    /// run is stopping.
+    pub(super) async fn aim(&self, group: &Group<'_>, fault_index: usize) -> Result<Option<Aim>> {
+        let fault = &group.faults[fault_index];
         let fail = |why: String| async move {
             self.last_hit.lock().clear();
             self.fail(fault, &Aim::default(), why).await.map(|()| None)
         };
-        let look = || async { View::without(self.ctx, &group.down()).await };
+        let query = || async { View::without(self.ctx, &group.down()).await };
         let pause = |time| self.wait(Instant::now() + time, Some(group));
 
-        self.until(|| place == 0 || group.due(place).is_some())
+        self.until(|| fault_index == 0 || group.due(fault_index).is_some())
             .await;
         let mut watch = None;
         let point = fault.crash_point();
         if let (Some(when), None) = (&fault.details.when, &point) {
-            watch = Some((when, Watch::begin(self.ctx, when, &group.before).await));
+            watch = Some((
+                when,
+                ConditionWatcher::begin(self.ctx, when, &group.before).await,
+            ));
         }
-        if let Some(due) = group.due(place) {
+        if let Some(due) = group.due(fault_index) {
             self.wait(due, Some(group)).await?;
         }
         if let Some(point) = point {
-            return self.aim_at_point(group, place, point).await;
+            return self.aim_at_point(group, fault_index, point).await;
         }
-        self.until(|| group.may_begin(place)).await;
+        self.until(|| group.may_begin(fault_index)).await;
         if *self.stop.borrow() {
             return Ok(None);
         }
         let mut began = Instant::now();
-        let mut view = match place {
+        let mut view = match fault_index {
             0 => group.before.clone(),
-            _ => look().await,
+            _ => query().await,
         };
 
         let (mut matched, mut seen) = (None, None);
         if let Some((when, mut watch)) = watch {
             let end = began + when.within();
             while seen.is_none() {
-                match watch.look(self.ctx, when, &view).await {
-                    Ok((node, words)) => (matched, seen) = (Some(node), Some(words)),
+                match watch.poll(self.ctx, when, &view).await {
+                    Ok((node, description)) => (matched, seen) = (Some(node), Some(description)),
                     Err(missing) if Instant::now() >= end => {
                         let why = format!(
-                            "its state did not come within {:?}: {missing}",
+                            "its `when` condition was not met within {:?}: {missing}",
                             when.within()
                         );
                         if !when.optional {
@@ -67,61 +71,62 @@ impl Run<'_> {
                         }
                         seen = Some(why);
                     }
-                    Err(_) if pause(LOOK_PAUSE).await? == Go::Stop => return Ok(None),
-                    Err(_) => (began, view) = (Instant::now(), look().await),
+                    Err(_) if pause(POLL_INTERVAL).await? == Flow::Stop => return Ok(None),
+                    Err(_) => (began, view) = (Instant::now(), query().await),
                 }
             }
         }
 
-        // One that comes alone has waited for a leader already.
-        let is_settled = place == 0 && seen.is_none();
-        let mut end = began + LEADER_LIMIT;
+        // The first fault of a group has already waited for a leader.
+        let is_settled = fault_index == 0 && seen.is_none();
+        let mut end = began + LEADER_TIMEOUT;
         let mut aim = loop {
             if group.is_busy() {
-                end = Instant::now() + LEADER_LIMIT;
+                end = Instant::now() + LEADER_TIMEOUT;
             }
-            let (named, ordered) = self.name_targets(group, place, &view, matched.as_ref());
-            match self.draw(group, place, &named, &ordered) {
+            let (named, ordered) = self.name_targets(group, fault_index, &view, matched.as_ref());
+            match self.draw(group, fault_index, &named, &ordered) {
                 Ok(aim) => break aim,
                 Err(error) if is_settled || Instant::now() >= end => {
                     return fail(error.to_string()).await;
                 }
-                Err(_) if pause(SETTLE_PAUSE).await? == Go::Stop => return Ok(None),
-                Err(_) => (began, view) = (Instant::now(), look().await),
+                Err(_) if pause(SETTLE_POLL_INTERVAL).await? == Flow::Stop => return Ok(None),
+                Err(_) => (began, view) = (Instant::now(), query().await),
             }
         };
-        self.begin(group, place, began, &view, &mut aim, seen);
+        self.begin(group, fault_index, began, &view, &mut aim, seen);
         Ok(Some(aim))
     }
 
-    /// Gives the fault its nodes, and notes the state of the cluster. `seen` describes what it has waited for.
+    /// Assigns the fault its nodes, and records the state of the cluster. `seen` describes the condition that it waited
+    /// for.
     pub(super) fn begin(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
         began: Instant,
         view: &View,
         aim: &mut Aim,
         seen: Option<String>,
     ) {
-        self.note_state(&group.faults[place], view, group.is_busy());
+        self.note_state(&group.faults[fault_index], view, group.is_busy());
         let cluster = view.why_not_whole().unwrap_or_else(|| "whole".into());
         aim.shape.insert("cluster".into(), json!(cluster));
         aim.shape
             .extend(seen.map(|seen| (WHEN.into(), json!(seen))));
         self.last_hit.lock().clone_from(&aim.nodes);
-        group.begin(place, began, aim);
+        group.begin(fault_index, began, aim);
     }
 
     /// Returns the fault with real nodes in place of names and relative targets, and the view in the order of the names.
     pub(super) fn name_targets(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
         view: &View,
         matched: Option<&NodeId>,
     ) -> (PlannedFault, View) {
-        let mut fault = group.faults[place].clone();
+        let mut fault = group.faults[fault_index].clone();
         let names = self.rename(group, &fault, view);
         let last_hit = self.last_hit.lock().clone();
         for target in std::iter::once(&mut fault.target).chain(&mut fault.details.peers) {
@@ -147,25 +152,25 @@ impl Run<'_> {
         (fault, view.clone().ordered(&names))
     }
 
-    /// Returns the random numbers by which a fault's target is drawn.
+    /// Returns the random stream from which a fault's target is drawn.
     pub(super) fn stream(&self, fault: &PlannedFault) -> Stream {
         Stream::derive(self.plan.seed, &format!("nemesis/fault/{}", fault.number))
     }
 
-    /// An aim at nodes that are free. Where there is none, other faults may be healed before their turn.
+    /// Selects target nodes that are free. If there are none, other faults may be healed ahead of their turn.
     pub(super) fn draw(
         &self,
         group: &Group<'_>,
-        place: usize,
+        fault_index: usize,
         fault: &PlannedFault,
         view: &View,
     ) -> Result<Aim> {
         let (nemesis, mut stream) = (crate::of(fault), self.stream(fault));
-        let mut why_not = Error::Failed(format!("another fault has `{}`", fault.target));
+        let mut why_not = Error::Failed(format!("another fault is active on `{}`", fault.target));
         let mut stage = Stage::Blocked;
-        for _ in 0..DRAWS {
+        for _ in 0..MAX_DRAWS {
             match nemesis.aim(fault, view, &mut stream) {
-                Ok(aim) => match group.in_the_way(place, &aim.nodes) {
+                Ok(aim) => match group.conflicting_stage(fault_index, &aim.nodes) {
                     None => return Ok(aim),
                     Some(Stage::Healing) => stage = Stage::Planned,
                     Some(_) => {}
@@ -173,12 +178,12 @@ impl Run<'_> {
                 Err(error) => why_not = error,
             }
         }
-        group.reach(place, stage);
+        group.reach(fault_index, stage);
         Err(why_not)
     }
 
-    /// Gives the leader the name that the fault has for it, unless a fault is in force on either node. Returns the nodes that
-    /// are called n1, n2, ...
+    /// Assigns the name in `led_by` to the current leader, unless a fault is active on either node. Returns the nodes
+    /// that the names n1, n2, ... refer to.
     fn rename(&self, group: &Group<'_>, fault: &PlannedFault, view: &View) -> Vec<NodeId> {
         let mut names = self.names.lock();
         let wanted = view
@@ -195,7 +200,7 @@ impl Run<'_> {
         names.clone()
     }
 
-    /// Writes the state in which a fault hits into the replay.
+    /// Records the cluster state at the time of a fault's injection in the replay.
     fn note_state(&self, fault: &PlannedFault, view: &View, disturbed: bool) {
         let leading = self
             .names
@@ -208,7 +213,7 @@ impl Run<'_> {
             .iter_mut()
             .find(|noted| noted.number == fault.number)
         {
-            noted.details.led_by = leading.map(|place| view.nodes().swap_remove(place));
+            noted.details.led_by = leading.map(|fault_index| view.nodes().swap_remove(fault_index));
             noted.details.when = fault
                 .details
                 .when

@@ -1,5 +1,5 @@
-//! What must hold of the processes around an environment: nothing outlives the controller, signals and
-//! exit codes pass through, files belong to the user.
+//! Tests of the processes around an environment: nothing outlives the controller, signals and exit codes are forwarded,
+//! and files belong to the user.
 
 use crate::cases::CaseResult;
 use crate::suite::Suite;
@@ -12,8 +12,8 @@ use std::process::{Child, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tokio::signal::unix::{SignalKind, signal};
 
-const LIMIT: Duration = Duration::from_secs(10);
-/// What the controller that waits for SIGTERM leaves with.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Exit code of the controller that waits for SIGTERM.
 const TERMINATED: i32 = 7;
 
 pub fn every_case(suite: &mut Suite, environment: &str, user: &User) {
@@ -25,7 +25,7 @@ pub fn every_case(suite: &mut Suite, environment: &str, user: &User) {
         || signalled(environment, user),
     );
     suite.run(
-        "a_controller_that_dies_takes_everything_along_and_is_reported",
+        "a_controller_that_crashes_leaves_no_process_and_is_reported",
         || aborted(environment, user),
     );
     suite.run("files_belong_to_the_user_who_started_the_run", || {
@@ -33,11 +33,11 @@ pub fn every_case(suite: &mut Suite, environment: &str, user: &User) {
     });
 }
 
-/// The part of a controller: a program on every node, then what `behaviour` says.
-pub fn controller(environment: &str, folder: &Path, behaviour: &str) -> CaseResult {
+/// Acts as a controller: starts a program on every node, then aborts or waits for SIGTERM according to `behaviour`.
+pub fn controller(environment: &str, directory: &Path, behaviour: &str) -> CaseResult {
     crate::runtime().block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
-        let env = testbed::open(environment, crate::NODES, folder).await?;
+        let env = testbed::open(environment, crate::NODES, directory).await?;
         for node in env.nodes() {
             programs::start(&**node, programs::echo(&**node, 7100)).await?;
         }
@@ -47,7 +47,7 @@ pub fn controller(environment: &str, folder: &Path, behaviour: &str) -> CaseResu
         }
         terminate.recv().await;
         println!("terminated");
-        // A second delivery of the same signal would come about now.
+        // A duplicate of the signal would arrive within this time.
         match tokio::time::timeout(Duration::from_millis(300), terminate.recv()).await {
             Ok(_) => Err("the signal came twice".into()),
             Err(_) => std::process::exit(TERMINATED),
@@ -58,20 +58,20 @@ pub fn controller(environment: &str, folder: &Path, behaviour: &str) -> CaseResu
 /// A controller in a process of its own.
 struct Run {
     child: Child,
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Run {
     fn start(environment: &str, user: &User, behaviour: &str) -> std::io::Result<Self> {
-        let folder = user.folder();
+        let directory = user.directory();
         let child = user
             .part(&["controller", environment])
-            .arg(folder.path())
+            .arg(directory.path())
             .arg(behaviour)
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
-        Ok(Self { child, folder })
+        Ok(Self { child, directory })
     }
 
     fn await_ready(&mut self) -> CaseResult {
@@ -85,15 +85,15 @@ impl Run {
                 .take()
                 .ok_or("no output")?
                 .read_to_string(&mut errors)?;
-            return Err(format!("the controller said {line:?}; {errors}").into());
+            return Err(format!("the controller printed {line:?}; {errors}").into());
         }
         Ok(())
     }
 
-    /// The network namespaces that processes of this run are in, other than ours.
+    /// Returns the network namespaces of this run's processes, other than the caller's.
     fn namespaces(&self) -> BTreeSet<PathBuf> {
         let own = std::fs::read_link("/proc/self/ns/net").unwrap_or_default();
-        programs::processes_of(self.folder.path())
+        programs::processes_of(self.directory.path())
             .into_iter()
             .filter_map(|pid| std::fs::read_link(format!("/proc/{pid}/ns/net")).ok())
             .filter(|namespace| *namespace != own)
@@ -106,13 +106,15 @@ impl Run {
         self.await_end()
     }
 
-    /// How the outermost process ended, once it has.
+    /// Waits for the outermost process to exit, and returns its status.
     fn exit(&mut self) -> Result<ExitStatus, Box<dyn std::error::Error + Send + Sync>> {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             match self.child.try_wait()? {
                 Some(status) => return Ok(status),
-                None if Instant::now() > deadline => return Err("the controller stays".into()),
+                None if Instant::now() > deadline => {
+                    return Err("the controller did not exit".into());
+                }
                 None => std::thread::sleep(Duration::from_millis(5)),
             }
         }
@@ -120,9 +122,9 @@ impl Run {
 
     /// Waits until no process of the run is left.
     fn await_end(&self) -> CaseResult {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let left = programs::processes_of(self.folder.path());
+            let left = programs::processes_of(self.directory.path());
             if left.is_empty() {
                 return Ok(());
             }
@@ -177,7 +179,7 @@ fn signalled(environment: &str, user: &User) -> CaseResult {
     run.await_end()?;
     match status.code() {
         Some(TERMINATED) => Ok(()),
-        _ => Err(format!("ended with {status}").into()),
+        _ => Err(format!("exited with {status}").into()),
     }
 }
 
@@ -193,7 +195,7 @@ fn aborted(environment: &str, user: &User) -> CaseResult {
         .ok_or("no output")?
         .read_to_string(&mut errors)?;
     if status.success() || (environment == "netns" && !errors.contains("SIGABRT")) {
-        return Err(format!("ended with {status}, saying {errors:?}").into());
+        return Err(format!("exited with {status} and printed {errors:?}").into());
     }
     Ok(())
 }
@@ -203,7 +205,7 @@ fn files(environment: &str, user: &User) -> CaseResult {
     run.await_ready()?;
     run.kill()?;
     for file in ["n1", "n1/echo.log", "n3"] {
-        let owner = std::fs::metadata(run.folder.path().join(file))?.uid();
+        let owner = std::fs::metadata(run.directory.path().join(file))?.uid();
         if owner != user.id() {
             return Err(format!("{file} belongs to user {owner}, not {}", user.id()).into());
         }

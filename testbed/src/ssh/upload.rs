@@ -1,0 +1,66 @@
+//! Prepares programs for upload. Each is hashed and compressed once for all machines.
+
+use crate::process::lock;
+use crate::{Error, Result, content};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use std::collections::HashMap;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+pub(super) struct Upload {
+    pub sha256: String,
+    /// The program, compressed with gzip.
+    pub packed: Vec<u8>,
+}
+
+/// The compressed programs of a run, by local path.
+#[derive(Clone, Default)]
+pub(super) struct UploadCache(Arc<Mutex<HashMap<PathBuf, Arc<Upload>>>>);
+
+impl UploadCache {
+    /// Returns the compressed program. Blocks, including while another machine's thread is compressing.
+    pub fn of(&self, program: &Path) -> Result<Arc<Upload>> {
+        let mut uploads = lock(&self.0);
+        if let Some(upload) = uploads.get(program) {
+            return Ok(upload.clone());
+        }
+        let pack = || {
+            let sha256 = content::of(program)?.sha256;
+            // The fastest level achieves most of the reduction, and a local network transfers the rest faster than it
+            // would compress.
+            let mut packing = GzEncoder::new(Vec::new(), Compression::fast());
+            packing.write_all(&std::fs::read(program)?)?;
+            let packed = packing.finish()?;
+            Ok(Arc::new(Upload { sha256, packed }))
+        };
+        let upload = pack().map_err(Error::io(program.display().to_string()))?;
+        uploads.insert(program.to_owned(), upload.clone());
+        Ok(upload)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::Read;
+
+    #[test]
+    fn a_program_is_packed_once_and_unpacks_to_itself() {
+        let dir = tempfile::tempdir().unwrap();
+        let program = dir.path().join("program");
+        let bytes = b"the same over and over ".repeat(1000);
+        std::fs::write(&program, &bytes).unwrap();
+        let uploads = UploadCache::default();
+        let upload = uploads.of(&program).unwrap();
+        assert!(upload.packed.len() < bytes.len() / 10);
+        let mut unpacked = Vec::new();
+        flate2::read::GzDecoder::new(upload.packed.as_slice())
+            .read_to_end(&mut unpacked)
+            .unwrap();
+        assert_eq!(unpacked, bytes);
+        assert!(Arc::ptr_eq(&upload, &uploads.of(&program).unwrap()));
+        assert!(uploads.of(Path::new("/no/such/program")).is_err());
+    }
+}
