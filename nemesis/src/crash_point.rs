@@ -214,6 +214,28 @@ mod tests {
     }
 
     #[test]
+    fn filler_survives_serialization_and_is_refused_where_it_does_not_apply() {
+        let plan = |kind, writes| {
+            let filler = json!({"writes": writes, "bytes": 16});
+            let fault = json!({"kind": kind, "target": "follower", "start_ms": 0, "duration_ms": 1, "filler": filler});
+            Plan::of(
+                1,
+                3,
+                Duration::from_secs(9),
+                &[serde_json::from_value(fault).unwrap()],
+            )
+        };
+        let mut valid = plan("kill", 5_000);
+        valid.check().unwrap();
+        assert_eq!(valid.normalize(), [""; 0]);
+        assert_eq!(json!(valid)["faults"][0]["filler"]["writes"], 5_000);
+        for (kind, writes, reason) in [("pause", 1, "is for kill"), ("kill", 0, "filler.writes")] {
+            let refusal = plan(kind, writes).check().unwrap_err().to_string();
+            assert!(refusal.contains(reason), "{refusal}");
+        }
+    }
+
+    #[test]
     fn a_fault_that_cannot_hit_at_its_point_is_refused() {
         let file = "after sync log";
         for (kind, when, reason) in [

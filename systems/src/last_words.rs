@@ -69,11 +69,26 @@ pub fn cause(text: &str) -> String {
             let is_leveled_warning =
                 |line: &&&str| level(&line.to_lowercase()) == Some(Severity::Warning);
             let worst = worst.filter(|line| parting.is_none() || !is_leveled_warning(line));
-            worst.or(lines.last()).unwrap_or(&"").to_string()
+            let root = root_cause_at_end(&lines);
+            root.or(worst).or(lines.last()).unwrap_or(&"").to_string()
         }
     };
     let cause = cause.trim().trim_start_matches("Caused by: ");
     text::shown::short(cause, LINE_CHARS).into_owned()
+}
+
+/// Returns the innermost cause of a Java exception that is followed only by its frames and by a few errors, such as "Exiting".
+fn root_cause_at_end<'l, 't>(lines: &'l [&'t str]) -> Option<&'l &'t str> {
+    let at = lines
+        .iter()
+        .rposition(|line| line.starts_with("Caused by: "))?;
+    let later = Vec::from_iter(
+        lines[at + 1..]
+            .iter()
+            .filter(|line| !is_frame(line) && **line != "..."),
+    );
+    (later.len() < LINES && later.iter().all(|line| severity(line) >= Severity::Error))
+        .then_some(&lines[at])
 }
 
 /// Shortens an error that quotes the end of a log to its first line and the [`cause`].
@@ -213,6 +228,14 @@ mod tests {
                 "{cause}"
             );
         }
+    }
+
+    #[test]
+    fn a_logged_java_exception_explains_an_exit_unless_the_server_has_carried_on() {
+        let exception = "ERROR Cannot start\njava.lang.RuntimeException\n\tat A.b\nCaused by: java.io.EOFException\n\tat C.d";
+        let cause = |later| super::cause(&format!("{exception}\n{later}"));
+        assert_eq!(cause("ERROR Exiting with code 1"), "java.io.EOFException");
+        assert_eq!(cause("INFO Started\nERROR No space"), "ERROR No space");
     }
 
     #[test]

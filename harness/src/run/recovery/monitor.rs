@@ -195,9 +195,10 @@ impl<'a> Monitor<'a> {
             .servers
             .iter()
             .filter(|server| !server.progress.is_recovered);
-        let only_exempt = waiting.all(is_exempt);
+        // Waiting longer could not prove a failure.
+        let is_excused = waiting.all(is_exempt) || faults.in_force().is_some();
         drop(faults);
-        match (hurry, only_exempt) {
+        match (hurry, is_excused) {
             (true, _) => self.settings.answers_within.min(5 * SECOND),
             (false, true) => self.settings.answers_within,
             (false, false) => 3 * self.stall_timeout(),
