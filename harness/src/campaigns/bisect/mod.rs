@@ -108,7 +108,7 @@ impl Bisection {
                     trials.push(trial);
                     let suspect = self.versions.get(belief.first_failed());
                     progress.note(&format!(
-                        "run {}: {name} {ended}; first bad: {}, {:.0} % sure",
+                        "run {}: {name} {ended}; first bad: {}, {:.0} % confidence",
                         trials.len(),
                         suspect.map_or("none", |version| &version.name),
                         (belief.certainty() * 100.0).floor()

@@ -206,7 +206,7 @@ impl File<'_> {
                 return Err(self.refuse(&entry, problem));
             }
             if extras.explore.is_none() && !extras.without.is_empty() {
-                return Err(self.refuse(&entry, "without: is for a test with `explore`"));
+                return Err(self.refuse(&entry, "without: requires `explore`"));
             }
             let fields = resolve_fields(fields, self.origin);
             let fields = self.over_file(&entry, extras.from.as_deref(), fields)?;

@@ -15,7 +15,7 @@ pub const NOT_FOUND: &str = "had to find a violation and found none";
 const HEALTH_CHECKS: [&str; 3] = ["availability", "crashes", "log-patterns"];
 
 /// Substrings that assign the blame for an inconclusive or broken run. The first one that occurs in its reason decides.
-const BLAME_PATTERNS: [(&str, Blame); 14] = [
+const BLAME_PATTERNS: [(&str, Blame); 15] = [
     ("no space left", Blame::Machine),
     ("quota exceeded", Blame::Machine),
     ("too many open files", Blame::Machine),
@@ -24,6 +24,8 @@ const BLAME_PATTERNS: [(&str, Blame); 14] = [
     ("read-only file system", Blame::Machine),
     ("helper", Blame::Machine),
     ("with its machine", Blame::Machine),
+    ("logs could not be downloaded", Blame::Machine),
+    // Older versions recorded missing logs with these words.
     ("from their machines", Blame::Machine),
     ("the run was cut short", Blame::Machine),
     ("nobody asked", Blame::Test),
@@ -242,6 +244,13 @@ mod tests {
             (
                 Broken,
                 "n1: No space left on device",
+                "",
+                None,
+                Some(Machine),
+            ),
+            (
+                Unknown,
+                "log-patterns: some logs could not be downloaded: n1",
                 "",
                 None,
                 Some(Machine),
