@@ -80,14 +80,14 @@ fn check_script(model: &str, script: &str) -> String {
 
 /// Returns the script with the actual verdicts filled in.
 fn with_verdicts(text: &str) -> String {
-    let (mut with_verdicts, mut lines) = (Vec::new(), Vec::new());
+    let (mut parts, mut lines) = (Vec::new(), Vec::new());
     for part in text.split("===\n") {
         let (script, _) = part.split_once("---\n").expect("a history ends with ---");
         lines.extend(script.lines().filter(|line| !line.starts_with('#')));
         let verdicts = check_script(lines[0], &lines[1..].join("\n"));
-        with_verdicts.push(format!("{script}---\n{verdicts}"));
+        parts.push(format!("{script}---\n{verdicts}"));
     }
-    with_verdicts.join("===\n")
+    parts.join("===\n")
 }
 
 #[test]
@@ -103,14 +103,14 @@ fn every_golden_history_gets_its_verdict() {
     let mut wrong = String::new();
     for path in scripts {
         let expected = fs::read_to_string(&path).unwrap();
-        let with_verdicts = with_verdicts(&expected);
+        let actual = with_verdicts(&expected);
         if std::env::var_os("UPDATE").is_some() {
-            fs::write(&path, with_verdicts).unwrap();
-        } else if with_verdicts != expected {
+            fs::write(&path, actual).unwrap();
+        } else if actual != expected {
             let name = path.file_name().unwrap().to_string_lossy();
             writeln!(
                 wrong,
-                "{name}\nexpected:\n{expected}found:\n{with_verdicts}"
+                "{name}\nexpected:\n{expected}found:\n{actual}"
             )
             .unwrap();
         }
