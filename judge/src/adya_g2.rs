@@ -27,7 +27,7 @@ impl Checker for AdyaG2 {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[("cycles", "conflicting inserts in total")]);
+            let mut findings = Findings::new(&[("cycles", "conflicting inserts in total")]);
             let mut inserted = FxHashMap::default();
             for insert in operations
                 .iter()

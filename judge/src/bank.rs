@@ -131,7 +131,7 @@ impl Bank {
             })
             .flatten()
             .collect();
-        let mut findings = Findings::of(&[
+        let mut findings = Findings::new(&[
             ("unknown_accounts", "reads with unknown accounts"),
             ("no_balance", "reads with an invalid balance"),
             ("wrong_total", "reads with a wrong total"),
@@ -178,7 +178,7 @@ impl Bank {
                     .min_by_key(|(_, balance)| *balance)
                     .filter(|(_, balance)| *balance < 0)
             {
-                findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
+                findings.add_weighted("overdrawn", balance.unsigned_abs(), || {
                     let text = format!(
                         "negative balance: {} read {balance} in account {account}",
                         who(operation)
@@ -220,7 +220,7 @@ impl Bank {
             if sum == total.amount {
                 total.shown = Some(operation);
             } else {
-                findings.add_weighed("wrong_total", sum.abs_diff(total.amount), || {
+                findings.add_weighted("wrong_total", sum.abs_diff(total.amount), || {
                     wrong_total(operation, sum, *total)
                 });
             }

@@ -36,7 +36,7 @@ impl Checker for Broadcast {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[
+            let mut findings = Findings::new(&[
                 ("lost", "missing deliveries"),
                 ("unexpected", "unexpected deliveries"),
             ]);

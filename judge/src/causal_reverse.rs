@@ -68,7 +68,7 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
             who(operation)
         )));
     }
-    let mut findings = Findings::of(&[
+    let mut findings = Findings::new(&[
         ("reversed", "such reads"),
         ("unexpected", "unexpected values"),
     ]);

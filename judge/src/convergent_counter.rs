@@ -73,7 +73,7 @@ fn check(
     marked: Option<&FxHashSet<u64>>,
     meter: &mut Meter,
 ) -> Result<Verdict, Exhausted> {
-    let mut findings = Findings::of(&[
+    let mut findings = Findings::new(&[
         ("not_converged", "wrong final reads"),
         ("out_of_bounds", "reads out of bounds"),
         ("not_a_number", "non-numeric reads"),
@@ -225,7 +225,7 @@ impl Sums {
             };
             let count = self.ranges.len();
             meter.work(count)?;
-            meter.lend(|meter| meter.room::<(i128, i128)>(4 * count))?;
+            meter.scoped(|meter| meter.reserve::<(i128, i128)>(4 * count))?;
             self.ranges.extend_from_within(..);
             for (low, high) in &mut self.ranges[count..] {
                 *low += amount;

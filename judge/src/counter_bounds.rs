@@ -66,7 +66,7 @@ impl Checker for CounterBounds {
 
 fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let counters: HashSet<&Key> = counters(operations);
-    let mut findings = Findings::of(&[
+    let mut findings = Findings::new(&[
         ("out_of_bounds", "reads out of bounds"),
         ("not_a_number", "non-numeric reads"),
     ]);
@@ -127,7 +127,7 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
                     continue;
                 };
                 off_by_max = off_by_max.max(off_by);
-                findings.add_weighed("out_of_bounds", off_by, || {
+                findings.add_weighted("out_of_bounds", off_by, || {
                     let (mut text, mut named) = (
                         format!(
                             "read out of bounds: {} read counter {key} as {read}, but the adds allow only {lowest}..={highest}",

@@ -30,7 +30,7 @@ pub(crate) struct Rows<T> {
 
 impl<T: Copy + Default> Rows<T> {
     /// Builds `count` rows from `(row, item)` pairs. Items keep their relative order within a row.
-    pub fn of(count: usize, items: impl Iterator<Item = (u32, T)> + Clone) -> Self {
+    pub fn from_pairs(count: usize, items: impl Iterator<Item = (u32, T)> + Clone) -> Self {
         let mut starts = vec![0u32; count + 1];
         items
             .clone()
@@ -133,7 +133,7 @@ impl<L: Copy + Default> Digraph for Rows<(u32, L)> {
 
 /// Sorts the nodes topologically (Kahn 1962). Nodes that are on a cycle or reachable from one are omitted. `pass` is
 /// called for each edge, after all edges into its source.
-pub(crate) fn in_order(
+pub(crate) fn topological_order(
     graph: &impl Digraph,
     mut pass: impl FnMut(u32, u32, &mut Meter) -> Result<(), Exhausted>,
     meter: &mut Meter,
@@ -168,18 +168,18 @@ pub(crate) fn in_order(
 /// leads to a component with a greater number.
 #[derive(Debug)]
 pub(crate) struct Components {
-    pub of: Vec<u32>,
+    pub by_node: Vec<u32>,
     pub sizes: Vec<u32>,
 }
 
 impl Components {
     pub fn together(&self, a: u32, b: u32) -> bool {
-        self.of[a as usize] == self.of[b as usize]
+        self.by_node[a as usize] == self.by_node[b as usize]
     }
 
     /// Returns whether a node is on a cycle with other nodes.
     pub fn is_cyclic(&self, node: u32) -> bool {
-        self.sizes[self.of[node as usize] as usize] > 1
+        self.sizes[self.by_node[node as usize] as usize] > 1
     }
 }
 
@@ -190,8 +190,8 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
     let nodes = graph.nodes();
     // Words per node: component, lowlink, node stack, DFS stack (two words), and size.
     let room = 6 * nodes;
-    meter.room::<u32>(room)?;
-    let mut of = vec![UNSEEN; nodes];
+    meter.reserve::<u32>(room)?;
+    let mut by_node = vec![UNSEEN; nodes];
     // The lowlink of each node. A node whose component is known has left the stack.
     let mut low = vec![UNSEEN; nodes];
     let mut sizes = Vec::new();
@@ -225,7 +225,7 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
                 let seen = low[target as usize];
                 if seen == UNSEEN {
                     entered = Some(target);
-                } else if of[target as usize] == UNSEEN {
+                } else if by_node[target as usize] == UNSEEN {
                     low[node as usize] = low[node as usize].min(seen);
                 }
             }
@@ -244,7 +244,7 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
                 let component = sizes.len() as u32;
                 let mut size = 0;
                 while let Some(member) = stack.pop() {
-                    of[member as usize] = component;
+                    by_node[member as usize] = component;
                     size += 1;
                     if member == node {
                         break;
@@ -254,8 +254,8 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
             }
         }
     }
-    meter.give_back::<u32>(room - nodes - sizes.len().min(nodes));
-    Ok(Components { of, sizes })
+    meter.release::<u32>(room - nodes - sizes.len().min(nodes));
+    Ok(Components { by_node, sizes })
 }
 
 /// A sequence of nodes, each with its outgoing edge. The last edge leads to the path's target, or closes the cycle.
@@ -276,7 +276,7 @@ pub(crate) struct Paths {
 
 impl Paths {
     pub fn new(nodes: usize, meter: &mut Meter) -> Result<Self, Exhausted> {
-        meter.room::<(u32, u32, (u32, u32))>(nodes)?;
+        meter.reserve::<(u32, u32, (u32, u32))>(nodes)?;
         Ok(Self {
             search: vec![0; nodes],
             length: vec![0; nodes],
@@ -364,11 +364,11 @@ const MAX_FOLLOWED_EDGES: usize = 500_000;
 
 /// Returns the shortest cycle through a sample of the nodes, or `None` if the graph is acyclic. The graph must have no
 /// self-loops.
-pub(crate) fn short_circle(
+pub(crate) fn short_cycle(
     graph: &impl Digraph,
     meter: &mut Meter,
 ) -> Result<Option<Path>, Exhausted> {
-    meter.lend(|meter| {
+    meter.scoped(|meter| {
         let parts = components(graph, meter)?;
         let mut paths = Paths::new(graph.nodes(), meter)?;
         let mut shortest: Option<Path> = None;
@@ -378,9 +378,9 @@ pub(crate) fn short_circle(
             .take(MAX_START_NODES)
         {
             let within = |other| parts.together(node, other);
-            let circle = paths.shortest(graph, node, node, within, meter)?;
-            keep_shorter(&mut shortest, circle);
-            if shortest.as_ref().is_some_and(|circle| circle.len() <= 2)
+            let cycle = paths.shortest(graph, node, node, within, meter)?;
+            keep_shorter(&mut shortest, cycle);
+            if shortest.as_ref().is_some_and(|cycle| cycle.len() <= 2)
                 || paths.followed > MAX_FOLLOWED_EDGES
             {
                 break;
@@ -413,7 +413,7 @@ mod tests {
 
     fn found(nodes: usize, edges: &[(u32, u32)]) -> Components {
         let edges = edges.iter().map(|(from, to)| (*from, (*to, ())));
-        let graph = Rows::of(nodes, edges);
+        let graph = Rows::from_pairs(nodes, edges);
         components(&graph, &mut Meter::new(Budget::default())).unwrap()
     }
 
@@ -443,7 +443,10 @@ mod tests {
                 for (b, is_reached) in reached.iter().enumerate() {
                     let together = a == b || (*is_reached && reach[b][a]);
                     assert_eq!(found.together(a as u32, b as u32), together, "{edges:?}");
-                    assert!(!is_reached || found.of[a] >= found.of[b], "{edges:?}");
+                    assert!(
+                        !is_reached || found.by_node[a] >= found.by_node[b],
+                        "{edges:?}"
+                    );
                 }
             }
         }

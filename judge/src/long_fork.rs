@@ -67,7 +67,7 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
     let mut writes: HashMap<&Key, u32> = HashMap::new();
     let mut reads = 0u64;
     let mut findings =
-        Findings::of(&[("forks", "long forks"), ("unexpected", "unexpected values")]);
+        Findings::new(&[("forks", "long forks"), ("unexpected", "unexpected values")]);
     for operation in operations {
         let observed = observed(operation);
         meter.work(1 + observed.len())?;
@@ -96,7 +96,7 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
             }
         }
     }
-    if let Some(cycle) = order.circle(meter)? {
+    if let Some(cycle) = order.find_cycle(meter)? {
         let mut cycle: Vec<ReadOrWrite<'_>> =
             cycle.iter().map(|node| items[*node as usize]).collect();
         // Start the cycle at the write that its first read saw.

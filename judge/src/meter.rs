@@ -75,7 +75,7 @@ impl Meter {
     }
 
     /// Reserves memory for `count` values of type `T`. Call this before allocating them.
-    pub fn room<T>(&mut self, count: usize) -> Result<(), Exhausted> {
+    pub fn reserve<T>(&mut self, count: usize) -> Result<(), Exhausted> {
         self.memory += count * size_of::<T>();
         if self.memory <= self.memory_max {
             return Ok(());
@@ -88,12 +88,12 @@ impl Meter {
     }
 
     /// Releases memory that was reserved by [`reserve`](Self::reserve).
-    pub fn give_back<T>(&mut self, count: usize) {
+    pub fn release<T>(&mut self, count: usize) {
         self.memory = self.memory.saturating_sub(count * size_of::<T>());
     }
 
     /// Runs `f`, then releases all memory that it reserved.
-    pub fn lend<R>(&mut self, f: impl FnOnce(&mut Self) -> R) -> R {
+    pub fn scoped<R>(&mut self, f: impl FnOnce(&mut Self) -> R) -> R {
         let before = self.memory;
         let result = f(self);
         self.memory = before;
@@ -119,12 +119,12 @@ mod tests {
             time: Duration::ZERO,
             memory: 1 << 20,
         });
-        assert_eq!(meter.room::<u64>(1 << 17), Ok(()));
-        meter.give_back::<u64>(1 << 17);
-        assert_eq!(meter.lend(|meter| meter.room::<u64>(1 << 17)), Ok(()));
+        assert_eq!(meter.reserve::<u64>(1 << 17), Ok(()));
+        meter.release::<u64>(1 << 17);
+        assert_eq!(meter.scoped(|meter| meter.reserve::<u64>(1 << 17)), Ok(()));
         assert!(meter.stage("looking for cycles").is_err());
         assert_eq!(
-            meter.room::<u64>(1 << 18).unwrap_err().to_string(),
+            meter.reserve::<u64>(1 << 18).unwrap_err().to_string(),
             "memory ran out: looking for cycles would take 2 MiB of memory, but the limit is 1 MiB"
         );
         let error = (0..).find_map(|_| meter.work(1).err()).unwrap();

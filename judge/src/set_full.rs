@@ -98,7 +98,7 @@ impl SetFull {
         meter: &mut Meter,
     ) -> Result<Verdict, Exhausted> {
         let mut sets = collect(operations);
-        let mut findings = Findings::of(&[
+        let mut findings = Findings::new(&[
             ("lost", "lost elements"),
             ("duplicated", "duplicates in reads"),
             ("unexpected", "unexpected elements"),
@@ -175,7 +175,7 @@ impl SetFull {
         outcomes.stable(element, latency);
         outcomes.stale.push(value);
         if self.linearizable {
-            findings.add_weighed("stale", (latency * 1e6) as u128, || {
+            findings.add_weighted("stale", (latency * 1e6) as u128, || {
                 let text = format!(
                     "stale read of element {value} in set {key}: {}, but {}",
                     element.describe_evidence(),

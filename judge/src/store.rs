@@ -116,7 +116,7 @@ struct Lock {
 impl Store {
     /// Creates a store in which all objects have the same type.
     #[cfg(feature = "generate")]
-    pub(crate) fn of(shape: Shape) -> Self {
+    pub(crate) fn with_shape(shape: Shape) -> Self {
         Self {
             shape: Some(shape),
             ..Self::default()

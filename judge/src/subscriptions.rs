@@ -65,7 +65,7 @@ impl Checker for Subscriptions {
 
 fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
     examine(history, budget, |operations, meter| {
-        let mut findings = Findings::of(&KINDS);
+        let mut findings = Findings::new(&KINDS);
         let mut streams: BTreeMap<&Key, Stream<'_>> = BTreeMap::new();
         // Process watches in completion order, so that the first to return an event is recorded.
         let mut by_end = Vec::from_iter(operations);

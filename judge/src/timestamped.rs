@@ -190,7 +190,7 @@ impl Replay {
             self.waiting.len() + self.written.len() + 4 * self.versions.len() + self.unknown.len();
         let allowed = self
             .meter
-            .lend(|meter| meter.work(1).and(meter.room::<(Version, Key)>(held)));
+            .scoped(|meter| meter.work(1).and(meter.reserve::<(Version, Key)>(held)));
         allowed.map_err(|exhausted| Verdict::unknown(exhausted.to_string()))?;
         let Some((invoked, _)) = self.invoked.remove(&event.process) else {
             self.invoked

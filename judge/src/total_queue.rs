@@ -93,7 +93,7 @@ fn check_queues<'a>(
     meter: &mut Meter,
 ) -> Result<Verdict, Exhausted> {
     let mut queues = collect(operations);
-    let mut findings = Findings::of(&[
+    let mut findings = Findings::new(&[
         ("lost", "lost values"),
         ("duplicated", "duplicate deliveries"),
         ("unexpected", "unexpected values"),

@@ -99,7 +99,7 @@ impl Transfers {
         operations: &[Operation<'_>],
         meter: &mut Meter,
     ) -> Result<Verdict, Exhausted> {
-        let mut findings = Findings::of(&[
+        let mut findings = Findings::new(&[
             ("wrong_total", "wrong totals"),
             ("wrong_balance", "accounts with a wrong balance"),
             ("no_balance", "reads with an invalid balance"),
@@ -171,7 +171,7 @@ impl Transfers {
                         }
                     };
                     if balance < 0 {
-                        findings.add_weighed("overdrawn", balance.unsigned_abs(), || {
+                        findings.add_weighted("overdrawn", balance.unsigned_abs(), || {
                             let text = format!(
                                 "negative balance: {} read {balance} in account {key}",
                                 who(operation)

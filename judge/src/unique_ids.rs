@@ -31,7 +31,7 @@ impl Checker for UniqueIds {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[("duplicated", "duplicate ids")]);
+            let mut findings = Findings::new(&[("duplicated", "duplicate ids")]);
             let mut given: HashMap<(&Key, &Value), &Operation<'_>> = HashMap::new();
             let mut ranges: BTreeMap<&Key, (&Value, &Value)> = BTreeMap::new();
             let (mut requested, mut got) = (0u64, 0u64);

@@ -108,11 +108,7 @@ fn every_golden_history_gets_its_verdict() {
             fs::write(&path, actual).unwrap();
         } else if actual != expected {
             let name = path.file_name().unwrap().to_string_lossy();
-            writeln!(
-                wrong,
-                "{name}\nexpected:\n{expected}found:\n{actual}"
-            )
-            .unwrap();
+            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{actual}").unwrap();
         }
     }
     assert!(wrong.is_empty(), "{wrong}");

@@ -1,7 +1,7 @@
 //! Vector clocks: for each operation, how many operations of each process causally precede it.
 
 use super::links::{Effects, Links};
-use crate::graph::{in_order, short_circle};
+use crate::graph::{short_cycle, topological_order};
 use crate::meter::{Exhausted, Meter};
 
 /// The vector clocks of all operations, stored contiguously. An operation does not precede itself.
@@ -25,7 +25,7 @@ impl<'l> Clocks<'l> {
     ) -> Result<Order<'l>, Exhausted> {
         let sessions = links.sessions;
         meter.stage("computing vector clocks")?;
-        meter.room::<u32>(effects.count() * sessions)?;
+        meter.reserve::<u32>(effects.count() * sessions)?;
         let mut counts = vec![0u32; effects.count() * sessions];
         let pass = |cause: u32, effect: u32, meter: &mut Meter| {
             meter.work(sessions)?;
@@ -37,14 +37,14 @@ impl<'l> Clocks<'l> {
             }
             Ok(())
         };
-        if in_order(effects, pass, meter)?.len() == effects.count() {
+        if topological_order(effects, pass, meter)?.len() == effects.count() {
             return Ok(Order::Clocks(Self {
                 sessions,
                 counts,
                 session_of: &links.session_of,
             }));
         }
-        let cycle = short_circle(effects, meter)?.unwrap_or_default();
+        let cycle = short_cycle(effects, meter)?.unwrap_or_default();
         let cycle = cycle.into_iter().map(|(at, _)| at as usize);
         Ok(Order::Cycle(cycle.collect()))
     }

@@ -189,7 +189,7 @@ impl<'a> Links<'a> {
         });
         let links = orders.chain(reads);
         let links = links.map(|(cause, effect)| (cause as u32, (effect as u32, ())));
-        Rows::of(self.session_of.len(), links)
+        Rows::from_pairs(self.session_of.len(), links)
     }
 
     /// Returns the writes to a register, grouped by session.

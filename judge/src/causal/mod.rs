@@ -66,7 +66,7 @@ fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<V
         Ok(links) => links,
         Err(ambiguous) => return Ok(Verdict::unknown(ambiguous)),
     };
-    let mut findings = Findings::of(KINDS);
+    let mut findings = Findings::new(KINDS);
     for read in &links.reads {
         if let Source::ThinAir { why, by } = &read.source {
             findings.add("thin_air", || {

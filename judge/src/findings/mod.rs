@@ -45,7 +45,7 @@ pub(crate) struct Case {
 impl Findings {
     /// Declares the kinds of violation, most severe first. Each has the key of its count in the verdict's details, and
     /// the phrase that follows the count when there are several.
-    pub fn of(kinds: &[(&'static str, &'static str)]) -> Self {
+    pub fn new(kinds: &[(&'static str, &'static str)]) -> Self {
         let kinds = kinds.iter().map(|&(detail_key, plural)| Violations {
             detail_key,
             plural,
@@ -59,11 +59,11 @@ impl Findings {
 
     /// Records a violation. The first one of each kind is reported.
     pub fn add(&mut self, detail_key: &'static str, case: impl FnOnce() -> Case) {
-        self.add_weighed(detail_key, 0, case);
+        self.add_weighted(detail_key, 0, case);
     }
 
     /// Records a violation. The first one with the greatest weight is reported for each kind.
-    pub fn add_weighed(
+    pub fn add_weighted(
         &mut self,
         detail_key: &'static str,
         weight: u128,
@@ -134,7 +134,7 @@ pub(crate) fn examine(
     let verdict = match history.operations() {
         Ok(operations) => meter
             .stage("scanning the operations")
-            .and_then(|()| meter.room::<[u8; BYTES_PER_OPERATION]>(operations.len()))
+            .and_then(|()| meter.reserve::<[u8; BYTES_PER_OPERATION]>(operations.len()))
             .and_then(|()| check(&operations, &mut meter))
             .unwrap_or_else(|exhausted| Verdict::unknown(exhausted.to_string())),
         Err(error) => Verdict::unknown(format!("not a history: {error}")),
@@ -192,11 +192,11 @@ mod tests {
 
     #[test]
     fn the_worst_kind_and_its_worst_case_are_the_reason() {
-        let mut findings = Findings::of(&[("lost", "are lost"), ("late", "are late")]);
+        let mut findings = Findings::new(&[("lost", "are lost"), ("late", "are late")]);
         assert!(findings.is_empty());
         findings.add("late", || case("1 is late", &[9]));
-        findings.add_weighed("lost", 2, || case("2 is lost", &[5, 3, 5]));
-        findings.add_weighed("lost", 1, || case("3 is lost", &[1]));
+        findings.add_weighted("lost", 2, || case("2 is lost", &[5, 3, 5]));
+        findings.add_weighted("lost", 1, || case("3 is lost", &[1]));
         let verdict = findings.verdict(Verdict::valid);
         assert_eq!(verdict.valid, Validity::Invalid);
         assert_eq!(verdict.reason, "2 is lost (2 are lost)");

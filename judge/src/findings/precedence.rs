@@ -1,6 +1,6 @@
 //! A graph of ordering constraints, with cycle detection.
 
-use crate::graph::{Rows, in_order, short_circle};
+use crate::graph::{Rows, short_cycle, topological_order};
 use crate::meter::{Exhausted, Meter};
 
 /// A precedence graph. Besides the items to order, it can have auxiliary nodes: "all of A precede all of B" then takes
@@ -22,20 +22,20 @@ impl Precedence {
     }
 
     /// Returns a cycle, starting at its lowest-numbered node, or `None` if the graph is acyclic.
-    pub fn circle(&self, meter: &mut Meter) -> Result<Option<Vec<u32>>, Exhausted> {
+    pub fn find_cycle(&self, meter: &mut Meter) -> Result<Option<Vec<u32>>, Exhausted> {
         meter.stage("ordering the operations")?;
-        meter.room::<u32>(2 * self.edges.len() + 8 * self.nodes as usize)?;
+        meter.reserve::<u32>(2 * self.edges.len() + 8 * self.nodes as usize)?;
         let edges = self.edges.iter().map(|(from, to)| (*from, (*to, ())));
-        let graph = Rows::of(self.nodes as usize, edges);
-        if in_order(&graph, |_, _, _| Ok(()), meter)?.len() == graph.count() {
+        let graph = Rows::from_pairs(self.nodes as usize, edges);
+        if topological_order(&graph, |_, _, _| Ok(()), meter)?.len() == graph.count() {
             return Ok(None);
         }
-        let circle = short_circle(&graph, meter)?;
-        Ok(circle.map(|circle| {
-            let mut circle: Vec<u32> = circle.into_iter().map(|(node, _)| node).collect();
-            let first = (0..circle.len()).min_by_key(|at| circle[*at]);
-            circle.rotate_left(first.unwrap_or(0));
-            circle
+        let cycle = short_cycle(&graph, meter)?;
+        Ok(cycle.map(|cycle| {
+            let mut cycle: Vec<u32> = cycle.into_iter().map(|(node, _)| node).collect();
+            let first = (0..cycle.len()).min_by_key(|at| cycle[*at]);
+            cycle.rotate_left(first.unwrap_or(0));
+            cycle
         }))
     }
 }
@@ -46,12 +46,14 @@ mod tests {
     use crate::Budget;
     use rand::{RngExt, SeedableRng};
 
-    fn circle(nodes: u32, edges: &[(u32, u32)]) -> Option<Vec<u32>> {
+    fn cycle(nodes: u32, edges: &[(u32, u32)]) -> Option<Vec<u32>> {
         let graph = Precedence {
             nodes,
             edges: edges.to_vec(),
         };
-        graph.circle(&mut Meter::new(Budget::default())).unwrap()
+        graph
+            .find_cycle(&mut Meter::new(Budget::default()))
+            .unwrap()
     }
 
     #[test]
@@ -63,7 +65,7 @@ mod tests {
             let mut node = || rng.random_range(0..nodes);
             let edges = (0..nodes).map(|_| (node(), node()));
             let edges: Vec<(u32, u32)> = edges.filter(|(from, to)| from != to).collect();
-            let Some(circle) = circle(nodes, &edges) else {
+            let Some(cycle) = cycle(nodes, &edges) else {
                 // Without a cycle, the longest-path ranks converge.
                 let mut ranks = vec![0; nodes as usize];
                 for _ in 0..=nodes {
@@ -75,9 +77,9 @@ mod tests {
                 continue;
             };
             found += 1;
-            for (at, from) in circle.iter().enumerate() {
-                let to = circle[(at + 1) % circle.len()];
-                assert!(edges.contains(&(*from, to)), "{circle:?} {edges:?}");
+            for (at, from) in cycle.iter().enumerate() {
+                let to = cycle[(at + 1) % cycle.len()];
+                assert!(edges.contains(&(*from, to)), "{cycle:?} {edges:?}");
             }
         }
         assert!((200..1_800).contains(&found), "{found}");

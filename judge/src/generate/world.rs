@@ -62,7 +62,7 @@ pub trait World {
 /// Creates the objects of a history in their initial state.
 pub fn create(history: &History) -> (Box<dyn World>, Store) {
     let keys = history.keys;
-    let mut store = Store::of(match history.model {
+    let mut store = Store::with_shape(match history.model {
         Kind::Counter => Shape::Counter,
         Kind::Set => Shape::Set,
         Kind::ListAppend => Shape::List,

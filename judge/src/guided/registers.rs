@@ -202,7 +202,7 @@ fn bit(key: u32) -> Keys {
 impl Queues {
     fn new(count: usize, members: impl Iterator<Item = (u32, Txn)> + Clone) -> Self {
         Self {
-            rows: Rows::of(count, members),
+            rows: Rows::from_pairs(count, members),
             first: vec![0; count],
         }
     }
@@ -259,7 +259,7 @@ impl<'p> Search<'p> {
             problem,
             readers: Queues::new(values, due.clone().flat_map(reads)),
             writers: Queues::new(values, by_call.iter().copied().flat_map(writes)),
-            optional_writers: Rows::of(values, optional.clone().flat_map(writes)),
+            optional_writers: Rows::from_pairs(values, optional.clone().flat_map(writes)),
             key_writers: Queues::new(
                 problem.keys,
                 key_writes.map(|(value, txn)| (problem.key(value), txn)),

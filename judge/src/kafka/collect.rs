@@ -66,7 +66,7 @@ pub(super) fn collect<'a>(
                     Key::Int(offset) => (known_offset(*offset), value.clone()),
                     Key::Text(_) => (None, value.clone()),
                 });
-                meter.room::<(Option<i64>, Value)>(pairs.len())?;
+                meter.reserve::<(Option<i64>, Value)>(pairs.len())?;
                 collected.log(key).polls.push(Poll {
                     by,
                     start: Start::Offset(*from),
@@ -78,7 +78,7 @@ pub(super) fn collect<'a>(
                     continue;
                 };
                 meter.work(text.len() / 8)?;
-                meter.room::<[u8; 8]>(text.len())?;
+                meter.reserve::<[u8; 8]>(text.len())?;
                 let consumer = consumers.entry(by.invocation.process).or_default();
                 collected.add_request(by, request, consumer);
             }

@@ -77,7 +77,7 @@ fn check(
     if let Some(reason) = collected.repeated_send {
         return Ok(Verdict::unknown(reason));
     }
-    let mut findings = Findings::of(&[
+    let mut findings = Findings::new(&[
         ("lost", "lost records"),
         ("duplicated", "duplicate records"),
         ("unexpected", "unexpected records"),

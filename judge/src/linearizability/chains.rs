@@ -32,7 +32,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
         let some = effects
             .clone()
             .filter(move |(_, effect)| effect.installs.is_some() == installs);
-        Rows::of(
+        Rows::from_pairs(
             values.count as usize,
             some.filter_map(|(at, effect)| Some((effect.observes?, at))),
         )

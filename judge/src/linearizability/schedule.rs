@@ -265,7 +265,7 @@ impl Schedule {
         let ranks = (0..)
             .zip(&self.order)
             .filter(|(_, at)| !self.item(**at).read);
-        let all = Rows::of(
+        let all = Rows::from_pairs(
             self.shared.len(),
             ranks.map(|(rank, at)| (self.item(*at).class, rank)),
         );

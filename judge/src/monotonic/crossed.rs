@@ -43,7 +43,7 @@ pub(super) fn find_cycle<'a>(
     }
     by_value(&observations, &mut order, meter)?;
     by_time(operations, &observations, &mut order);
-    let cycle = order.circle(meter)?;
+    let cycle = order.find_cycle(meter)?;
     Ok(cycle.map(|cycle| {
         // The remaining nodes are auxiliary and represent no read.
         let reads: Vec<&Observation<'_>> = cycle

@@ -50,7 +50,7 @@ impl Checker for Monotonic {
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
-            let mut findings = Findings::of(&[
+            let mut findings = Findings::new(&[
                 ("went_back", "reads returned a decreased value"),
                 ("crossed", "cycles of reads cannot be ordered"),
                 ("not_a_number", "reads returned a non-numeric value"),
@@ -87,7 +87,7 @@ impl Checker for Monotonic {
                     if let Some((peak, by)) =
                         known.filter(|(peak, _)| peak.cmp_numeric(value).is_gt())
                     {
-                        findings.add_weighed("went_back", distance(peak, value), || {
+                        findings.add_weighted("went_back", distance(peak, value), || {
                             went_back(key, (peak, &operations[by]), (value, operation))
                         });
                     }

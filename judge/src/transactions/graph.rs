@@ -187,21 +187,21 @@ impl Builder {
     pub fn settle(&mut self, meter: &mut Meter) -> Result<(), Exhausted> {
         let grown = self.edges.capacity() - self.charged.min(self.edges.capacity());
         self.charged = self.edges.capacity();
-        meter.room::<Edge>(grown)
+        meter.reserve::<Edge>(grown)
     }
 
     pub fn build(mut self, meter: &mut Meter) -> Result<Graph, Exhausted> {
         meter.stage("building the dependency graph")?;
         self.settle(meter)?;
-        meter.room::<u32>(self.nodes as usize + 1)?;
-        meter.room::<(Node, Kinds)>(self.edges.len())?;
+        meter.reserve::<u32>(self.nodes as usize + 1)?;
+        meter.reserve::<(Node, Kinds)>(self.edges.len())?;
         let edges = self.edges.iter();
         let edges = edges.map(|edge| (edge.from, (edge.to, edge.kind)));
         let graph = Graph {
             transactions: self.transactions,
-            edges: Rows::of(self.nodes as usize, edges),
+            edges: Rows::from_pairs(self.nodes as usize, edges),
         };
-        meter.give_back::<Edge>(self.charged);
+        meter.release::<Edge>(self.charged);
         Ok(graph)
     }
 }
@@ -239,7 +239,7 @@ impl Graph {
         const OUTSIDE: Node = Node::MAX;
         let kept = (0..self.nodes() as Node).filter(|node| components.is_cyclic(*node));
         let kept: Vec<Node> = kept.collect();
-        meter.room::<Node>(kept.len() + self.nodes())?;
+        meter.reserve::<Node>(kept.len() + self.nodes())?;
         let mut renamed = vec![OUTSIDE; self.nodes()];
         for (at, node) in kept.iter().enumerate() {
             renamed[*node as usize] = at as Node;
@@ -254,7 +254,7 @@ impl Graph {
                 }
             }
         }
-        meter.give_back::<Node>(self.nodes());
+        meter.release::<Node>(self.nodes());
         Ok((part.build(meter)?, kept))
     }
 }

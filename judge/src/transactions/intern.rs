@@ -108,10 +108,10 @@ impl<'a> Transactions<'a> {
         meter: &mut Meter,
     ) -> Result<Self, CheckError> {
         meter.stage("pairing invocations with completions")?;
-        meter.room::<Operation<'_>>(history.events.len() / 2 + 1)?;
+        meter.reserve::<Operation<'_>>(history.events.len() / 2 + 1)?;
         let operations = history.operations()?;
         meter.stage("indexing transactions and keys")?;
-        meter.room::<Txn<'_>>(operations.len())?;
+        meter.reserve::<Txn<'_>>(operations.len())?;
         let mut reader = Reader {
             keys: FxHashMap::default(),
             transactions: Transactions {
@@ -130,9 +130,9 @@ impl<'a> Transactions<'a> {
         if transactions.steps.len() >= u32::MAX as usize {
             return Err(CheckError::TooLong);
         }
-        meter.give_back::<Operation<'_>>(history.events.len() / 2 + 1);
-        meter.room::<TxnStep<'_>>(transactions.steps.len())?;
-        meter.room::<(Key, u64)>(transactions.keys.len())?;
+        meter.release::<Operation<'_>>(history.events.len() / 2 + 1);
+        meter.reserve::<TxnStep<'_>>(transactions.steps.len())?;
+        meter.reserve::<(Key, u64)>(transactions.keys.len())?;
         Ok(transactions)
     }
 

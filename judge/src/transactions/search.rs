@@ -62,7 +62,7 @@ pub(super) fn search(graph: Graph, found: &mut Cycles, meter: &mut Meter) -> Res
         found,
     };
     for scope in Scope::ALL {
-        meter.lend(|meter| search.within(scope, meter))?;
+        meter.scoped(|meter| search.within(scope, meter))?;
     }
     Ok(())
 }
@@ -147,12 +147,12 @@ impl CycleSearch<'_> {
             (rw, &all),
             |paths, from, to, meter| {
                 // Components are numbered in reverse topological order, so a path never leads to a higher number.
-                let min_component = parts.of[from as usize];
-                if parts.of[to as usize] < min_component {
+                let min_component = parts.by_node[from as usize];
+                if parts.by_node[to as usize] < min_component {
                     return Ok(None);
                 }
                 let allowed = |node: u32| {
-                    parts.of[node as usize] >= min_component && all.together(node, from)
+                    parts.by_node[node as usize] >= min_component && all.together(node, from)
                 };
                 paths.shortest(&base, to, from, allowed, meter)
             },

@@ -3,7 +3,7 @@
 //! Transactions and registers are dense integer ids here; [`Names`] translates them for messages.
 
 use super::CommitOrder;
-use crate::graph::{Rows, in_order, short_circle, shortest};
+use crate::graph::{Rows, short_cycle, shortest, topological_order};
 use crate::meter::{Exhausted, Meter};
 use crate::transactions::witness::sentence;
 use rustc_hash::FxHashMap;
@@ -80,9 +80,9 @@ impl Accesses {
     ) -> Result<Option<Violation>, Exhausted> {
         meter.stage("looking for a commit order")?;
         let nodes = self.reads.count();
-        meter.room::<u32>((BLOCK + 8) * nodes + 6 * self.reads.all().len() + 3 * self.keys)?;
-        let causes = Graph::of(nodes, self.causes());
-        let order = in_order(&causes, |_, _, _| Ok(()), meter)?;
+        meter.reserve::<u32>((BLOCK + 8) * nodes + 6 * self.reads.all().len() + 3 * self.keys)?;
+        let causes = Graph::from_pairs(nodes, self.causes());
+        let order = topological_order(&causes, |_, _, _| Ok(()), meter)?;
         let mut reasons = FxHashMap::default();
         if order.len() < nodes {
             return Ok(Some(self.describe_cycle(
@@ -116,12 +116,12 @@ impl Accesses {
                 meter,
                 |constraint, meter| {
                     edges.push((constraint.first, (constraint.second, ())));
-                    meter.room::<u32>(3)
+                    meter.reserve::<u32>(3)
                 },
             )?;
             done = end;
-            let graph = Graph::of(nodes, self.causes().chain(edges.iter().copied()));
-            if in_order(&graph, |_, _, _| Ok(()), meter)?.len() < nodes {
+            let graph = Graph::from_pairs(nodes, self.causes().chain(edges.iter().copied()));
+            if topological_order(&graph, |_, _, _| Ok(()), meter)?.len() < nodes {
                 break graph;
             }
             if done == all {
@@ -276,7 +276,7 @@ impl Accesses {
                 .iter()
                 .map(move |&(key, source)| (key, (source, txn)))
         });
-        let mut reads = Rows::of(self.keys, reads);
+        let mut reads = Rows::from_pairs(self.keys, reads);
         reads.sort_each();
         let join =
             |a: [u32; BLOCK], b: [u32; BLOCK]| std::array::from_fn(|lane| a[lane].max(b[lane]));
@@ -430,7 +430,7 @@ impl Accesses {
 
 /// Returns the edges of a short cycle.
 fn cycle(graph: &Graph, meter: &mut Meter) -> Result<Vec<(u32, u32)>, Exhausted> {
-    let path = short_circle(graph, meter)?.unwrap_or_default();
+    let path = short_cycle(graph, meter)?.unwrap_or_default();
     Ok(path
         .into_iter()
         .map(|(node, edge)| (node, graph.all()[edge].0))

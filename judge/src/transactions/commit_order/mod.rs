@@ -152,7 +152,7 @@ fn accesses(
     }
     writes.sort_each();
     Ok(Accesses {
-        sessions: Rows::of(sessions.len(), members.iter().copied()),
+        sessions: Rows::from_pairs(sessions.len(), members.iter().copied()),
         reads,
         writes,
         keys: versions.keys,

@@ -120,8 +120,8 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
             .map(move |(key, _)| (txn, *key))
     });
     let accesses = Accesses {
-        sessions: Rows::of(table.lengths.len(), sessions),
-        writes: Rows::of(reads.count(), writes),
+        sessions: Rows::from_pairs(table.lengths.len(), sessions),
+        writes: Rows::from_pairs(reads.count(), writes),
         reads,
         keys: table.keys.len(),
     };

@@ -91,7 +91,7 @@ fn add_real_time(
 ) -> Result<(), Exhausted> {
     let completions = completions(transactions, some.clone());
     let count = completions.len();
-    meter.room::<(usize, TxnId)>(count)?;
+    meter.reserve::<(usize, TxnId)>(count)?;
     let mut completions = completions.into_iter().peekable();
     let mut instant: Option<Node> = None;
     let mut is_followed = false;
@@ -118,7 +118,7 @@ fn add_real_time(
             is_followed = true;
         }
     }
-    meter.give_back::<(usize, TxnId)>(count);
+    meter.release::<(usize, TxnId)>(count);
     Ok(())
 }
 

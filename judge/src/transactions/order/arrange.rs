@@ -50,7 +50,7 @@ impl Subproblem {
         for edge in edges {
             in_degree[edge.to as usize] += 1;
         }
-        let targets = Rows::of(points, edges.iter().map(|edge| (edge.from, edge.to)));
+        let targets = Rows::from_pairs(points, edges.iter().map(|edge| (edge.from, edge.to)));
         let mut arrangement = Arrangement::new(self);
         let mark_ready = (0..points as u32).filter(|point| in_degree[*point as usize] == 0);
         arrangement.mark_ready(mark_ready);

@@ -56,8 +56,8 @@ impl<'v> CandidateOrder<'v> {
         versions: &'v Versions,
         meter: &mut Meter,
     ) -> Result<Self, Exhausted> {
-        meter.room::<(VersionId, u32)>(versions.len())?;
-        meter.room::<u32>(versions.keys + 1)?;
+        meter.reserve::<(VersionId, u32)>(versions.len())?;
+        meter.reserve::<u32>(versions.keys + 1)?;
         let certain = versions.certain.iter().flatten().copied();
         let mut is_certain = vec![false; versions.len()];
         for version in certain.clone() {
@@ -67,7 +67,7 @@ impl<'v> CandidateOrder<'v> {
         let others = others.filter(|(version, _)| !is_certain[*version as usize]);
         let all = certain.chain(others.map(|(version, _)| version));
         let all = all.map(|version| (versions.get(version).key.0, version));
-        let order = Rows::of(versions.keys, all);
+        let order = Rows::from_pairs(versions.keys, all);
         let mut positions = vec![0; versions.len()];
         for (position, version) in (0..).zip(order.all()) {
             positions[*version as usize] = position;

@@ -94,7 +94,7 @@ fn has_commit_order(
         Visibility::Causes => CommitOrder::Causal,
         _ => return Ok(false),
     };
-    meter.lend(|meter| level.holds_without_sessions(data, versions, meter))
+    meter.scoped(|meter| level.holds_without_sessions(data, versions, meter))
 }
 
 /// Tries the stronger models that imply `model` and whose search scales to long histories. A violation of a stronger
@@ -113,7 +113,7 @@ fn by_stronger_model(
         .filter_map(Constraints::for_model)
     {
         if let Answer::Allowed =
-            meter.lend(|meter| repair::repair(constraints, order, data, versions, meter))?
+            meter.scoped(|meter| repair::repair(constraints, order, data, versions, meter))?
         {
             return Ok(Answer::Allowed);
         }

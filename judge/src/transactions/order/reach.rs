@@ -1,7 +1,7 @@
 //! The transitive closure of the edges between time points.
 
 use super::subproblem::Edge;
-use crate::graph::{self, Path, Rows, in_order, short_circle};
+use crate::graph::{self, Path, Rows, short_cycle, topological_order};
 use crate::meter::{Exhausted, Meter};
 
 /// A reachability matrix: for each time point, a bitset of its predecessors.
@@ -21,7 +21,7 @@ type Leaving = Rows<(u32, u32)>;
 
 fn leaving(points: usize, edges: &[Edge]) -> Leaving {
     let edges = (0..).zip(edges);
-    Rows::of(
+    Rows::from_pairs(
         points,
         edges.map(|(edge_index, edge)| (edge.from, (edge.to, edge_index))),
     )
@@ -42,7 +42,7 @@ impl Reach {
     ) -> Result<Result<Self, EdgeCycle>, Exhausted> {
         let leaving = leaving(points, edges);
         let words = points.div_ceil(64);
-        meter.room::<u64>(words * points)?;
+        meter.reserve::<u64>(words * points)?;
         let mut reach = Self {
             words,
             rows: vec![0; words * points],
@@ -52,10 +52,10 @@ impl Reach {
             reach.join(from, to);
             meter.work(1 + words / 8)
         };
-        let order = in_order(&leaving, pass, meter)?;
+        let order = topological_order(&leaving, pass, meter)?;
         if order.len() < points {
-            meter.give_back::<u64>(words * points);
-            let cycle = short_circle(&leaving, meter)?.unwrap_or_default();
+            meter.release::<u64>(words * points);
+            let cycle = short_cycle(&leaving, meter)?.unwrap_or_default();
             return Ok(Err(indices(&leaving, cycle)));
         }
         for (edge_index, point) in (0..).zip(order) {
@@ -65,7 +65,7 @@ impl Reach {
     }
 
     pub fn give_back(&self, meter: &mut Meter) {
-        meter.give_back::<u64>(self.rows.len());
+        meter.release::<u64>(self.rows.len());
     }
 
     /// Returns whether `first` precedes `second` in every topological order.

@@ -195,7 +195,7 @@ fn cyclic_components(
     let mut cyclic_components: BTreeMap<u32, Vec<Node>> = BTreeMap::new();
     for node in 0..points as Node {
         if parts.is_cyclic(node) {
-            let component = parts.of[node as usize];
+            let component = parts.by_node[node as usize];
             cyclic_components.entry(component).or_default().push(node);
         }
     }

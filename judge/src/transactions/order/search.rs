@@ -53,7 +53,7 @@ impl OrderSearch<'_, '_> {
     /// Solves the subproblem given `edges`. Recurses once for each branching decision.
     fn solve(&mut self, edges: Vec<Edge>) -> Result<Solution, Exhausted> {
         self.tried += 1;
-        self.meter.room::<Edge>(edges.len())?;
+        self.meter.reserve::<Edge>(edges.len())?;
         let (charged, mut edges) = (edges.len(), edges);
         let reach = match self.derive(&mut edges)? {
             Derived::All(reach) => reach,
@@ -80,7 +80,7 @@ impl OrderSearch<'_, '_> {
         };
         edges.push(edge(second, Why::Opposite(second.2, refuted)));
         let outcome = self.solve(edges);
-        self.meter.give_back::<Edge>(charged);
+        self.meter.release::<Edge>(charged);
         outcome
     }
 

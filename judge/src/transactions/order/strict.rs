@@ -20,7 +20,7 @@ pub(super) fn has_order(
     meter.stage("looking for an order of the transactions")?;
     let members: Vec<TxnId> = time::happened(transactions).collect();
     if meter
-        .lend(|meter| meter.room::<[u8; BYTES_PER_OPERATION]>(members.len()))
+        .scoped(|meter| meter.reserve::<[u8; BYTES_PER_OPERATION]>(members.len()))
         .is_err()
     {
         return Ok(false);

@@ -49,9 +49,9 @@ pub(super) fn sweep(
 ) -> Result<Vec<TxnId>, Exhausted> {
     meter.stage("executing the transactions one by one")?;
     let count = transactions.all.len();
-    meter.room::<(State, TxnId, (usize, TxnId))>(count)?;
-    meter.room::<(VersionId, Vec<TxnId>)>(versions.keys)?;
-    meter.room::<u32>(versions.len() + count)?;
+    meter.reserve::<(State, TxnId, (usize, TxnId))>(count)?;
+    meter.reserve::<(VersionId, Vec<TxnId>)>(versions.keys)?;
+    meter.reserve::<u32>(versions.len() + count)?;
     let mut due = vec![u32::MAX; count];
     let mut read_until = vec![0; versions.len()];
     for id in transactions.ids() {
@@ -101,9 +101,9 @@ pub(super) fn sweep(
     for id in transactions.ids().filter(|id| transactions.happened(*id)) {
         sweep.execute(id, 0);
     }
-    meter.give_back::<(State, (usize, TxnId))>(count);
-    meter.give_back::<(VersionId, Vec<TxnId>)>(versions.keys);
-    meter.give_back::<u32>(versions.len() + count);
+    meter.release::<(State, (usize, TxnId))>(count);
+    meter.release::<(VersionId, Vec<TxnId>)>(versions.keys);
+    meter.release::<u32>(versions.len() + count);
     Ok(sweep.order)
 }
 

@@ -58,8 +58,8 @@ impl Versions {
     ) -> Result<Self, Exhausted> {
         let written = written.filter(|(number, _)| *number != INITIAL);
         let all: Vec<Version> = written.map(|(_, version)| version).collect();
-        meter.room::<Version>(all.capacity())?;
-        meter.room::<u32>(2 * (transactions + 1))?;
+        meter.reserve::<Version>(all.capacity())?;
+        meter.reserve::<u32>(2 * (transactions + 1))?;
         let mut written_from = vec![0; transactions + 1];
         for version in &all {
             written_from[version.writer.at() + 1] += 1;
@@ -88,7 +88,7 @@ impl Versions {
             versions.reads.append(&mut own);
         }
         versions.read_from.push(versions.reads.len() as u32);
-        meter.room::<Read>(versions.reads.capacity())?;
+        meter.reserve::<Read>(versions.reads.capacity())?;
         Ok(versions)
     }
 

@@ -114,9 +114,9 @@ impl Graph {
     pub fn contradiction(&self, meter: &mut Meter) -> Result<Option<Vec<Constraint>>, Exhausted> {
         let arrows = (0..).zip(&self.arrows);
         let arrows = arrows.map(|(number, arrow)| (arrow.from, (arrow.to, number)));
-        let leaving = &Rows::of(self.nodes as usize, arrows);
+        let leaving = &Rows::from_pairs(self.nodes as usize, arrows);
         let parts = &components(leaving, meter)?;
-        let part_of = |node: u32| parts.of[node as usize] as usize;
+        let part_of = |node: u32| parts.by_node[node as usize] as usize;
         let mut versions_in = vec![0u32; parts.sizes.len()];
         for version in 0..self.versions {
             versions_in[part_of(version)] += 1;

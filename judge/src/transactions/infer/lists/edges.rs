@@ -30,7 +30,7 @@ impl Evidence for Lists<'_, '_> {
             .filter(|append| self.is_tail_append(append))
             .map(|append| (append.key, append.writer))
             .collect();
-        meter.room::<(KeyId, TxnId)>(tails.capacity())?;
+        meter.reserve::<(KeyId, TxnId)>(tails.capacity())?;
         tails.sort_unstable();
         tails.dedup();
         let mut has_tail = vec![false; self.index.lists.len()];
@@ -74,7 +74,7 @@ impl Evidence for Lists<'_, '_> {
             }
         }
         graph.settle(meter)?;
-        meter.room::<Source>(sources.capacity())?;
+        meter.reserve::<Source>(sources.capacity())?;
         sources.sort_unstable();
         sources.dedup();
         let mut from = sources.chunk_by(|a, b| a.0 == b.0).peekable();
@@ -89,8 +89,8 @@ impl Evidence for Lists<'_, '_> {
             let targets: Vec<TxnId> = tail.iter().map(|(_, id)| *id).collect();
             graph.fan(&sources, &targets);
         }
-        meter.give_back::<Source>(sources.capacity());
-        meter.give_back::<(KeyId, TxnId)>(tails.capacity());
+        meter.release::<Source>(sources.capacity());
+        meter.release::<(KeyId, TxnId)>(tails.capacity());
         graph.settle(meter)
     }
 
@@ -116,7 +116,8 @@ impl Evidence for Lists<'_, '_> {
         let reads = |id, into: &mut Vec<order::Read>| Evidence::reads(self, id, into);
         let (transactions, keys) = (self.transactions.all.len(), self.transactions.keys.len());
         let mut versions = Versions::new((transactions, keys), numbers.zip(written), reads, meter)?;
-        meter.room::<(Vec<order::VersionId>, order::VersionId)>(keys + self.index.order.len())?;
+        meter
+            .reserve::<(Vec<order::VersionId>, order::VersionId)>(keys + self.index.order.len())?;
         for list in &self.index.lists {
             let order = (0..list.prefix_len as u32).filter_map(|position| self.at(list, position));
             let certain = order.filter_map(|append| self.number(append));

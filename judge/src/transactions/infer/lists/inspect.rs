@@ -72,9 +72,9 @@ impl<'a> Lists<'_, 'a> {
                 self.inspect_transaction(id, &mut read_modify_writes, detected, meter)?;
             }
         }
-        meter.room::<ReadModifyWrite>(read_modify_writes.capacity())?;
+        meter.reserve::<ReadModifyWrite>(read_modify_writes.capacity())?;
         self.detect_lost_updates(&mut read_modify_writes, detected);
-        meter.give_back::<ReadModifyWrite>(read_modify_writes.capacity());
+        meter.release::<ReadModifyWrite>(read_modify_writes.capacity());
         Ok(())
     }
 

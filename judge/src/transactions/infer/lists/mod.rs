@@ -97,7 +97,7 @@ impl<'a> Index<'a> {
         meter: &mut Meter,
     ) -> Result<Self, Exhausted> {
         meter.stage("indexing appends")?;
-        meter.room::<List<'_>>(transactions.keys.len())?;
+        meter.reserve::<List<'_>>(transactions.keys.len())?;
         let unread = List {
             longest: &[],
             longest_reader: TxnId(0),
@@ -122,8 +122,8 @@ impl<'a> Index<'a> {
             .filter(|step| matches!(step.action, Action::Append(_)))
             .count();
         // Each map entry also needs a control byte, and the total is doubled for spare capacity.
-        meter.room::<Append>(count)?;
-        meter.room::<(KeyId, i64, AppendId, u64)>(2 * count)?;
+        meter.reserve::<Append>(count)?;
+        meter.reserve::<(KeyId, i64, AppendId, u64)>(2 * count)?;
         index.appends.reserve_exact(count);
         index.by_value.reserve(count);
         let mut appended_by = vec![(TxnId(NOWHERE), 0); transactions.keys.len()];
@@ -198,7 +198,7 @@ impl<'a> Index<'a> {
     ) -> Result<(), Exhausted> {
         meter.stage("ordering appends")?;
         let count = self.lists.iter().map(|list| list.longest.len()).sum();
-        meter.room::<AppendId>(count)?;
+        meter.reserve::<AppendId>(count)?;
         self.order.reserve_exact(count);
         for at in 0..self.lists.len() {
             let list = &mut self.lists[at];
@@ -281,7 +281,7 @@ impl<'a> Index<'a> {
         transactions: &Transactions<'a>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.room::<VersionId>(self.appends.len())?;
+        meter.reserve::<VersionId>(self.appends.len())?;
         self.numbers = order::number(self.appends.iter().map(|append| {
             !append.is_intermediate
                 && transactions.happened(append.writer)
@@ -296,7 +296,7 @@ impl<'a> Index<'a> {
         transactions: &Transactions<'a>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.room::<(u32, u32)>(self.order.len())?;
+        meter.reserve::<(u32, u32)>(self.order.len())?;
         self.last_happened = vec![NOWHERE; self.order.len()];
         self.next_happened = vec![NOWHERE; self.order.len()];
         for list in &self.lists {

@@ -42,7 +42,7 @@ impl Evidence for Registers<'_, '_> {
             let modified = self.read_modify_writes(id).into_iter();
             read_modify_writes.extend(modified.map(|(key, version)| (key, version, id)));
         }
-        meter.room::<Reading>(readings.capacity() + read_modify_writes.capacity())?;
+        meter.reserve::<Reading>(readings.capacity() + read_modify_writes.capacity())?;
         let mut writers: Vec<(KeyId, TxnId)> = self
             .index
             .writes
@@ -50,7 +50,7 @@ impl Evidence for Registers<'_, '_> {
             .filter(|write| self.transactions.happened(write.writer))
             .map(|write| (write.key, write.writer))
             .collect();
-        meter.room::<(KeyId, TxnId)>(writers.capacity())?;
+        meter.reserve::<(KeyId, TxnId)>(writers.capacity())?;
         for sorted in [&mut readings, &mut read_modify_writes] {
             sorted.sort_unstable();
             sorted.dedup();
@@ -61,8 +61,8 @@ impl Evidence for Registers<'_, '_> {
         if self.transactions.has_time {
             self.add_late_rw(&readings, &writers, graph, meter)?;
         }
-        meter.give_back::<Reading>(readings.capacity() + read_modify_writes.capacity());
-        meter.give_back::<(KeyId, TxnId)>(writers.capacity());
+        meter.release::<Reading>(readings.capacity() + read_modify_writes.capacity());
+        meter.release::<(KeyId, TxnId)>(writers.capacity());
         graph.settle(meter)
     }
 

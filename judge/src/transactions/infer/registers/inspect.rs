@@ -32,14 +32,14 @@ impl<'a> Registers<'_, 'a> {
                 self.detect_dirty_update(id, key, version, detected);
             }
         }
-        meter.room::<(KeyId, Version, TxnId)>(read_modify_writes.capacity())?;
+        meter.reserve::<(KeyId, Version, TxnId)>(read_modify_writes.capacity())?;
         read_modify_writes.sort_unstable();
         for conflicting in read_modify_writes.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
             if let [(key, version, first), (.., second), ..] = conflicting {
                 self.lost_update(*key, *version, [*first, *second], detected);
             }
         }
-        meter.give_back::<(KeyId, Version, TxnId)>(read_modify_writes.capacity());
+        meter.release::<(KeyId, Version, TxnId)>(read_modify_writes.capacity());
         Ok(())
     }
 

@@ -89,9 +89,9 @@ impl<'a> Index<'a> {
             .flat_map(|id| transactions.steps(id))
             .filter(|step| matches!(step.action, Action::Write(_)))
             .count();
-        meter.room::<Write<'_>>(count)?;
+        meter.reserve::<Write<'_>>(count)?;
         // Each map entry also needs a control byte, and the total is doubled for spare capacity.
-        meter.room::<(KeyId, &Value, WriteId, u64)>(2 * count)?;
+        meter.reserve::<(KeyId, &Value, WriteId, u64)>(2 * count)?;
         let mut index = Index {
             writes: Vec::with_capacity(count),
             by_value: FxHashMap::default(),
@@ -157,7 +157,7 @@ impl<'a> Index<'a> {
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         meter.stage("matching reads to writes")?;
-        meter.room::<Option<Version>>(transactions.steps_total())?;
+        meter.reserve::<Option<Version>>(transactions.steps_total())?;
         self.seen = vec![None; transactions.steps_total()];
         for id in transactions.ids() {
             if transactions.get(id).status != TransactionStatus::Committed {
@@ -194,7 +194,7 @@ impl<'a> Index<'a> {
         transactions: &Transactions<'a>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        meter.room::<VersionId>(self.writes.len())?;
+        meter.reserve::<VersionId>(self.writes.len())?;
         let writes = self.writes.iter();
         self.numbers = order::number(
             writes.map(|write| !write.is_intermediate && transactions.happened(write.writer)),
