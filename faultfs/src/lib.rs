@@ -28,6 +28,7 @@ mod points;
 mod process;
 mod reserved;
 mod serve;
+mod throttle;
 mod tree;
 mod unsynced;
 
@@ -126,6 +127,11 @@ impl Disk {
     /// Sets the disk fault, which lasts until the next call.
     pub fn set_trouble(&self, trouble: Trouble) {
         self.state.set_fault(trouble);
+    }
+
+    /// Limits reads and writes to a combined bandwidth, and delays each read and sync by `latency`.
+    pub fn throttle(&self, bytes_per_s: Option<u64>, latency: Duration) {
+        self.state.throttle.set(bytes_per_s, latency);
     }
 
     /// Returns the number of requests that the current fault has affected.

@@ -47,6 +47,7 @@ pub struct DiskState {
     activity: Mutex<Activity>,
     /// Its lock is taken before `tree`.
     pub gate: Gate,
+    pub throttle: crate::throttle::Throttle,
     /// Whether operations pass the gate without a name. Only a benchmark sets this.
     pub is_unobserved: AtomicBool,
     /// `None` if names are durable immediately. Only `writeback_delay` may be locked while this is held.
@@ -100,6 +101,7 @@ impl DiskState {
             writeback_delay: Mutex::new(WRITEBACK_DELAY),
             activity: Mutex::default(),
             gate: Gate::default(),
+            throttle: Default::default(),
             is_unobserved: AtomicBool::new(false),
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),

@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 /// Maximum depth of the walk. The runs of a suite have five directories above them.
 const MAX_DEPTH: usize = 8;
 
+/// The manifest of a base state in the cache of tunings.
+pub(crate) const CACHED_STATE: &str = "cached-state.txt";
+
 /// The kind of a directory, identified by the files that are written first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contents {
@@ -42,8 +45,9 @@ pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>>
     std::iter::from_fn(move || {
         let (path, depth) = waiting.pop()?;
         let contents = Contents::of(&path);
+        let is_leaf = contents == Contents::Run || path.join(CACHED_STATE).exists();
         // The root may contain a spec.yaml without being a run.
-        if depth == 0 || (contents != Contents::Run && depth < MAX_DEPTH) {
+        if depth == 0 || (!is_leaf && depth < MAX_DEPTH) {
             let below = match subdirectories(&path) {
                 Ok(below) => below,
                 Err(error) if depth == 0 => return Some(Err(error).usage_at(&path)),

@@ -18,6 +18,7 @@ settings:
     help: reads are answered from each server's own state, which may be old
   heartbeat.ms: {default: 50, from: 1, to: 10000, help: between two heartbeats of the leader}
   election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: without a heartbeat before a follower stands for election; etcd's own default is 1000}
+  quota.bytes: {default: 2147483648, from: 1048576, help: size of the database at which etcd refuses writes}
 
 server:
   version: [etcd, --version]
@@ -35,6 +36,7 @@ server:
     - --snapshot-count={set.snapshot.count}
     - --heartbeat-interval={set.heartbeat.ms}
     - --election-timeout={set.election.ms}
+    - --quota-backend-bytes={set.quota.bytes}
     - --logger=zap
     - --log-level=warn
   lists:
@@ -117,6 +119,16 @@ upkeep:
     requests: {post: /v3/maintenance/defragment, body: {}}
   backup:
     requests: {post: /v3/maintenance/snapshot, body: {}}
+
+tuning:
+  # From 3.6 on, the default is 10000.
+  store-defaults: {snapshot.count: 100000}
+  checkpoint-files: "member/snap/*-{index|hex}.snap"
+  batch:
+    # A transaction may have 128 operations.
+    size: 128
+    each: {requestPut: {key: "{key|base64}", value: "{value|base64}"}}
+    request: {post: /v3/kv/txn, body: {success: "{batch|json}"}}
 
 operations:
   read:

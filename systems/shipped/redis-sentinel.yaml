@@ -115,6 +115,12 @@ upkeep:
   # ERR: a rewrite is under way already.
   rewrite: {every: 60m, servers: each, requests: {redis: [BGREWRITEAOF], ok: {error: [null, ERR]}}}
 
+tuning:
+  store-defaults: {auto-aof-rewrite-percentage: 100}
+  checkpoint-files: "appendonlydir/*.base.*"
+  log-files: "appendonlydir/*.incr.aof"
+  batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
+
 operations:
   read: {redis: [GETEX, "{key}"], value: json}
   write: {redis: [SET, "{key}", "{value}"]}

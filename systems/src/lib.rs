@@ -24,6 +24,7 @@ mod releases;
 mod request;
 mod snapshots;
 pub mod strata;
+mod tuning;
 
 pub use self::strata::Strata;
 pub use backups::Backups;
@@ -34,6 +35,7 @@ pub use processes::Processes;
 pub use registry::{by_name, list};
 pub use releases::Releases;
 pub use snapshots::{SnapshotRules, Snapshots};
+pub use tuning::{LogFiles, Tunable};
 
 use async_trait::async_trait;
 use checker::{Op, Outcome};
@@ -216,6 +218,10 @@ pub trait System: Send + Sync {
     }
     /// Returns how it is backed up and restored.
     fn backups(&self) -> Option<&dyn Backups> {
+        None
+    }
+    /// Returns how a tuning loads and inspects its state, if that state can be cloned.
+    fn tunable(&self) -> Option<&dyn Tunable> {
         None
     }
 }

@@ -133,6 +133,19 @@ pub(crate) fn mount(dir: &Path) -> Result<Arc<dyn Disk>> {
     Ok(Arc::new(faultfs::Disk::mount(dir)?))
 }
 
+/// Mounts a disk with limited bandwidth and added latency over a directory, until the result is dropped.
+///
+/// The process must be in a mount namespace of its own, as it is with the `netns` environment.
+pub fn mount_throttled(
+    directory: &Path,
+    bytes_per_s: Option<u64>,
+    latency: Duration,
+) -> Result<Arc<dyn Disk>> {
+    let disk = faultfs::Disk::mount(directory)?;
+    disk.throttle(bytes_per_s, latency);
+    Ok(Arc::new(disk))
+}
+
 impl From<faultfs::Error> for Error {
     fn from(error: faultfs::Error) -> Self {
         let faultfs::Error {

@@ -299,7 +299,10 @@ impl Filesystem for Server {
         reply: ReplyData,
     ) {
         match self.0.read(fh, offset, size) {
-            Ok((delay, data)) => self.reply_after(delay, move || reply.data(&data)),
+            Ok((delay, data)) => {
+                self.0.throttle.wait(data.len());
+                self.reply_after(delay, move || reply.data(&data));
+            }
             Err(error) => reply.error(error.into()),
         }
     }
@@ -320,9 +323,13 @@ impl Filesystem for Server {
         let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let write = move |disk: &DiskState, data: &[u8]| {
             disk.write(fh, offset, data, is_writeback)?;
+            disk.throttle.enqueue(data.len());
             match flags.0 & libc::O_DSYNC {
                 0 => Ok(Duration::ZERO),
-                _ => disk.sync(fh, true, caller),
+                _ => {
+                    disk.throttle.wait(0);
+                    disk.sync(fh, true, caller)
+                }
             }
         };
         let respond = move |server: &Self, result: io::Result<Duration>| match result {
@@ -365,6 +372,7 @@ impl Filesystem for Server {
         reply: ReplyEmpty,
     ) {
         let caller = request.pid();
+        self.0.throttle.wait(0);
         let mutation = Mutation::new(self, request, Kind::Sync, &[File(ino)]);
         self.mutate(
             mutation.syncing(fh),

@@ -16,44 +16,44 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, Args)]
 pub struct SweepArgs {
-    /// YAML file that says what to vary, or the folder of a sweep to go on with
+    /// YAML file that defines the sweep, or the directory of a sweep to resume
     #[arg(value_name = "SPEC|FOLDER")]
     pub sweep: PathBuf,
-    /// Print the grid and how long it takes, and end
+    /// Print the grid and the estimated duration, and exit
     #[arg(long)]
     pub plan: bool,
-    /// Only make the report of what is there anew; needs the folder
+    /// Only regenerate the report; needs the directory of a sweep
     #[arg(long, conflicts_with_all = ["plan", "cell"])]
     pub report: bool,
-    /// Make one run more of this cell, and no other; needs the folder
+    /// Add one run of this cell, and run nothing else; needs the directory of a sweep
     #[arg(long, value_name = "NUMBER")]
     pub cell: Option<u32>,
-    /// Recoveries wanted in each cell, instead of the spec's
+    /// Number of recoveries in each cell; overrides the spec
     #[arg(long, value_name = "N")]
     pub recoveries: Option<u32>,
-    /// Fewer recoveries will do in a cell whose mean is known to this share, such as 0.1; the least known cells come first
+    /// Stop a cell early once its mean has this relative precision, such as 0.1; the least precise cells run first
     #[arg(long, value_name = "SHARE")]
     pub precision: Option<f64>,
-    /// Runs without faults for each combination of settings, instead of the spec's
+    /// Number of runs without faults for each combination of settings; overrides the spec
     #[arg(long, value_name = "N")]
     pub controls: Option<u32>,
-    /// Recommend the cheapest setting by which 95 % of recoveries end within this time
+    /// Recommend the cheapest setting with which 95 % of recoveries finish within this time
     #[arg(long, value_name = "TIME")]
     pub rto: Option<Span>,
-    /// ... and by which a loss of power takes no more than this time of work; 0: not one acknowledged write
+    /// Recommend only settings with which a power loss loses at most this time of writes; 0: no acknowledged write
     #[arg(long, value_name = "TIME", value_parser = rpo)]
     pub rpo: Option<Span>,
-    /// Begin no run that would not end within this time; the folder can be gone on with
+    /// Start no run that would not finish within this time; the sweep can be resumed later
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
-    /// Only this part of the settings, as 2/8: for several machines with the same --seed, whose results `shakedown merge`
-    /// puts together
+    /// Run only this part of the settings, such as 2/8; give all machines the same --seed and combine the results with
+    /// `shakedown merge`
     #[arg(long, value_name = "PART/PARTS")]
     pub part: Option<Part>,
-    /// Fixes the order of runs, their operations and the moments of their faults
+    /// Fixes the order of runs, their operations and the times of their faults
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Program of the system; default: the strata that this program carries
+    /// Server program; default: the built-in strata
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
@@ -93,19 +93,19 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
             false => begin(args, spec, &grid, seed)?,
         };
         let _held = campaigns::hold(store.path())?;
-        let begun = Store::read(store.path())?;
+        let existing = Store::read(store.path())?;
         let program = grid.base.program()?;
-        let remedy = "give that one by --binary, or begin a new sweep";
-        campaigns::same_program(&args.sweep, &begun.program, &program, remedy)?;
+        let remedy = "pass the original with --binary, or start a new sweep";
+        campaigns::same_program(&args.sweep, &existing.program, &program, remedy)?;
         session
             .progress()
-            .note(&format!("if this is interrupted: {}", begun.resume));
+            .note(&format!("if this is interrupted: {}", existing.resume));
         let engine = SweepEngine {
             spec,
             grid: &grid,
             store: &store,
-            seed: begun.seed,
-            program: begun.program,
+            seed: existing.seed,
+            program: existing.program,
             binary: args.binary.clone(),
             until: args.time.map(|time| Instant::now() + time.0),
         };
@@ -125,7 +125,7 @@ pub(super) fn target(rto: Option<Span>, rpo: Option<Span>) -> Target {
     }
 }
 
-/// The spec from its file, or as the folder keeps it; with what the flags change.
+/// Reads the spec from its file, with the flags applied, or from the directory of a sweep that is resumed.
 fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
     if !resumed {
         if args.cell.is_some() || args.report {
@@ -230,7 +230,7 @@ fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Res
     Ok(exit::VALID)
 }
 
-/// A duration, or 0 without a unit.
+/// Parses a duration, or 0 without a unit.
 pub(super) fn rpo(text: &str) -> std::result::Result<Span, String> {
     match text {
         "0" => Ok(Span(Duration::ZERO)),
@@ -238,7 +238,7 @@ pub(super) fn rpo(text: &str) -> std::result::Result<Span, String> {
     }
 }
 
-/// Writes what the sweep says by now, and prints it.
+/// Writes the report of the runs so far, and prints it.
 pub(super) fn report(
     target: Target,
     (output, pages): (Output, &Pages),
@@ -247,17 +247,22 @@ pub(super) fn report(
 ) -> Result<u8> {
     let sweep = Store::read(store.path()).map_err(Failure::usage)?;
     let findings = sweep::analyse(&sweep, target);
-    let said = sweep::document(&sweep, &findings);
+    let report_document = sweep::document(&sweep, &findings);
     let document = serde_json::json!({ "sweep": sweep, "findings": findings });
     store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
-    store.write("report.html", &said.html())?;
-    store.write("report.md", &said.markdown())?;
-    super::print_result(&said, &document, (output, pages), Some(&store.report()))?;
+    store.write("report.html", &report_document.html())?;
+    store.write("report.md", &report_document.markdown())?;
+    super::print_result(
+        &report_document,
+        &document,
+        (output, pages),
+        Some(&store.report()),
+    )?;
     Ok(code(&sweep, &findings, ended))
 }
 
-/// A proved violation first, whatever else; of a sweep that is not over nothing more is known; then a target that
-/// nothing meets; then cells that lack what they should have.
+/// Returns the exit code. In order of precedence: a violation, an unfinished sweep, a target that no setting meets, and
+/// cells with too few recoveries.
 fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
     let recommendation = &findings.recommendation;
     if !findings.violations.is_empty() {
@@ -273,7 +278,7 @@ fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
     }
 }
 
-/// Whether a cell has fewer recoveries, or runs of a control, than the sweep wanted of each.
+/// Returns whether a cell has fewer recoveries, or a control fewer runs, than requested.
 fn lacks(sweep: &Sweep) -> bool {
     sweep.cells.iter().any(|cell| {
         let found: u32 = sweep

@@ -1,63 +1,71 @@
 //! `shakedown tune`.
 
 mod backups;
+mod sizing;
 
 use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::tune::TuneEngine;
-use crate::exit::{self, Failure, Result};
+use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, Pages, RunsFolder};
 use crate::run::prepare::{self, Checked};
 use crate::run::{machine, prefill, session};
 use crate::spec::{Background, Setting, Size, Span, Spec};
 use clap::Args;
 use results::sweep::{Durability, Scenario};
-use results::tune::{self, Answer, Design, Limits, Method, Outcome, Store, Tuning};
+use results::tune::{
+    self, Answer, Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning,
+};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
 
 #[derive(Debug, Args)]
 pub struct TuneArgs {
-    /// YAML file of a test whose system, settings and load are taken, or the folder of a tuning to go on with
+    /// YAML file of a test that provides the system, settings and load, or the directory of a tuning to resume
     #[arg(value_name = "SPEC|FOLDER")]
     pub from: Option<PathBuf>,
-    /// Recoveries are to end within this time, 95 of 100 of them
+    /// Recovery time objective: 95 % of recoveries must finish within this time
     #[arg(long, value_name = "TIME")]
     pub rto: Option<Span>,
-    /// A loss of power, or of everything, takes no more than this time of work; 0: not one acknowledged write
+    /// Recovery point objective: a power loss or a total loss may lose at most this time of writes; 0: no acknowledged
+    /// write
     #[arg(long, value_name = "TIME", value_parser = super::sweep::rpo)]
     pub rpo: Option<Span>,
-    /// No server takes more memory than this, for example 2GiB
+    /// Maximum memory of a server, for example 2GiB
     #[arg(long, value_name = "SIZE")]
     pub memory: Option<Size>,
-    /// 99 of 100 requests are answered within this time
+    /// Maximum 99th percentile of the request latency
     #[arg(long, value_name = "TIME")]
     pub p99: Option<Span>,
-    /// No server takes more of its disk than this
+    /// Maximum disk usage of a server
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
-    /// What is recovered from: kill-all, power-loss, kill-leader, kill-follower, partition, or lose-everything to tune backups
+    /// The fault to recover from: kill-all, power-loss, kill-leader, kill-follower, partition, lag, or lose-everything
+    /// to tune backups
     #[arg(long, value_name = "FAULT", default_value = "kill-all", value_parser = after)]
     pub after: Scenario,
-    /// All of it takes no longer than this; of a folder: so much more
+    /// Time limit, or the additional time when resuming; default: 10m
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
-    /// The one setting to try; default: all that may change a recovery
+    /// The only setting to vary; default: the checkpoint interval, and other settings that may change a recovery
     #[arg(long, value_name = "KEY")]
     pub vary: Option<String>,
-    /// Try these values of it, separated by commas, beside today's
+    /// Comma-separated values of that setting to compare with the current one
     #[arg(long, requires = "vary", value_delimiter = ',')]
     pub values: Vec<String>,
-    /// Writes before each recovery, which bound the intervals that are tried; default: as many as the time allows
+    /// Give every variant this many writes, including the prefill, and restart it from the page cache; this bounds the
+    /// intervals
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
     pub writes: Option<u64>,
     #[command(flatten)]
+    pub sizing: sizing::SizingArgs,
+    #[command(flatten)]
     pub deployment: Deployment,
-    /// Fixes operations and the moments of faults
+    /// Fixes the operations and the times of faults
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Program of the system; default: the strata that this program carries
+    /// Server program; default: the built-in strata
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
@@ -72,30 +80,37 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const MIN_TIME: Duration = Duration::from_secs(120);
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
-    let begun = match &args.from {
+    let existing = match &args.from {
         Some(path) if path.is_dir() => Some((path, resumed(args, path)?)),
         _ => None,
     };
-    let base = match &begun {
+    let base = match &existing {
         Some((path, _)) => Spec::read(&Store::spec(path))?,
         None => base(args)?,
     };
-    if args.after == Scenario::LoseEverything && begun.is_none() {
+    if args.after == Scenario::LoseEverything && existing.is_none() {
         return backups::run(args, base);
     }
     let checked = prepare::check(base.clone(), args.binary.clone())?;
-    let setting = setting(&checked, begun.as_ref().map(|(_, tuning)| tuning), args)?;
-    if begun.is_none() {
-        promised(args, &checked)?;
-        possible(args, &base)?;
+    let setting = setting(&checked, existing.as_ref().map(|(_, tuning)| tuning), args)?;
+    if existing.is_none() {
+        check_targets(args, &checked)?;
+        check_values(args, &base)?;
     }
+    let sizing = match existing {
+        Some(_) => None,
+        None => sizing::new(args, &checked, setting)?,
+    };
     session::within(&checked, args.output.quiet, async |session| {
-        let store = match &begun {
+        let store = match &existing {
             Some((path, _)) => Store::at(path),
-            None => begin(args, &base, &checked, setting)?,
+            None => {
+                sizing::check_environment(sizing.as_ref(), session.environment())?;
+                begin(args, &base, &checked, setting, sizing.as_ref())?
+            }
         };
         let _held = campaigns::hold(store.path())?;
-        if let Some((_, tuning)) = &begun {
+        if let Some((_, tuning)) = &existing {
             store.settle(tuning).map_err(Failure::usage)?;
         }
         let resume = Store::read(store.path())?.resume;
@@ -114,7 +129,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     })
 }
 
-/// What is known of a tuning, with the time that was asked for on top of what it has spent.
+/// Reads a tuning to resume, and applies the new targets and the additional time.
 fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
     if !Store::is_one(path) {
         return Err(Failure::usage(format!(
@@ -122,9 +137,13 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
             path.display()
         )));
     }
-    if args.deployment.is_given() || args.vary.is_some() || args.seed.or(args.writes).is_some() {
+    if args.deployment.is_given()
+        || args.sizing.is_given()
+        || args.vary.is_some()
+        || args.seed.or(args.writes).is_some()
+    {
         return Err(Failure::usage(format!(
-            "{} has begun: only --rto, --rpo, --memory, --p99, --disk and --for can change",
+            "{} has already started: only --rto, --rpo, --memory, --p99, --disk and --for can change",
             path.display()
         )));
     }
@@ -138,7 +157,7 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
     tuning.limits = limits(args, tuning.limits);
     if tuning.design.is_none() && tuning.limits != Limits::default() {
         return Err(Failure::usage(format!(
-            "{} was begun by an earlier version: --memory, --p99 and --disk need a new tuning",
+            "{} was started by an earlier version: --memory, --p99 and --disk need a new tuning",
             path.display()
         )));
     }
@@ -156,7 +175,8 @@ fn limits(args: &TuneArgs, before: Limits) -> Limits {
     }
 }
 
-/// The load of all runs. Without a file: writes that fill the log, as fast as two cores take them with room to spare.
+/// Returns the spec of all runs. Without a file, the load is a stream of writes that two cores sustain with room to
+/// spare.
 fn base(args: &TuneArgs) -> Result<Spec> {
     let mut spec = match &args.from {
         Some(path) => Spec::read(path)?,
@@ -179,18 +199,25 @@ fn base(args: &TuneArgs) -> Result<Spec> {
     };
     spec.name = "tune".into();
     spec.upkeep.get_or_insert(true);
-    // What is broken, and when, is for each run to say.
+    // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
     args.deployment.apply(&mut spec)?;
+    args.sizing.apply(&mut spec);
     spec.validate()?;
     Ok(spec)
 }
 
-/// The interval that is named, or else the usual one.
-fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result<IntervalSetting> {
+/// Returns the interval setting that the user named, or else the system's first.
+fn setting(
+    checked: &Checked,
+    existing: Option<&Tuning>,
+    args: &TuneArgs,
+) -> Result<IntervalSetting> {
     let settings = checked.system.intervals();
-    let wanted = begun.map(|tuning| &tuning.setting).or(args.vary.as_ref());
+    let wanted = existing
+        .map(|tuning| &tuning.setting)
+        .or(args.vary.as_ref());
     let others = checked.system.recovery_settings();
     let is_other =
         |key: &str| !args.values.is_empty() || others.iter().any(|(other, _)| *other == key);
@@ -205,11 +232,11 @@ fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result
         let keys: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
         Failure::usage(match (wanted, keys.is_empty()) {
             (_, true) => format!(
-                "system: {name} has no setting that says how often it checkpoints; a description names one by `means: \
+                "system: {name} has no setting for its checkpoint interval; a description names one by `means: \
                  interval-entries`"
             ),
             (Some(key), _) => format!(
-                "--vary {key}: no interval of {name}; its intervals are {}. Of another setting, name the --values to try",
+                "--vary {key}: not an interval of {name}; its intervals are {}. For any other setting, pass the --values to try",
                 keys.join(", ")
             ),
             (None, _) => unreachable!("the first of some settings was found"),
@@ -217,8 +244,8 @@ fn setting(checked: &Checked, begun: Option<&Tuning>, args: &TuneArgs) -> Result
     })
 }
 
-/// A target that the other settings can't keep is refused before anything runs.
-fn promised(args: &TuneArgs, checked: &Checked) -> Result<()> {
+/// Rejects a missing target, and an RPO that the durability settings rule out.
+fn check_targets(args: &TuneArgs, checked: &Checked) -> Result<()> {
     if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
         return Err(Failure::usage(
             "--rto is missing: the time that recoveries may take, for example --rto 2s",
@@ -239,8 +266,8 @@ fn promised(args: &TuneArgs, checked: &Checked) -> Result<()> {
     }
 }
 
-/// Values and writes that can't be tried are refused before anything runs.
-fn possible(args: &TuneArgs, base: &Spec) -> Result<()> {
+/// Rejects values and write counts that cannot be tried.
+fn check_values(args: &TuneArgs, base: &Spec) -> Result<()> {
     for (key, value) in args.vary.iter().cycle().zip(&args.values) {
         let mut spec = base.clone();
         spec.settings.insert(key.clone(), Setting(value.clone()));
@@ -259,16 +286,22 @@ fn possible(args: &TuneArgs, base: &Spec) -> Result<()> {
 }
 
 fn fixes_prefill(args: &TuneArgs) -> bool {
-    args.from.is_some() || args.deployment.prefill.is_some()
+    args.from.is_some() || args.deployment.prefill.or(args.sizing.state).is_some()
 }
 
-/// What is known of the design before anything has run.
+/// Returns whether recoveries can be measured by restarting servers on this machine from copies of their files.
+fn can_restart(args: &TuneArgs, checked: &Checked) -> Result<bool> {
+    let system = checked.system.as_ref();
+    Ok(matches!(args.after, Scenario::KillAll | Scenario::Lag)
+        && !prepare::wanted(&checked.spec)?.elsewhere()
+        && prefill::takes_texts(system)
+        && system.archive().is_none_or(|archive| archive.is_in_run()))
+}
+
+/// Returns the part of the design that is known before the pilot.
 fn design(args: &TuneArgs, checked: &Checked, folder: &Path) -> Result<Design> {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
-    let can_restart = args.after == Scenario::KillAll
-        && !prepare::wanted(spec)?.elsewhere()
-        && prefill::takes_texts(system)
-        && system.archive().is_none_or(|archive| archive.is_in_run());
+    let can_restart = can_restart(args, checked)?;
     let mut conditions = system.versions();
     conditions.push(("nodes".into(), spec.nodes.to_string()));
     let upkeep = Vec::from_iter(
@@ -298,6 +331,7 @@ fn design(args: &TuneArgs, checked: &Checked, folder: &Path) -> Result<Design> {
             args.binary.as_ref().map(|path| path.display().to_string()),
         ),
     ];
+    let flags = Vec::from_iter(flags.into_iter().chain(args.sizing.trial_flags()));
     let flags = flags
         .iter()
         .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
@@ -332,6 +366,7 @@ fn begin(
     base: &Spec,
     checked: &Checked,
     setting: IntervalSetting,
+    sizing: Option<&Sizing>,
 ) -> Result<Store> {
     let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
     if time < MIN_TIME {
@@ -345,6 +380,13 @@ fn begin(
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
     let (path, resume) = campaigns::new_folder(runs, "tune", system, seed, binary);
     let background = base.background.clone().unwrap_or_default();
+    let mut design = design(args, checked, &path)?;
+    if let Some(sizing) = sizing {
+        design.prefill_bytes = sizing.state_bytes;
+        // First, because a directory with a `tune.json` counts as complete.
+        std::fs::create_dir_all(&path).usage_at(&path)?;
+        sizing.write(&path).map_err(Failure::usage)?;
+    }
     let tuning = Tuning {
         name: system.to_owned(),
         seed,
@@ -368,7 +410,7 @@ fn begin(
             .as_ref()
             .map_or(base.rate.div_ceil(2), |load| load.rate) as f64,
         limits: limits(args, Limits::default()),
-        design: Some(design(args, checked, &path)?),
+        design: Some(design),
         write_bytes: background.value.0,
         trials: Vec::new(),
     };
@@ -377,7 +419,7 @@ fn begin(
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {
     let mut known = Vec::from(Scenario::ALL);
-    known.retain(|one| !matches!(one, Scenario::Control | Scenario::Lag));
+    known.retain(|one| *one != Scenario::Control);
     let found = known.iter().find(|one| one.name() == name);
     found.copied().ok_or_else(|| {
         let names = Vec::from_iter(known.iter().map(|one| one.name()));
@@ -385,23 +427,44 @@ fn after(name: &str) -> std::result::Result<Scenario, String> {
     })
 }
 
-/// Writes what is known by now, and prints it.
+/// Writes the report of the trials so far, and prints it.
 fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     let tuning = Store::read(store.path()).map_err(Failure::usage)?;
-    let answer = Answer::explained(&tuning);
-    let document = serde_json::json!({
+    let sizing = Sizing::read(store.path()).map_err(Failure::usage)?;
+    let tradeoff = sizing.as_ref().map(|sizing| Tradeoff::new(&tuning, sizing));
+    let (answer, sentence, document) = match sizing.as_ref().zip(tradeoff.as_ref()) {
+        Some((sizing, found)) => (
+            found.answer.clone(),
+            found.sentence(&tuning, sizing),
+            found.document(&tuning, sizing),
+        ),
+        None => {
+            let answer = Answer::explained(&tuning);
+            let (sentence, document) = (
+                tune::sentence(&tuning, &answer),
+                tune::document(&tuning, &answer),
+            );
+            (answer, sentence, document)
+        }
+    };
+    let json = serde_json::json!({
         "tuning": tuning,
         "trials": tuning.trials,
         "answer": answer,
         "outcome": answer.outcome,
-        "sentence": tune::sentence(&tuning, &answer),
+        "sentence": sentence,
         "effects": answer.controlled.as_ref().map_or(&[][..], |found| &found.effects),
+        "sizing": sizing,
+        "tradeoff": tradeoff,
     });
-    store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
-    let said = tune::document(&tuning, &answer);
-    store.write("report.html", &said.html())?;
-    let told = (args.output, &args.pages);
-    super::print_result(&said, &document, told, Some(&store.report()))?;
+    store.write("results.json", &serde_json::to_string_pretty(&json)?)?;
+    store.write("report.html", &document.html())?;
+    super::print_result(
+        &document,
+        &json,
+        (args.output, &args.pages),
+        Some(&store.report()),
+    )?;
     Ok(match answer.outcome {
         _ if !answer.violations.is_empty() => exit::INVALID,
         Outcome::Found | Outcome::Indifferent => exit::VALID,

@@ -23,7 +23,7 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
     // Without `results.json` the run counts as unfinished, and without `spec.yaml` it is no longer recognized.
     let last = |name: &std::ffi::OsStr| match name.to_str() {
         Some("results.json") => 0,
-        Some("spec.yaml") => 2,
+        Some("spec.yaml" | crate::run_store::CACHED_STATE) => 2,
         _ => 1,
     };
     let entries = fs::read_dir(path).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());

@@ -93,6 +93,14 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
             _ if above.is_empty() && results::explore::Store::is_one(&dir) => {
                 above.push((dir, Claim::Sweep));
             }
+            _ if dir.join(run_store::CACHED_STATE).is_file() => {
+                // A cached state is complete, and nothing depends on it.
+                found.push(StoredRun {
+                    finished: true,
+                    claims: BTreeSet::new(),
+                    ..stored(dir, None, false, &root, None)?
+                });
+            }
             Contents::Comparison | Contents::Other => {
                 let corpus = read_lines::<Failing>(&dir.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();

@@ -92,7 +92,7 @@ pub(crate) struct Writes {
 }
 
 /// The latency of each write in milliseconds, or the reason why the writes were not completed.
-pub(crate) type Written = std::result::Result<Vec<f64>, String>;
+pub(crate) type Written<T = f64> = std::result::Result<Vec<T>, String>;
 
 impl Writes {
     /// Returns the writes that create `bytes` bytes of state.
@@ -111,7 +111,7 @@ impl Writes {
         }
     }
 
-    fn op(&self, number: u64) -> Op {
+    pub fn op(&self, number: u64) -> Op {
         let key = if number < self.in_order {
             number
         } else {
@@ -135,7 +135,11 @@ impl Writes {
             (0..self.clients).map(|number| self.client(system, nodes, number, start, end));
         let all: std::result::Result<Vec<_>, _> =
             try_join_all(clients).await?.into_iter().collect();
-        Ok(all.map(|latencies| latencies.concat()))
+        Ok(all.map(|latencies| {
+            let mut latencies = latencies.concat();
+            latencies.sort_by_key(|(number, _)| *number);
+            latencies.into_iter().map(|(_, ms)| ms).collect()
+        }))
     }
 
     /// Like [`Self::make`], and shows the progress and the estimated remaining time.
@@ -172,7 +176,7 @@ impl Writes {
         mut node: usize,
         start: Instant,
         end: Instant,
-    ) -> Result<Written> {
+    ) -> Result<Written<(u64, f64)>> {
         let mut client = system.connect(&nodes[node % nodes.len()]).await?;
         let mut latencies = Vec::new();
         loop {
@@ -211,7 +215,7 @@ impl Writes {
             }
             // Latencies are meaningful only at a fixed rate.
             if self.rate.is_some() {
-                latencies.push(sent.elapsed().as_secs_f64() * 1e3);
+                latencies.push((at, sent.elapsed().as_secs_f64() * 1e3));
             }
         }
     }

@@ -28,6 +28,12 @@ impl<'a> Upkeep<'a> {
         }
     }
 
+    /// Leaves out the tasks that run less often than once in `period`.
+    pub fn with_max_period(mut self, period: Duration) -> Self {
+        self.tasks.retain(|(_, every)| *every <= period);
+        self
+    }
+
     pub async fn once(&self) {
         for (task, _) in &self.tasks {
             self.perform(task).await;

@@ -63,7 +63,7 @@ fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
         results["sentence"]
             .as_str()
             .unwrap()
-            .starts_with("Set every=5000"),
+            .ends_with(": every=5000."),
         "{stdout}"
     );
     let effect = &results["effects"][0];
@@ -106,6 +106,44 @@ fn planted_effects_are_measured_within_a_fifth() {
         );
     }
     assert_ne!(effect("idle")["finding"], "differs");
+}
+
+#[test]
+fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
+    let _turn = turn();
+    let place = Workplace::new();
+    let flags = "tune --env loopback --nodes 1 --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";
+    let args = Vec::from_iter(flags.split(' '));
+    let directory = killed_at(
+        &place,
+        &args,
+        "runs/tune/strata",
+        "trials.jsonl",
+        "\"round\":4",
+    );
+
+    let (_, stdout, stderr) = place.run(&["tune", &directory, "--for", "1s", "--json"]);
+    let results: Value = serde_json::from_str(&stdout).expect(&stderr);
+    for (variant, interval) in [(0, 1_000), (1, 3_000)] {
+        let log = results["answer"]["controlled"]["tested"][variant]["log"]
+            .as_u64()
+            .unwrap();
+        assert!(log >= interval * 8 / 10, "{log} of {interval}");
+        let point = &results["tradeoff"]["points"][variant];
+        assert!(
+            point["warm_ms"].is_f64() && point["p99_ms"]["high"].is_f64(),
+            "{point}"
+        );
+    }
+
+    let cache = place.dir.path().join("runs/tune-cache");
+    assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1);
+    let (_, stdout, stderr) = place.run(&["gc", "--max-bytes", "0B", "--delete"]);
+    assert!(
+        stdout.contains("tune-cache/strata-1MiB-"),
+        "{stdout}{stderr}"
+    );
+    assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 0);
 }
 
 #[test]
@@ -164,8 +202,45 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
             "--for 5s: at least 2m",
         ),
         (
-            &["tune", "--rto", "1s", "--after", "lag"],
+            &["tune", "--rto", "1s", "--after", "control"],
             "expected one of kill-leader",
+        ),
+        (
+            &["tune", "--rto", "1s", "--away", "5s"],
+            "--away needs --after lag",
+        ),
+        (
+            &["tune", "--rto", "1s", "--after", "lag", "--nodes", "2"],
+            "at least 3 nodes",
+        ),
+        (
+            &["tune", "--rto", "1s", "--write-rate", "fast"],
+            "such as 3000/s",
+        ),
+        (&["tune", "--rto", "1s", "--state", "1KiB"], "from 1MiB"),
+        (
+            &[
+                "tune",
+                "--rto",
+                "1s",
+                "--disk-latency",
+                "1ms",
+                "--after",
+                "partition",
+            ],
+            "--disk-latency needs",
+        ),
+        (
+            &[
+                "tune",
+                "--rto",
+                "1s",
+                "--disk-latency",
+                "1ms",
+                "--env",
+                "loopback",
+            ],
+            "cannot limit the disks",
         ),
         (
             &["tune", "--rto", "1s", "--system", "null"],

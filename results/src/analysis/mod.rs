@@ -4,6 +4,7 @@ pub mod compare;
 pub mod explore;
 pub mod measure;
 pub mod metrics;
+pub(crate) mod recommendation;
 pub mod statistics;
 pub mod suite;
 pub mod sweep;

@@ -12,6 +12,7 @@ pub mod explanation;
 pub mod explore;
 pub mod junit;
 pub mod plots;
+mod recommendation;
 pub mod run;
 pub mod suite;
 pub mod sweep;

@@ -44,6 +44,7 @@ mod status;
 mod steps;
 mod subscription;
 pub mod template;
+mod tuning;
 pub mod upkeep;
 
 pub use description::Description;
@@ -410,6 +411,10 @@ impl System for Described {
 
     fn backups(&self) -> Option<&dyn Backups> {
         self.extensions.backup.is_some().then_some(self)
+    }
+
+    fn tunable(&self) -> Option<&dyn crate::Tunable> {
+        self.extensions.tuning.is_some().then_some(self)
     }
 
     fn misunderstood(&self) -> Vec<String> {

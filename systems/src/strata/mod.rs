@@ -278,6 +278,22 @@ impl System for Strata {
     fn archive(&self) -> Option<&dyn Archive> {
         self.settings.lock().archive().map(|_| self as &dyn Archive)
     }
+
+    fn tunable(&self) -> Option<&dyn crate::Tunable> {
+        // An archive is state outside the data directories.
+        self.archive().is_none().then_some(self)
+    }
+}
+
+impl crate::Tunable for Strata {
+    fn store_default(&self, setting: &str) -> Option<String> {
+        // The default of `strata serve --checkpoint-entries`.
+        (setting == "checkpoint.every").then(|| "10000".to_owned())
+    }
+
+    fn is_part_of_state(&self, setting: &str) -> bool {
+        !self.can_set(setting)
+    }
 }
 
 #[async_trait]

@@ -1,5 +1,4 @@
-//! What the cells of a sweep have in common, so that one deployment can serve several of them: everything but settings that
-//! servers take at a restart.
+//! Decides which cells of a sweep can share a deployment: those that differ only in settings that a restart can change.
 
 use crate::spec::Spec;
 use results::sweep::{Durability, Scenario};
@@ -8,15 +7,15 @@ use systems::{SERVERS_OWN, System};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Common {
-    /// The test without its name, its faults and those settings.
+    /// The spec without its name, its faults and the settings in `changing`.
     fixed: Spec,
-    /// Settings that servers take at a restart; where the test says nothing of one, its default.
+    /// The settings that a restart can change, with defaults filled in.
     pub changing: BTreeMap<String, String>,
 }
 
 impl Common {
-    /// `None` of a cell that needs runs of its own: where its faults may take what was acknowledged, or the kill that brings other
-    /// settings may, what follows would start from a state that lacks it.
+    /// Returns `None` if the cell needs runs of its own. That is the case if its faults, or the kill that changes the
+    /// settings, may lose acknowledged writes, because later cells would start from an incomplete state.
     pub fn of(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
         let servers = system.servers()?;
         let guarantees = system.guarantees();
@@ -37,7 +36,7 @@ impl Common {
             }
             let chosen = fixed.settings.remove(setting.key);
             let value = chosen.map(|value| value.0);
-            // One that a server decides by itself can be changed, and not be taken back.
+            // A setting whose default the server chooses can be set, but not reset.
             let default = (setting.default != SERVERS_OWN).then(|| setting.default.to_owned());
             changing.extend(
                 value
@@ -48,12 +47,12 @@ impl Common {
         Some(Self { fixed, changing })
     }
 
-    /// Whether a restart makes the one of the other.
+    /// Returns whether a restart can turn one configuration into the other.
     pub fn shares_with(&self, other: &Self) -> bool {
         self.fixed == other.fixed && self.changing.keys().eq(other.changing.keys())
     }
 
-    /// What servers must be told that have the other's settings.
+    /// Returns the settings that differ from those of `other`.
     pub fn changed_from(&self, other: &Self) -> BTreeMap<String, String> {
         let settings = self.changing.iter();
         let changed = settings.filter(|(name, value)| other.changing.get(*name) != Some(value));

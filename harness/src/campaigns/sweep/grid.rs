@@ -1,4 +1,5 @@
-//! From a spec to its cells: every combination of what is varied, with every scenario, and a control for each.
+//! Expands a sweep's spec into cells: every combination of settings with every scenario, plus a control for each
+//! combination.
 
 use super::common::Common;
 use super::spec::{Planned, SweepSpec};
@@ -13,32 +14,32 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use systems::System;
 
-/// What all runs are made from.
+/// The cells of a sweep, and the spec that their runs derive from.
 pub struct Grid {
     pub points: Vec<Point>,
-    /// What makes no sense, with the reason.
+    /// Combinations that are skipped, each with the reason.
     pub left_out: Vec<String>,
-    /// In the order of the spec.
+    /// The names of the varied settings, in the order of the spec.
     pub varied: Vec<String>,
-    /// In the order of the spec's list.
+    /// The calibration cases, in the order of the spec.
     pub cases: Vec<Point>,
     pub base: Checked,
 }
 
-/// A cell, and how its runs are made.
+/// A cell and the parameters of its runs.
 pub struct Point {
     pub cell: Cell,
-    /// Without faults yet.
+    /// The spec of its runs, before their faults are scheduled.
     pub spec: Spec,
     pub recoveries: u32,
-    /// Faults in one run; 0: a control.
+    /// Number of faults in one run; 0 for a control.
     pub per_run: u32,
-    /// `None`: its runs are its own.
+    /// `None` if it cannot share a run with other cells.
     pub common: Option<Common>,
 }
 
 impl Grid {
-    /// The cell of this number.
+    /// Returns the cell with this number.
     pub fn point(&self, number: u32) -> Result<&Point> {
         let mut points = self.points.iter();
         let found = points.find(|point| point.cell.number == number);
@@ -55,7 +56,7 @@ impl Grid {
 }
 
 impl Point {
-    /// How many runs are to be made, if each brings all its recoveries.
+    /// Returns the number of runs that are needed if every fault yields a recovery.
     pub fn runs(&self) -> u32 {
         match self.per_run {
             0 => self.recoveries,
@@ -64,7 +65,7 @@ impl Point {
     }
 }
 
-/// Makes the grid; everything that a run would refuse is refused here, by the name of its cell.
+/// Builds the grid. Anything that a run would reject is rejected here, with the name of its cell.
 pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
     sweep.validate()?;
     let base = sweep.base()?;
@@ -113,7 +114,8 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
     Ok(grid)
 }
 
-/// Leaves the cells of one part. What belongs to a control stays with it: on one machine they can be compared.
+/// Keeps only the cells of one part. Cells stay with their control, because they are only comparable on the same
+/// machine.
 fn keep(part: Part, points: &mut Vec<Point>) -> Result<()> {
     let cells: Vec<Cell> = points.iter().map(|point| point.cell.clone()).collect();
     let controls = cells
@@ -124,7 +126,7 @@ fn keep(part: Part, points: &mut Vec<Point>) -> Result<()> {
     points.retain(|point| {
         let cell = &point.cell;
         let control = controls.iter().position(|control| cell.belongs_to(control));
-        // Without controls each cell stands for itself.
+        // Without controls, each cell is assigned separately.
         let own = place.next().unwrap_or_default();
         part.has(control.unwrap_or(own))
     });
@@ -192,7 +194,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// With the sweep's own numbers of recoveries and faults.
+    /// Returns a point with the sweep's default numbers of recoveries and faults.
     fn point(
         &self,
         number: u32,
@@ -230,7 +232,7 @@ impl Builder<'_> {
             recoveries: self.sweep.recoveries,
             per_run: match scenario {
                 Scenario::Control => 0,
-                // What was lost is known in the end, and not which of several faults lost it.
+                // Lost writes are counted at the end of a run and cannot be attributed to one of several faults.
                 _ if scenario.may_lose() => 1,
                 _ => self.sweep.per_run,
             },
@@ -246,7 +248,7 @@ fn texts(with: &BTreeMap<String, crate::spec::Setting>) -> BTreeMap<String, Stri
     texts.collect()
 }
 
-/// `kill-leader, checkpoint.every=100 sync=always`.
+/// Formats a cell, as in `kill-leader, checkpoint.every=100 sync=always`.
 pub fn title(scenario: Scenario, settings: &BTreeMap<String, String>) -> String {
     match settings.is_empty() {
         true => scenario.to_string(),
@@ -261,7 +263,7 @@ mod tests {
 
     fn made(text: &str) -> Result<Grid> {
         let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
-        // Any file that can be run stands for the server's program.
+        // Any executable can stand in for the server.
         grid(&sweep, &Some("/bin/true".into()))
     }
 

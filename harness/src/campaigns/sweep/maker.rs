@@ -1,4 +1,4 @@
-//! One run of a cell after the other, and what is kept of each: for all that learn from many runs.
+//! Executes the runs of sweeps and tunings, and extracts the record of each.
 
 use super::grid::Point;
 use super::queue::Task;
@@ -16,31 +16,31 @@ use results::sweep::{Cell, Repeat};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// What a run takes besides its load, until it is known better: deploying, final reads, judging.
+/// Initial estimate of the time that a run needs besides its load: deployment, final reads and checking.
 const OVERHEAD: Duration = Duration::from_secs(9);
 
 #[derive(Default)]
 pub struct Maker {
-    /// The folder that the names of runs are relative to, and the one that they are made in.
+    /// The directory that run names are relative to. Runs are created in `runs`.
     folder: PathBuf,
     runs: PathBuf,
     binary: Option<PathBuf>,
-    /// What it was when all this began.
+    /// The server program when the campaign started.
     program: Option<Program>,
     made: u32,
-    besides: Duration,
+    overhead: Duration,
     prefill: Duration,
     unmade: Unmade,
 }
 
-/// What a run of one cell is for.
+/// The parameters of a run that serves a single cell.
 pub struct Wanted<'a> {
     pub cell: &'a Cell,
-    /// Counts from 1 in its cell.
+    /// The number of the run within its cell, from 1.
     pub number: u32,
     pub faults: u32,
     pub seed: u64,
-    /// How long its load takes, as a rule.
+    /// Expected duration of its load.
     pub expected: Duration,
 }
 
@@ -60,7 +60,7 @@ impl Maker {
         }
     }
 
-    /// Reckons with the mean prefill of these specs until a run has been made.
+    /// Uses the mean prefill time of these specs for estimates until a run has finished.
     pub fn expecting<'a>(
         mut self,
         specs: impl ExactSizeIterator<Item = &'a crate::spec::Spec>,
@@ -73,16 +73,16 @@ impl Maker {
         self
     }
 
-    /// How long a run with so much load takes in all.
+    /// Estimates the total duration of a run with this much load.
     pub fn total(&self, load: Duration) -> Duration {
         load + self
-            .besides
+            .overhead
             .checked_div(self.made)
             .unwrap_or(OVERHEAD + self.prefill)
     }
 
-    /// Makes a run and keeps what it tells of each cell, in their order; `None` if it was interrupted. A run that could not be
-    /// made is kept as one that brought nothing; several in a row are an error.
+    /// Executes a run and returns a record for each of its cells, or `None` if it was interrupted. A run that fails to
+    /// start is recorded without results; several such failures in a row are an error.
     pub async fn make_shared(
         &mut self,
         session: &Session,
@@ -98,15 +98,15 @@ impl Maker {
         }
         let (made, why_not) = match judged {
             Ok(judged) => {
-                let besides = began.elapsed().saturating_sub(planned.expected);
+                let overhead = began.elapsed().saturating_sub(planned.expected);
                 let why_not = "the servers could not be started with these settings";
                 (
-                    self.keep(session, planned, &judged, besides)?,
+                    self.keep(session, planned, &judged, overhead)?,
                     why_not.to_owned(),
                 )
             }
             Err(Failure::Harness(error)) if !self.unmade.is_too_much(false) => {
-                let why_not = format!("no run could be made: {error:#}");
+                let why_not = format!("the run failed: {error:#}");
                 session.progress().note(&why_not);
                 (vec![None; planned.pieces.len()], why_not)
             }
@@ -126,21 +126,21 @@ impl Maker {
         Ok(Some(repeats.collect()))
     }
 
-    /// What a run told of each cell. `besides`: what it took beyond its load.
+    /// Extracts the record of each cell. `besides` is the time that the run took beyond its load.
     fn keep(
         &mut self,
         session: &Session,
         planned: &PlannedRun<'_>,
         judged: &Judged,
-        besides: Duration,
+        overhead: Duration,
     ) -> Result<Vec<Option<Repeat>>> {
         self.unmade = Unmade::default();
-        // Built anew in the middle, it would be compared with itself.
+        // If the program was rebuilt during the campaign, the results would mix two builds.
         let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
         same_program(folder, &self.program, now, "this run is left out")
             .map_err(Failure::harness)?;
         self.made += 1;
-        self.besides += besides;
+        self.overhead += overhead;
         let relative = folder.strip_prefix(&self.folder).unwrap_or(folder);
         let mut repeats = planned.repeats(judged);
         let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
@@ -166,7 +166,7 @@ impl Maker {
         Ok(repeats)
     }
 
-    /// The same of a run that is one cell's alone, with the faults of its spec.
+    /// Like [`Self::make_shared`], for a run of a single cell with the faults of `spec`.
     pub async fn make(
         &mut self,
         session: &Session,

@@ -1,8 +1,7 @@
 //! Sweeps: the same runs over a grid of settings and faults.
 //!
-//! First the runs that measure what predictions are made of, then all cells' runs in random order. Where one deployment can
-//! serve several cells, it does ([`shared`]). A run counts once its line is in the sweep's folder; whatever ends the sweep, it
-//! goes on from there.
+//! Calibration runs come first, then the runs of all cells in random order. Cells share a deployment where they can
+//! ([`shared`]). A run counts once its line is in the sweep's directory, so an interrupted sweep resumes from there.
 
 pub mod common;
 pub mod grid;
@@ -26,30 +25,30 @@ use spec::SweepSpec;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// A sweep that goes on in its folder.
+/// Runs or resumes the sweep in a directory.
 pub struct SweepEngine<'a> {
     pub spec: &'a SweepSpec,
     pub grid: &'a Grid,
     pub store: &'a Store,
     pub seed: u64,
     pub binary: Option<PathBuf>,
-    /// What it was when the sweep began.
+    /// The server program when the sweep started.
     pub program: Option<Program>,
-    /// No run is begun that would not end before.
+    /// No run is started that would not finish by this time.
     pub until: Option<Instant>,
 }
 
-/// How the work ended.
+/// Why a sweep stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SweepEnd {
-    /// Every cell has what it wants, or can't get it.
+    /// Every cell has its recoveries, or has used up its runs.
     Complete,
-    /// The user ended it, or its time was over.
+    /// It was interrupted or ran out of time.
     Early,
 }
 
 impl SweepEngine<'_> {
-    /// Makes what is still to be made.
+    /// Executes the remaining runs.
     pub async fn run(&self, session: &Session) -> Result<SweepEnd> {
         let mut maker = self.maker();
         loop {
@@ -108,7 +107,7 @@ impl SweepEngine<'_> {
         }
     }
 
-    /// One run more of a cell.
+    /// Executes one more run of a cell.
     pub async fn again(&self, session: &Session, point: &Point) -> Result<SweepEnd> {
         let done = Store::read(self.store.path())?.repeats;
         let task = queue::next(point, &done, self.seed);
@@ -121,7 +120,7 @@ impl SweepEngine<'_> {
         Ok(SweepEnd::Complete)
     }
 
-    /// What is still to be done for the cells, in its order.
+    /// Returns the remaining tasks of the cells, in order.
     fn tasks(&self, done: &[Repeat]) -> Vec<(&Point, Task)> {
         let points = &self.grid.points;
         let mut tasks = queue::planned(points, done, self.seed);
@@ -134,7 +133,7 @@ impl SweepEngine<'_> {
         of_points(tasks, points)
     }
 
-    /// The calibrating runs that are still to be made.
+    /// Returns the remaining calibration runs.
     fn calibrations(&self) -> Result<Vec<(&Point, Task)>> {
         let done = self.store.calibrated()?;
         let made = |case: &Point, number| {
@@ -149,7 +148,7 @@ impl SweepEngine<'_> {
             .collect())
     }
 
-    /// `None` if it was interrupted, or would not end in time.
+    /// Returns `None` if the run was interrupted or would not finish in time.
     async fn make(
         &self,
         session: &Session,
@@ -167,11 +166,11 @@ impl SweepEngine<'_> {
         }
     }
 
-    /// Settled before the first cell's run, so the same whenever the sweep goes on.
+    /// Returns the write rate. It is fixed before the first cell runs, so a resumed sweep gets the same value.
     fn write_rate(&self) -> Result<Option<f64>> {
         let calibration = Calibration::of(&self.store.calibrated()?);
         let measured = calibration.write_per_s.map(|measured| measured.mean);
-        // Sweeps of before go on with the pauses that they began with.
+        // Sweeps that an earlier version started keep their original pauses.
         let is_shared = self.spec.is_shared();
         Ok(measured.or_else(|| aimed_rate(self.grid).filter(|_| is_shared)))
     }
@@ -183,7 +182,7 @@ impl SweepEngine<'_> {
         Planner {
             spec: self.spec,
             write_per_s,
-            most: left.map_or(LONGEST, |left| LONGEST.min(left / 2)),
+            max_load: left.map_or(LONGEST, |left| LONGEST.min(left / 2)),
         }
     }
 
@@ -194,26 +193,27 @@ impl SweepEngine<'_> {
     }
 }
 
-/// Puts tasks into runs.
+/// Groups tasks into runs.
 struct Planner<'a> {
     spec: &'a SweepSpec,
     write_per_s: Option<f64>,
-    /// The longest load of a run that serves several cells.
-    most: Duration,
+    /// Maximum duration of the load of a shared run.
+    max_load: Duration,
 }
 
 impl Planner<'_> {
-    /// The run for the first of these tasks.
+    /// Returns the run for the first of these tasks.
     ///
     /// # Panics
-    /// If there is none.
+    /// If `tasks` is empty.
     fn next<'a>(&self, tasks: &[(&'a Point, Task)]) -> PlannedRun<'a> {
         let (point, task) = tasks[0];
-        let shared = PlannedRun::shared(self.spec, tasks, self.write_per_s, self.most, task.seed);
+        let shared =
+            PlannedRun::shared(self.spec, tasks, self.write_per_s, self.max_load, task.seed);
         shared.unwrap_or_else(|| PlannedRun::own(point, task, self.schedule(point, &task)))
     }
 
-    /// The loads of all runs that these tasks come to.
+    /// Returns the load duration of each run that these tasks need.
     fn runs(&self, mut tasks: Vec<(&Point, Task)>) -> Vec<Duration> {
         let mut runs = Vec::new();
         while !tasks.is_empty() {
@@ -224,9 +224,9 @@ impl Planner<'_> {
         runs
     }
 
-    /// Of a task that has a run of its own.
+    /// Returns the schedule of a task that has a run of its own.
     fn schedule(&self, point: &Point, task: &Task) -> Schedule {
-        // A loss must meet backups of every age, however long their interval is.
+        // Losses must hit backups of every age, however long the interval is.
         let spread = match point.cell.backup_interval_s() {
             Some(seconds) => Duration::from_secs_f64(seconds),
             None => schedule::spread(self.spec, point.cell.interval, self.write_per_s),
@@ -241,7 +241,7 @@ impl Planner<'_> {
     }
 }
 
-/// `, and 5 others`, of a run that serves several cells.
+/// Returns a suffix such as `, and 5 others` for a shared run.
 fn others(next: &PlannedRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
@@ -267,19 +267,19 @@ fn calibration(case: &Point, number: u32, seed: u64) -> Task {
     }
 }
 
-/// Writes in a second that the load asks for: what is known of them until runs have measured it.
+/// Returns the write rate of the spec, which is used until runs have measured the real one.
 fn aimed_rate(grid: &Grid) -> Option<f64> {
     let background = grid.points.first()?.spec.background.as_ref()?;
     Some(background.rate as f64)
 }
 
-/// How many runs the cells of a sweep take, and how long all of it does, roughly.
+/// Estimates the number of runs for the cells, and the duration of the whole sweep.
 pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
     let maker = Maker::default().expecting(grid.points.iter().map(|point| &point.spec));
     let planner = Planner {
         spec,
         write_per_s: aimed_rate(grid),
-        most: LONGEST,
+        max_load: LONGEST,
     };
     let numbers = 1..=spec.calibrations;
     let cases = numbers.flat_map(|number| {
@@ -294,11 +294,11 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
     (runs.len(), Duration::from_secs(time.as_secs()))
 }
 
-#[deprecated(note = "it is called SweepEnd")]
+#[deprecated(note = "renamed to SweepEnd")]
 pub type Ended = SweepEnd;
 
-#[deprecated(note = "it is called SweepEngine")]
+#[deprecated(note = "renamed to SweepEngine")]
 pub type Engine<'a> = SweepEngine<'a>;
 
-// Where it was found before.
+// The former path of this module.
 pub use super::vary as axes;

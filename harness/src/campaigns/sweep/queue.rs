@@ -1,26 +1,24 @@
-//! Which runs are still to be made, and in which order: in [rounds](results::trials), each with a run of every
-//! cell. The order and the seeds follow from the sweep's seed, so a sweep that goes on makes the runs that it
-//! would have made.
+//! Orders the remaining runs in [rounds](results::trials), each with one run of every cell. The order and the seeds
+//! derive from the sweep's seed, so an interruption does not change them.
 
 use super::grid::Point;
 use results::sweep::{Cell, Repeat, Scenario, Summary};
 use results::trials;
 
-/// A run to be made.
+/// A pending run of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Task {
     pub cell: u32,
-    /// Counts from 1 in its cell.
+    /// The number of the run within its cell, from 1.
     pub number: u32,
     pub faults: u32,
     pub seed: u64,
 }
 
-/// Runs of a cell may bring fewer recoveries than they have faults; so many runs more than planned make up for it at
-/// the most, and one at least.
-const MORE: f64 = 0.5;
+/// A run may yield fewer recoveries than it has faults. A cell gets up to this share of extra runs, and at least one.
+const EXTRA_RUNS_SHARE: f64 = 0.5;
 
-/// What is left of the planned runs, in their order.
+/// Returns the planned runs that remain, in order.
 pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
     let rounds = 1..=points.iter().map(Point::runs).max().unwrap_or_default();
     let mut tasks = Vec::from_iter(rounds.flat_map(|round| {
@@ -35,10 +33,11 @@ pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
     tasks
 }
 
-/// So few recoveries tell no interval.
-const FEWEST: u64 = 5;
+/// Minimum number of recoveries for a confidence interval.
+const MIN_RECOVERIES: u64 = 5;
 
-/// Of tasks, those whose cells are not [known](reach) well enough yet, the least known first. Controls are all made.
+/// Keeps the tasks whose cells have not [reached](reach) the precision, the least precise first. Controls are always
+/// kept.
 pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f64) -> Vec<Task> {
     let reach = |cell: u32| {
         let point = points.iter().find(|point| point.cell.number == cell);
@@ -49,12 +48,12 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
         .map(|task| (reach(task.cell), task))
         .filter(|(reach, _)| *reach > precision)
         .collect();
-    // Equal ones keep their order, which is random.
+    // The sort is stable, so ties keep their random order.
     needed.sort_by(|a, b| b.0.total_cmp(&a.0));
     needed.into_iter().map(|(_, task)| task).collect()
 }
 
-/// How far the 95 % interval of a cell's mean reaches to one side, as a share of the mean.
+/// Returns the half-width of the 95 % interval of a cell's mean, relative to the mean.
 pub fn reach(cell: &Cell, done: &[Repeat]) -> f64 {
     let measure = cell.scenario.measure();
     let of = |repeat: &&Repeat| repeat.cell == cell.number;
@@ -64,20 +63,20 @@ pub fn reach(cell: &Cell, done: &[Repeat]) -> f64 {
         .mean_ms
         .zip(summary.mean_low_ms.zip(summary.mean_high_ms));
     match known {
-        Some((mean, (low, high))) if summary.n >= FEWEST && mean > 0.0 => {
+        Some((mean, (low, high))) if summary.n >= MIN_RECOVERIES && mean > 0.0 => {
             (high - mean).max(mean - low) / mean
         }
         _ => f64::INFINITY,
     }
 }
 
-/// A run for each cell that has had all its planned runs and still lacks recoveries.
+/// Returns an extra run for each cell that has had its planned runs and still lacks recoveries.
 pub fn makeup(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
     let lacking = points.iter().filter(|point| {
         let of = done
             .iter()
             .filter(|repeat| repeat.cell == point.cell.number);
-        let most = point.runs() + (point.runs() as f64 * MORE).ceil() as u32;
+        let most = point.runs() + (point.runs() as f64 * EXTRA_RUNS_SHARE).ceil() as u32;
         let (runs, found) = of.fold((0, 0), |(runs, found), repeat| {
             (runs + 1, found + brought(point.cell.scenario, repeat))
         });
@@ -86,7 +85,7 @@ pub fn makeup(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
     lacking.map(|point| next(point, done, seed)).collect()
 }
 
-/// One run more of a cell.
+/// Returns the next run of a cell.
 pub fn next(point: &Point, done: &[Repeat], seed: u64) -> Task {
     let of = done
         .iter()
@@ -95,7 +94,7 @@ pub fn next(point: &Point, done: &[Repeat], seed: u64) -> Task {
     task(point, number, seed)
 }
 
-/// What a run adds to what its cell wants.
+/// Returns how much a run counts towards [`Cell::wanted`].
 pub fn brought(scenario: Scenario, repeat: &Repeat) -> u32 {
     match scenario {
         Scenario::Control => u32::from(!repeat.run.is_empty()),
@@ -105,7 +104,7 @@ pub fn brought(scenario: Scenario, repeat: &Repeat) -> u32 {
 
 fn task(point: &Point, number: u32, seed: u64) -> Task {
     let cell = point.cell.number;
-    // The last of the planned runs needs no more faults than are left.
+    // The last planned run only needs the remaining faults.
     let before = point.per_run * (number - 1);
     let left = point.recoveries.saturating_sub(before);
     Task {

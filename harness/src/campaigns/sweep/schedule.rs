@@ -1,4 +1,4 @@
-//! When a run's faults happen: one kind of fault, at moments that fall on all ages of a checkpoint.
+//! Schedules the faults of a run: one kind of fault, at times that hit checkpoints of all ages.
 
 use super::spec::SweepSpec;
 use crate::spec::Span;
@@ -8,33 +8,34 @@ use rand::RngExt;
 use results::sweep::{Interval, Scenario};
 use std::time::Duration;
 
-/// What happens, to whom and in which way.
+/// The kind, target and variant of a fault.
 pub type Fault = (Kind, Target, Option<Variant>);
 
-/// How long a lag is expected to take; it ends by itself.
+/// Expected duration of the fault `lag`, which ends by itself.
 pub const LAG: Duration = Duration::from_secs(5);
-/// What a recovery is expected to take, for the length of a run.
+/// Expected duration of a recovery, used to size a run.
 pub const RECOVERY: Duration = Duration::from_secs(1);
-/// From a recovery until the store is steady, as a rule.
+/// Expected time from a recovery until the store is steady.
 pub const STEADY: Duration = Duration::from_millis(800);
-/// The load is stopped, at the latest, when it took so many times as long as expected.
+/// The load is stopped after this multiple of its expected duration.
 pub const MARGIN: f64 = 1.5;
 
-/// Before the final reads: every recovery has been watched by then.
+/// The quiet period before the final reads. It is short because every recovery has been observed by then.
 pub const QUIET: Duration = Duration::from_millis(500);
 
 /// The faults of a run of one scenario.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schedule {
-    /// None for a control.
+    /// Empty for a control.
     pub faults: Vec<PlannedFault>,
-    /// How long it takes, as a rule.
+    /// Expected duration.
     pub expected: Duration,
-    /// When it ends at the latest.
+    /// Maximum duration.
     pub time: Span,
 }
 
-/// Where `sweep.shared` says so, the next fault comes, and the run ends, as soon as the store is steady.
+/// Schedules the faults of one run. With `sweep.shared`, the next fault or the end of the run comes as soon as the
+/// store is steady.
 pub fn schedule(
     sweep: &SweepSpec,
     scenario: Scenario,
@@ -59,7 +60,7 @@ pub fn schedule(
     let mut at = sweep.warmup.0 + random();
     let mut planned = Vec::new();
     for number in 1..=faults {
-        // A fault comes when the pause after the one before is over: its recovery takes nothing from the pause.
+        // The pause starts after the recovery from the previous fault.
         let random = match number == faults {
             true => Duration::ZERO,
             false => random(),
@@ -89,16 +90,16 @@ pub fn schedule(
     }
 }
 
-/// How much moments differ: by as much as a checkpoint's age can, at the most by what the spec says.
+/// Returns the range of the random delay before a fault: one checkpoint interval, limited by the spec.
 pub fn spread(sweep: &SweepSpec, interval: Option<Interval>, write_per_s: Option<f64>) -> Duration {
-    let most = sweep.spread.0;
-    period(interval, write_per_s).map_or(most, |seconds| {
-        let least = most.min(Duration::from_secs(1));
-        Duration::try_from_secs_f64(seconds).map_or(most, |period| period.clamp(least, most))
+    let max = sweep.spread.0;
+    period(interval, write_per_s).map_or(max, |seconds| {
+        let least = max.min(Duration::from_secs(1));
+        Duration::try_from_secs_f64(seconds).map_or(max, |period| period.clamp(least, max))
     })
 }
 
-/// Seconds from one checkpoint to the next, where that can be told.
+/// Returns the seconds between two checkpoints, if they are known.
 pub fn period(interval: Option<Interval>, write_per_s: Option<f64>) -> Option<f64> {
     match interval {
         Some(Interval::Entries(entries)) => write_per_s.map(|rate| entries as f64 / rate),
@@ -107,12 +108,12 @@ pub fn period(interval: Option<Interval>, write_per_s: Option<f64>) -> Option<f6
     }
 }
 
-/// One fault of the kind, so that a cell can be checked.
+/// Returns a schedule with one fault of the scenario, for validating a cell.
 pub fn example(scenario: Scenario) -> Vec<PlannedFault> {
     Vec::from_iter(bare(scenario))
 }
 
-/// How long a fault of a scenario is expected to last.
+/// Returns the expected duration of a fault.
 pub(super) fn lasts(sweep: &SweepSpec, scenario: Scenario) -> Duration {
     match scenario {
         Scenario::Lag => LAG,
@@ -120,7 +121,7 @@ pub(super) fn lasts(sweep: &SweepSpec, scenario: Scenario) -> Duration {
     }
 }
 
-/// The fault of a scenario, without its times.
+/// Returns the fault of a scenario, without its times.
 pub(super) fn bare(scenario: Scenario) -> Option<PlannedFault> {
     fault(scenario).map(|(kind, target, variant)| PlannedFault {
         number: 1,

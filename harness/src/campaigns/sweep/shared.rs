@@ -1,9 +1,9 @@
-//! The next run: of one cell, or one that serves several. That is a deployment whose servers are killed and started again
-//! with the settings of one cell after the other; their state stays, so nobody has to write it again.
+//! Plans the next run, for one cell or for several. In a shared run, the servers are restarted with the settings of one
+//! cell after the other and keep their state, so it is written only once.
 //!
-//! For each combination of settings there is first a time without faults, which is its control, if one is wanted, and the
-//! warm-up of what follows; then the faults of its scenarios, each as soon as the store is as it was before the last one.
-//! What belongs to a cell is a [`Stretch`] of the run, measured as a run of its own would be.
+//! Each combination of settings starts with a period without faults, which is the warm-up and, if requested, the
+//! control. The faults of its scenarios follow, each as soon as the store is steady again. A cell's part of the run is
+//! a [`Stretch`], which is measured like a separate run.
 
 use super::common::Common;
 use super::grid::Point;
@@ -19,31 +19,31 @@ use results::{Results, Stretch};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The load of one run, at the most: so much is lost when a sweep is killed.
+/// Maximum duration of a run's load, which bounds the work that is lost when a sweep is killed.
 pub const LONGEST: Duration = Duration::from_secs(240);
-/// Checkpoints that come more often than this need no longer pause to be met at all ages.
-const SHORT: f64 = 0.5;
+/// Minimum range of the pauses between faults, in seconds, unless the checkpoint interval is even shorter.
+const MIN_SPREAD_S: f64 = 0.5;
 
-/// A run to be made, with what it does for each cell that it serves.
+/// A planned run, with a piece for each cell that it serves.
 pub struct PlannedRun<'a> {
     pub pieces: Vec<Piece<'a>>,
     pub spec: Spec,
-    /// Of the load.
+    /// Expected duration of the load.
     pub expected: Duration,
-    /// All of it is one cell's.
+    /// Whether the whole run belongs to one cell.
     is_own: bool,
 }
 
-/// What is done for one cell.
+/// The part of a run that belongs to one cell.
 pub struct Piece<'a> {
     pub point: &'a Point,
     pub task: Task,
-    /// The fault by which the servers got its settings; none: they began with them.
+    /// The fault that applied its settings, or `None` if the servers started with them.
     changed_by: Option<u32>,
-    /// The first fault after its beginning, and the last one of it.
+    /// The numbers of its first and last fault.
     first: u32,
     last: u32,
-    /// Of its beginning, what is left out.
+    /// Time at its start that is not measured.
     settling: Duration,
 }
 
@@ -74,8 +74,8 @@ impl<'a> PlannedRun<'a> {
         }
     }
 
-    /// For the first of these tasks and others that one deployment can serve with it, as many as fit into a time. `None` if
-    /// it needs a run of its own.
+    /// Plans a run for the first task and as many others as can share its deployment within the time limit. Returns
+    /// `None` if the first task needs a run of its own.
     pub fn shared(
         sweep: &SweepSpec,
         tasks: &[(&'a Point, Task)],
@@ -117,7 +117,7 @@ impl<'a> PlannedRun<'a> {
         })
     }
 
-    /// What it told of each cell; `None` of one whose settings the servers did not get.
+    /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
     pub fn repeats(&self, judged: &Judged) -> Vec<Option<Repeat>> {
         let of_piece = |piece: &Piece| match self.is_own {
             true => {
@@ -131,7 +131,7 @@ impl<'a> PlannedRun<'a> {
 }
 
 impl Piece<'_> {
-    /// Measured as if its part had been a run of its own.
+    /// Measures the piece as if it were a separate run.
     fn repeat(&self, judged: &Judged) -> Option<Repeat> {
         let Judged {
             recorded, results, ..
@@ -147,7 +147,7 @@ impl Piece<'_> {
         })
     }
 
-    /// Its part of the run; `None` if the servers did not get its settings.
+    /// Returns its interval of the run, or `None` if its settings were not applied.
     pub fn stretch(&self, results: &Results) -> Option<Stretch> {
         let nanos = |ms: f64| (ms * 1e6) as u64;
         let healed = |number: u32| {
@@ -169,8 +169,8 @@ impl Piece<'_> {
         })
     }
 
-    /// The part of a stretch in which a loss of power could take something: what was acknowledged after it is for the next
-    /// one to take. `None` if the cell has none, or it did not take effect.
+    /// Returns the part of `stretch` whose writes its power loss could lose; later writes belong to the next one.
+    /// Returns `None` if the cell has no power loss, or the fault had no effect.
     pub fn at_stake(&self, stretch: &Stretch, results: &Results) -> Option<Stretch> {
         let mut faults = results.faults.iter();
         let hit = faults.find(|fault| fault.id == self.last)?.effective_ms?;
@@ -181,8 +181,8 @@ impl Piece<'_> {
     }
 }
 
-/// The tasks by their settings, with those of the first task first; but one without checkpoints before all others, since only a
-/// new deployment has none yet.
+/// Groups tasks by their settings, starting with those of the first task. A group without checkpoints precedes all
+/// others, because only a new deployment has no checkpoint yet.
 fn groups<'a>(
     sweep: &SweepSpec,
     tasks: &[(&'a Point, Task)],
@@ -206,7 +206,7 @@ fn groups<'a>(
                 .iter()
                 .any(|(other, _)| other.cell.number == cell)
         };
-        // What a loss of power took must be its own, so each of them is a task.
+        // Each power loss is a separate task, so that lost writes can be attributed to it.
         let single = |at: &usize| tasks[*at].0.cell.scenario == Scenario::PowerLoss;
         let alike = (0..tasks.len()).filter(|at| tasks[*at].0.common.as_ref() == Some(own));
         let mut members = Vec::new();
@@ -234,7 +234,7 @@ fn groups<'a>(
     Some(groups)
 }
 
-/// What a task takes of the load, besides the change of settings.
+/// Returns the load time that a task needs, excluding the change of settings.
 fn lasts(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
     if point.cell.scenario == Scenario::Control {
         return sweep.control_time.0;
@@ -244,8 +244,8 @@ fn lasts(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>
     (down + RECOVERY + STEADY + pause) * task.faults
 }
 
-/// Pauses differ by so much: the faults of a task, or of all tasks where each has one, are to take a whole interval
-/// together, so that they meet checkpoints of all ages.
+/// Returns the range of the random pauses. The faults of a task, or of all tasks if each has only one, should together
+/// span a whole interval, so that they hit checkpoints of all ages.
 fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
     let most = sweep.spread.0;
     let Some(period) = schedule::period(point.cell.interval, write_per_s) else {
@@ -257,18 +257,18 @@ fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64
         _ => task.faults,
     };
     let share = period / f64::from(together.max(1)) - fault;
-    let seconds = (2.0 * share).max(period.min(SHORT));
+    let seconds = (2.0 * share).max(period.min(MIN_SPREAD_S));
     Duration::try_from_secs_f64(seconds).map_or(most, |spread| spread.min(most))
 }
 
-/// The plan of a run while it is made.
+/// Builds the fault schedule of a shared run.
 struct Layout<'a, R> {
     sweep: &'a SweepSpec,
     write_per_s: Option<f64>,
     faults: Vec<PlannedFault>,
-    /// When the next fault can come, if all recovers at once.
+    /// The earliest time of the next fault, assuming instant recoveries.
     earliest: Duration,
-    /// What is still to pass before it.
+    /// The pause that is still to be inserted before it.
     pause: Duration,
     rng: R,
 }
@@ -308,7 +308,7 @@ impl<R: RngExt> Layout<'_, R> {
         }
     }
 
-    /// Adds the fault of a scenario, if that has one; its number.
+    /// Adds the fault of a scenario, if it has one, and returns its number.
     fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
         let fault = schedule::bare(scenario)?;
         let lasts = schedule::lasts(self.sweep, scenario);
@@ -334,7 +334,7 @@ impl<R: RngExt> Layout<'_, R> {
         self.earliest += pause;
     }
 
-    /// With how long it takes.
+    /// Returns the faults and the expected duration.
     fn end(mut self) -> (Vec<PlannedFault>, Duration) {
         self.take_pause();
         let recovering = (RECOVERY + STEADY) * self.faults.len() as u32;
@@ -345,5 +345,5 @@ impl<R: RngExt> Layout<'_, R> {
 #[cfg(test)]
 mod tests;
 
-#[deprecated(note = "it is called PlannedRun")]
+#[deprecated(note = "renamed to PlannedRun")]
 pub type SharedRun<'a> = PlannedRun<'a>;

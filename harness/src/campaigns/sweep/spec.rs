@@ -1,4 +1,4 @@
-//! What a sweep is asked to do: a YAML file.
+//! The YAML file that defines a sweep.
 
 use super::schedule::QUIET;
 use crate::campaigns::part::Part;
@@ -15,7 +15,7 @@ use std::path::Path;
 use std::time::Duration;
 use text::yaml::Document;
 
-/// All of it, as read and as stored. docs/runs.md explains each field.
+/// The spec of a sweep, as it is read and stored. docs/runs.md explains each field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SweepSpec {
@@ -28,54 +28,53 @@ pub struct SweepSpec {
     pub vary: Axes,
     #[serde(deserialize_with = "scenarios")]
     pub scenarios: Vec<Planned>,
-    /// Recoveries wanted in each cell that has faults.
+    /// Number of recoveries to measure in each cell that has faults.
     pub recoveries: u32,
-    /// Faults in one run, at the most.
+    /// Maximum number of faults in one run.
     pub per_run: u32,
-    /// Runs without faults for each combination of settings, and how long each lasts.
+    /// Number of runs without faults for each combination of settings. Each lasts `control_time`.
     pub controls: u32,
     pub control_time: Span,
-    /// Before the first fault.
+    /// Time before the first fault.
     pub warmup: Span,
-    /// From a kill to the restart, from a cut to its mending.
+    /// Time from a kill to the restart, or from a partition to its healing.
     pub down: Span,
-    /// After a fault was healed, before the next one: at least...
+    /// Minimum time from the healing of a fault to the next fault.
     pub gap: Span,
-    /// ...and at random up to this longer, so that faults fall on all ages of a checkpoint.
+    /// Maximum random addition to `gap`, so that faults hit checkpoints of all ages.
     pub spread: Span,
-    /// Runs that measure what predictions are made of.
+    /// Runs that measure the parameters of the predictions.
     pub calibrate: Vec<Case>,
-    /// How often each of them is made.
+    /// Number of runs for each entry of `calibrate`.
     pub calibrations: u32,
-    /// A cell has enough recoveries, also with fewer than wanted, once the 95 % interval of its mean reaches no further than
-    /// this share of it to either side.
+    /// A cell stops early once the half-width of the 95 % interval of its mean is at most this share of the mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub precision: Option<f64>,
-    /// One deployment serves many cells, where its servers can be given their settings by a restart, and the next fault
-    /// comes as soon as the store is steady. Sweeps that began without this go on without it.
+    /// Whether cells share a deployment if a restart can change their settings, and each fault comes as soon as the
+    /// store is steady. A sweep that started without this resumes without it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared: Option<bool>,
-    /// Only some of the settings, each with its controls, since other machines run the others.
+    /// The part of the settings, with their controls, to run on this machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub part: Option<Part>,
 }
 
-/// A scenario, with what it needs besides.
+/// A scenario and its options.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Planned {
     pub scenario: Scenario,
-    /// Settings and fields that hold in its runs only.
+    /// Settings and fields that apply only to its runs.
     #[serde(default)]
     pub with: BTreeMap<String, Setting>,
-    /// Instead of the sweep's values, or besides.
+    /// Axes that replace or extend those of the sweep.
     #[serde(default)]
     pub vary: Axes,
     pub recoveries: Option<u32>,
     pub per_run: Option<u32>,
 }
 
-/// Runs of one scenario with some settings, before the cells.
+/// A calibration case: a scenario with some settings, which runs before the cells.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Case {
@@ -159,7 +158,7 @@ impl<'de> Deserialize<'de> for Named {
     }
 }
 
-/// Fields of a test that are a sweep's own to choose.
+/// Fields of a test spec that a sweep sets itself.
 pub(crate) const OURS: [&str; 6] = ["nemesis", "schedule", "time", "seed", "name", "fail_fast"];
 
 impl SweepSpec {
@@ -174,7 +173,7 @@ impl SweepSpec {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let document = Document::new(text, origin).map_err(Failure::usage)?;
         let spec: Self = document.read().map_err(Failure::usage)?;
-        // Read here as well, where its places are known.
+        // Parse the base here too, so that errors have line numbers.
         let base = serde_yaml::Value::Mapping(spec.base.clone());
         document
             .read_merged::<Spec>(&base, &["base".to_owned()])
@@ -186,7 +185,7 @@ impl SweepSpec {
         self.shared.unwrap_or_default()
     }
 
-    /// The base as a test without faults.
+    /// Returns the base as a test spec without faults.
     pub fn base(&self) -> Result<Spec> {
         if let Some(field) = OURS.iter().find(|field| self.base.contains_key(**field)) {
             return Err(Failure::usage(format!(
@@ -207,7 +206,7 @@ impl SweepSpec {
         })
     }
 
-    /// Checks what can be checked of the sweep itself; an error names the field.
+    /// Validates the sweep's own fields. An error names the field.
     pub fn validate(&self) -> Result<()> {
         let ms = Span::millis;
         let bounds = [
@@ -255,7 +254,7 @@ impl SweepSpec {
             let per_run = planned.per_run.unwrap_or(self.per_run);
             if planned.scenario.may_lose() && planned.per_run.is_some() && per_run != 1 {
                 return Err(Failure::usage(format!(
-                    "scenarios: {}: per_run: {per_run}: one run loses once, so that what it lost is known",
+                    "scenarios: {}: per_run: {per_run}: must be 1, so that lost writes can be attributed to a fault",
                     planned.scenario
                 )));
             }

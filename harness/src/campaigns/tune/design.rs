@@ -1,7 +1,10 @@
-//! Lays out the variants of a tuning, and how many writes each gets.
+//! Lays out the variants of a tuning. `sized` does so for a tuning that starts from the user's state size.
 //!
-//! All variants take the same writes. Intervals are chosen so that these end shortly before a checkpoint is due: each is
-//! restarted with its longest log, and has a checkpoint before that log, as in production.
+//! In the layout of this module, all variants get the same writes. Intervals are chosen so that the writes end shortly
+//! before a checkpoint is due. Each variant therefore restarts with its longest log and has a checkpoint before that
+//! log, as in production.
+
+pub(super) mod sized;
 
 use crate::run::prefill::VALUE;
 use crate::spec::Size;
@@ -9,31 +12,31 @@ use results::tune::{Design, Factor, Level, Method, STATE_SIZE, Tuning, two_digit
 use std::collections::BTreeMap;
 use systems::{IntervalSetting, System, Unit};
 
-/// Of the time, so much goes into writing states; two of them are kept for intervals between those of the screening.
-const WRITING: f64 = 0.55;
+/// Share of the time for writing states, including `LATER_STATES` for intervals that are tried after the screening.
+const WRITING_SHARE: f64 = 0.55;
 const LATER_STATES: usize = 2;
-/// The number of writes is that which fits at this speed, so that it does not change with the noise of a pilot...
-const ASSUMED: Speed = Speed {
+/// The number of writes is planned for this speed, so that it does not depend on the noise of the pilot.
+const ASSUMED_SPEED: Speed = Speed {
     deploy_s: 3.0,
     most_per_s: 1_500.0,
 };
-/// ...unless the store is so slow that the states of the screening alone would take more than this share of the time.
-const MOST_WRITING: f64 = 0.65;
-/// What killing a cluster and copying its folders take, in seconds.
+/// A slow store gets fewer writes if the states of the screening alone would exceed this share of the time.
+const MAX_WRITING_SHARE: f64 = 0.65;
+/// Seconds to kill a cluster and copy its directories.
 const KEEPING_S: f64 = 2.0;
-/// The load stays below this share of what the store can take, so that all variants keep its pace.
+/// The load stays below this share of the store's throughput, so that all variants can sustain it.
 const HEADROOM: f64 = 0.8;
-/// Writes of a state unless the user says otherwise.
+/// Range of the number of writes in a state, unless the user sets it.
 const WRITES: std::ops::RangeInclusive<u64> = 500..=2_000_000;
-/// Where runs are made, the load of one is this share of the time, within these seconds.
+/// For [`Method::Runs`]: the load of a run as a share of the time, and its minimum and maximum in seconds.
 const RUN: (f64, f64, f64) = (1.0 / 30.0, 8.0, 120.0);
-/// How many intervals the writes of a state are, from level to level; the screening takes [`LONG`] and [`SHORT`].
+/// For each level, how many intervals fit into the writes of a state. The screening uses [`LONG`] and [`SHORT`].
 const PARTS: [u64; 8] = [LONG, 5, 10, SHORT, 50, 100, 200, 500];
 const LONG: u64 = 2;
 const SHORT: u64 = 20;
-/// Bytes and seconds are known only roughly, so the last of their intervals is filled no further than this.
+/// Intervals in bytes or seconds are imprecise, so their last cycle is filled only to this share.
 const FILLED: f64 = 0.85;
-/// Bytes that a log takes for a write besides its value, roughly.
+/// Approximate log overhead of a write, in bytes.
 const ENTRY_BYTES: u64 = 64;
 
 /// The settings of a system that may change a recovery.
@@ -42,7 +45,7 @@ pub struct Candidates {
     pub others: Vec<(&'static str, Vec<String>)>,
 }
 
-/// What a pilot found.
+/// The speed of a store, as measured by the pilot.
 #[derive(Clone, Copy)]
 pub struct Speed {
     pub deploy_s: f64,
@@ -58,7 +61,7 @@ impl Candidates {
     }
 }
 
-/// The design with the most writes whose states fit into the time.
+/// Returns the design with the most writes whose states fit into the time.
 pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: Speed) -> Design {
     let with = |writes: u64, speed: Speed| {
         let rate = match asked.method {
@@ -89,25 +92,25 @@ pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: 
             super::steps::screened(&design).len() + later,
             design.setup_s + design.load_s,
         );
-        // Fewer writes save little where deploying takes the time.
+        // If deployment dominates, fewer writes save little.
         state_s <= 1.5 * (speed.deploy_s + KEEPING_S)
             || states as f64 * state_s <= share * tuning.budget_s
     };
     let fits = |design: &Design| match asked.method {
         Method::Restarts => {
-            states_fit(design.writes, ASSUMED, LATER_STATES, WRITING)
-                && states_fit(design.writes, speed, 0, MOST_WRITING)
+            states_fit(design.writes, ASSUMED_SPEED, LATER_STATES, WRITING_SHARE)
+                && states_fit(design.writes, speed, 0, MAX_WRITING_SHARE)
         }
         Method::Runs => design.load_s <= (RUN.0 * tuning.budget_s).clamp(RUN.1, RUN.2),
     };
-    let least = if asked.fixed_prefill {
+    let min_writes = if asked.fixed_prefill {
         asked.prefill_bytes / VALUE * 6 / 5
     } else {
         0
     };
     let round = (2..12).flat_map(|digits| [1, 2, 5].map(|first| first * 10u64.pow(digits)));
     let mut designs = round
-        .filter(|writes| *writes >= least.max(*WRITES.start()))
+        .filter(|writes| *writes >= min_writes.max(*WRITES.start()))
         .map(|writes| with(writes, speed));
     let smallest = designs.next().expect("a spec bounds the prefill");
     designs
@@ -116,7 +119,8 @@ pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: 
         .unwrap_or(smallest)
 }
 
-/// The writes that are really made: elections and upkeep add a few entries, which must not bring on the next checkpoint.
+/// Returns the number of writes that are sent. Elections and upkeep add a few entries, which must not trigger the next
+/// checkpoint.
 pub fn writes_made(design: &Design) -> u64 {
     design.writes.saturating_sub((design.writes / 250).max(30))
 }
@@ -132,7 +136,7 @@ impl Layout<'_> {
     fn of(mut self, candidates: &Candidates) -> Design {
         self.design.variants = vec![Changes::new()];
         let (only, values) = (self.design.only.clone(), self.design.values.clone());
-        // An interval that the servers are told nothing of is tried only when it is named.
+        // An interval that is not passed to the servers is tried only if the user names it.
         let mut intervals = candidates.intervals.clone();
         intervals.retain(|setting| {
             self.today(setting.key).is_some() || only.as_deref() == Some(setting.key)
@@ -143,7 +147,7 @@ impl Layout<'_> {
         }
         let is_interval = |key: &str| intervals.iter().any(|setting| setting.key == key);
         let held = self.held(&intervals, "");
-        // Runs are too few to share among more factors.
+        // Whole runs are too slow for more factors.
         let has_room = self.design.method == Method::Restarts;
         match &only {
             Some(key) if is_interval(key) => {}
@@ -156,7 +160,7 @@ impl Layout<'_> {
                 }
             }
         }
-        // An interval that is a share of the state would change with it.
+        // An interval that is a percentage of the state would change with the state size.
         if has_room
             && values.is_empty()
             && intervals
@@ -189,7 +193,7 @@ impl Layout<'_> {
             })
     }
 
-    /// The writes of a state in the unit of an interval, and how many writes one of that unit is.
+    /// Returns the writes of a state in the unit of an interval, and the number of writes in one such unit.
     fn span(&self, unit: Unit) -> (f64, f64) {
         let design = &self.design;
         let (writes, keys) = (
@@ -215,7 +219,7 @@ impl Layout<'_> {
         }
     }
 
-    /// The number of which the writes of a state are nearly so many intervals.
+    /// Returns the value for which the writes of a state are just under `parts` intervals.
     fn number(&self, setting: &IntervalSetting, parts: u64) -> u64 {
         let number = match setting.unit {
             Unit::Entries => self.design.writes / parts,
@@ -224,8 +228,9 @@ impl Layout<'_> {
         number.clamp(setting.from, setting.to.max(setting.from))
     }
 
-    /// Checkpoints by bytes or seconds come at slightly other moments in each cluster, and a log that is longer by chance would
-    /// pass for an effect of what is varied. So while one setting is tried, other such intervals are longer than the writes.
+    /// Returns changes that make the other intervals in bytes or seconds longer than the writes. Their checkpoints come
+    /// at slightly different times in each cluster, and a log that is longer by chance would look like an effect of the
+    /// varied setting.
     fn held(&self, intervals: &[IntervalSetting], varied: &str) -> Changes {
         let disturbs = |setting: &&IntervalSetting| {
             let today = self
@@ -259,7 +264,7 @@ impl Layout<'_> {
             if self.number(setting, SHORT) as f64 > FILLED * span {
                 return self.design.out_of_reach.push(setting.key.to_owned());
             }
-            // Today's value is one end of the screening where it can be, which saves a state.
+            // Using the current value as one end of the screening saves a state.
             let number = |value: &str| number_of(setting, value).unwrap_or(u64::MAX);
             let short = today
                 .clone()
@@ -267,7 +272,7 @@ impl Layout<'_> {
             let long = today
                 .clone()
                 .filter(|value| number_of(setting, value).is_none());
-            // A percentage is one of the last checkpoint, which the upkeep after the prefill has made.
+            // A percentage refers to the last checkpoint, which the upkeep after the prefill has written.
             let longest = text(if setting.unit == Unit::Percent {
                 1
             } else {
@@ -303,7 +308,7 @@ impl Layout<'_> {
         self.design.factors.push(factor);
     }
 
-    /// Holds each of the values against today's.
+    /// Adds a factor that compares each value with the current one.
     fn choice(&mut self, key: &str, values: &[String], held: &Changes) {
         let today = self.today(key).unwrap_or_else(|| "default".into());
         let others = values
@@ -325,7 +330,7 @@ impl Layout<'_> {
         }
     }
 
-    /// The same number of writes, and so the same log, over twice as many keys; or over half as many if they are too few.
+    /// Adds a variant with the same log over twice as many keys, or half as many if there are too few writes.
     fn state_size(&mut self, held: &Changes) {
         let bytes = self.design.prefill_bytes;
         let other = match 2 * bytes / VALUE < writes_made(&self.design) {
@@ -336,8 +341,8 @@ impl Layout<'_> {
     }
 }
 
-/// What a value of an interval counts; `None`: no checkpoint comes.
-fn number_of(setting: &IntervalSetting, value: &str) -> Option<u64> {
+/// Parses the value of an interval. Returns `None` if it disables checkpoints.
+pub(super) fn number_of(setting: &IntervalSetting, value: &str) -> Option<u64> {
     let word = value
         .split_whitespace()
         .next()
@@ -352,7 +357,7 @@ fn number_of(setting: &IntervalSetting, value: &str) -> Option<u64> {
         .filter(|number| *number > 0)
 }
 
-/// No less than a number, and easy to read.
+/// Rounds up to two significant digits.
 fn two_digits_up(number: f64) -> u64 {
     let down = two_digits(number);
     let step = 10u64.pow(down.checked_ilog10().unwrap_or_default().saturating_sub(1));

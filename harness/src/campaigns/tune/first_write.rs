@@ -1,7 +1,7 @@
-//! Waits for the first write that a starting cluster takes.
+//! Waits until a starting cluster accepts its first write.
 //!
-//! The probes of a run take turns among nodes, and some of them read: a store in which one server takes writes would be timed in
-//! steps of 60 ms and more. Here every node is asked all the time.
+//! The probes of a run rotate through the nodes, and some of them read, so they would time a store with a single
+//! writable server in steps of 60 ms or more. This module writes to every node continuously.
 
 use crate::exit::Result;
 use checker::{Key, Op, Outcome, Value};
@@ -13,14 +13,15 @@ use testbed::NodeId;
 use tokio::time::{sleep, timeout};
 use workloads::keys::PROBES;
 
-/// After a write that was refused, before the next.
+/// Pause after a rejected write.
 const PAUSE: Duration = Duration::from_millis(5);
-/// A write without an answer may have been dropped: after so long another joins it. Clients that are programs each take a process.
-const SILENCE: Duration = Duration::from_millis(25);
-const SILENCE_OF_PROGRAMS: Duration = Duration::from_millis(250);
+/// A write without a response may have been dropped, so another is sent after this time. It is longer for client
+/// programs, which need a process for each.
+const RESEND_AFTER: Duration = Duration::from_millis(25);
+const RESEND_AFTER_FOR_PROGRAMS: Duration = Duration::from_millis(250);
 const DEADLINE: Duration = Duration::from_secs(1);
 
-/// Has no limit of its own.
+/// Returns when any node has accepted a write. The caller must set a timeout.
 pub async fn at_any(system: &dyn System, nodes: &[NodeId]) -> Result<()> {
     select_all(nodes.iter().map(|node| Box::pin(at(system, node))))
         .await
@@ -32,10 +33,10 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
         key: Key::Int(PROBES),
         value: Value::Int(0),
     };
-    let silence = if system.clients_are_programs() {
-        SILENCE_OF_PROGRAMS
+    let resend_after = if system.clients_are_programs() {
+        RESEND_AFTER_FOR_PROGRAMS
     } else {
-        SILENCE
+        RESEND_AFTER
     };
     let (mut waiting, mut idle) = (FuturesUnordered::new(), None);
     loop {
@@ -54,7 +55,7 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
             sleep(PAUSE).await;
             Some(client)
         });
-        match timeout(silence, waiting.next()).await {
+        match timeout(resend_after, waiting.next()).await {
             Ok(Some(None)) => return Ok(()),
             refused => idle = refused.ok().flatten().flatten(),
         }

@@ -1,4 +1,4 @@
-//! Makes one folder the same as another, and writes only what differs: a server changes little of its files when it starts.
+//! Copies and links the directories of a cluster.
 
 use std::fs::{self, File, Metadata};
 use std::io::Result;
@@ -7,39 +7,86 @@ use std::path::Path;
 
 const CHUNK: u64 = 256 << 10;
 
-/// Everything is synced, or the next server to sync a file would wait for the copy. Sockets and pipes are left out.
-pub fn folder(from: &Path, to: &Path) -> Result<()> {
+/// Makes `to` identical to `from`, and writes only what differs: a server changes little of its files when it starts.
+///
+/// Everything is synced, or else the next server to sync a file would wait for the copy. Sockets and pipes are skipped.
+pub fn sync(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     fs::set_permissions(to, fs::metadata(from)?.permissions())?;
     for entry in fs::read_dir(to)? {
         let entry = entry?;
         let kind = entry.file_type()?;
-        let wanted = fs::symlink_metadata(from.join(entry.file_name()));
-        match wanted
-            .is_ok_and(|wanted| wanted.file_type() == kind && (kind.is_dir() || kind.is_file()))
+        let source = fs::symlink_metadata(from.join(entry.file_name()));
+        if source
+            .is_ok_and(|source| source.file_type() == kind && (kind.is_dir() || kind.is_file()))
         {
-            true => {}
-            false if kind.is_dir() => fs::remove_dir_all(entry.path())?,
-            false => fs::remove_file(entry.path())?,
+            continue;
+        }
+        if kind.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        } else {
+            fs::remove_file(entry.path())?;
         }
     }
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (about, from, to) = (entry.metadata()?, entry.path(), to.join(entry.file_name()));
-        if about.is_dir() {
-            folder(&from, &to)?;
-        } else if about.is_file() {
-            file(&from, &about, &to)?;
-        } else if about.is_symlink() {
+        let (metadata, from, to) = (entry.metadata()?, entry.path(), to.join(entry.file_name()));
+        if metadata.is_dir() {
+            sync(&from, &to)?;
+        } else if metadata.is_file() {
+            sync_file(&from, &metadata, &to)?;
+        } else if metadata.is_symlink() {
             symlink(fs::read_link(from)?, to)?;
         }
     }
     File::open(to)?.sync_all()
 }
 
-fn file(from: &Path, about: &Metadata, to: &Path) -> Result<()> {
-    if let Ok(there) = fs::metadata(to) {
-        if (there.len(), there.modified()?) == (about.len(), about.modified()?) {
+/// Creates `to` with hard links to the files of `from`, or with copies where links are impossible.
+pub fn link(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to)?;
+    fs::set_permissions(to, fs::metadata(from)?.permissions())?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (metadata, from, to) = (entry.metadata()?, entry.path(), to.join(entry.file_name()));
+        if metadata.is_dir() {
+            link(&from, &to)?;
+        } else if metadata.is_symlink() {
+            symlink(fs::read_link(from)?, to)?;
+        } else if metadata.is_file() && fs::hard_link(&from, &to).is_err() {
+            sync_file(&from, &metadata, &to)?;
+        }
+    }
+    Ok(())
+}
+
+/// Replaces each file of `copy` that is unchanged since it was synced from `original` with a hard link.
+pub fn share(original: &Path, copy: &Path) -> Result<()> {
+    for entry in fs::read_dir(original)? {
+        let entry = entry?;
+        let (metadata, copy) = (entry.metadata()?, copy.join(entry.file_name()));
+        let Ok(copied) = fs::symlink_metadata(&copy) else {
+            continue;
+        };
+        if metadata.is_dir() && copied.is_dir() {
+            share(&entry.path(), &copy)?;
+        } else if metadata.is_file() && is_unchanged(&metadata, &copied)? {
+            let link = copy.with_file_name(".shakedown-link");
+            if fs::hard_link(entry.path(), &link).is_ok() {
+                fs::rename(link, copy)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_unchanged(original: &Metadata, copy: &Metadata) -> Result<bool> {
+    Ok((copy.len(), copy.modified()?) == (original.len(), original.modified()?))
+}
+
+fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
+    if let Ok(existing) = fs::metadata(to) {
+        if is_unchanged(metadata, &existing)? {
             return Ok(());
         }
         fs::set_permissions(to, PermissionsExt::from_mode(0o600))?;
@@ -51,10 +98,10 @@ fn file(from: &Path, about: &Metadata, to: &Path) -> Result<()> {
         .create(true)
         .truncate(false)
         .open(to)?;
-    target.set_len(about.len())?;
+    target.set_len(metadata.len())?;
     let (mut wanted, mut found) = (vec![0; CHUNK as usize], vec![0; CHUNK as usize]);
-    for offset in (0..about.len()).step_by(CHUNK as usize) {
-        let length = CHUNK.min(about.len() - offset) as usize;
+    for offset in (0..metadata.len()).step_by(CHUNK as usize) {
+        let length = CHUNK.min(metadata.len() - offset) as usize;
         let (wanted, found) = (&mut wanted[..length], &mut found[..length]);
         source.read_exact_at(wanted, offset)?;
         target.read_exact_at(found, offset)?;
@@ -62,8 +109,8 @@ fn file(from: &Path, about: &Metadata, to: &Path) -> Result<()> {
             target.write_all_at(wanted, offset)?;
         }
     }
-    target.set_permissions(about.permissions())?;
-    target.set_modified(about.modified()?)?;
+    target.set_permissions(metadata.permissions())?;
+    target.set_modified(metadata.modified()?)?;
     source.sync_all()?;
     target.sync_all()
 }
@@ -73,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_a_server_did_to_the_copy_is_undone() {
+    fn sync_undoes_every_change_to_the_copy() {
         let dir = tempfile::tempdir().unwrap();
         let (kept, copy) = (dir.path().join("kept"), dir.path().join("copy"));
         fs::create_dir_all(kept.join("data")).unwrap();
@@ -88,7 +135,7 @@ mod tests {
                 .unwrap();
         }
         symlink("data/cut", kept.join("current")).unwrap();
-        folder(&kept, &copy).unwrap();
+        sync(&kept, &copy).unwrap();
 
         let open = |at: usize| {
             File::options()
@@ -102,7 +149,7 @@ mod tests {
         fs::rename(copy.join(&names[3]), copy.join("data/new")).unwrap();
         fs::remove_file(copy.join(&names[4])).unwrap();
         fs::create_dir(copy.join(&names[4])).unwrap();
-        folder(&kept, &copy).unwrap();
+        sync(&kept, &copy).unwrap();
 
         for name in &names {
             assert!(fs::read(copy.join(name)).unwrap() == long, "{name:?}");
@@ -115,5 +162,21 @@ mod tests {
             fs::read_link(copy.join("current")).unwrap(),
             Path::new("data/cut")
         );
+    }
+
+    #[test]
+    fn only_unchanged_files_are_shared() {
+        use std::os::unix::fs::MetadataExt;
+        let dir = tempfile::tempdir().unwrap();
+        let (base, copy) = (dir.path().join("base"), dir.path().join("copy"));
+        fs::create_dir(&base).unwrap();
+        for name in ["same", "changed"] {
+            fs::write(base.join(name), "old").unwrap();
+        }
+        sync(&base, &copy).unwrap();
+        fs::write(copy.join("changed"), "newer").unwrap();
+        share(&base, &copy).unwrap();
+        let links = ["same", "changed"].map(|name| fs::metadata(copy.join(name)).unwrap().nlink());
+        assert_eq!(links, [2, 1]);
     }
 }

@@ -1,11 +1,14 @@
-//! Tuning: controlled trials, until the answer can't change any more or the time is over.
+//! Tuning: controlled trials until the answer is settled or the time runs out.
 //!
-//! [`design`] lays out what is varied, [`steps`] says what to do next, `trials` does it, and `restarts` starts clusters again
-//! from the folders that `mirror` keeps. In tunings of earlier versions, [`plan`] takes the place of the first two.
+//! [`design`] decides what is varied, [`steps`] chooses the next step, and `trials` carries it out. `restarts` builds the state of
+//! each variant and recovers from it, with the help of `mirror`, `cache` and `page_cache`. For tunings that an earlier version
+//! started, [`plan`] replaces the first two.
 
+mod cache;
 pub mod design;
 mod first_write;
 mod mirror;
+mod page_cache;
 pub mod plan;
 #[cfg(test)]
 mod planted;
@@ -21,22 +24,22 @@ use crate::spec::Spec;
 use results::tune::Store;
 use std::path::PathBuf;
 
-/// A tuning that goes on in its folder.
+/// Runs or resumes the tuning in a directory.
 pub struct TuneEngine<'a> {
-    /// The test that all runs are made from.
+    /// The spec that all runs derive from.
     pub base: &'a Spec,
-    /// The value with which no checkpoint comes.
+    /// The value of the interval that disables checkpoints.
     pub never: Option<String>,
     pub store: &'a Store,
     pub binary: Option<PathBuf>,
 }
 
 impl TuneEngine<'_> {
-    /// Until there is an answer, the time is over, or it is interrupted.
+    /// Runs until there is an answer, the time runs out, or it is interrupted.
     pub async fn run(&self, session: &Session) -> Result<()> {
         trials::run(self, session).await
     }
 }
 
-#[deprecated(note = "it is called TuneEngine")]
+#[deprecated(note = "renamed to TuneEngine")]
 pub type Engine<'a> = TuneEngine<'a>;

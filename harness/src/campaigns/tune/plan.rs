@@ -1,52 +1,52 @@
-//! What to run next in a tuning that an earlier version began, and that has no design. A function of what the runs brought, so
-//! that it goes on as it would have.
+//! Plans the next run of a tuning that an earlier version started without a design. The plan depends only on the
+//! recorded runs, so an interruption does not change it.
 
 use results::sweep::{Durability, Interval, Scenario};
 use results::tune::{Answer, Model, Tried, Tuning};
 use std::time::Duration;
 
-/// A run to be made.
+/// A planned run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PlannedTrial {
-    /// Of the setting; absent: no checkpoint is to come.
+    /// The value of the setting; `None` disables checkpoints.
     pub number: Option<u64>,
     pub scenario: Scenario,
     pub faults: u32,
-    /// Between two faults: this at least, and up to so much more.
+    /// Minimum time between two faults. A random time of up to `spread` is added.
     pub gap: Duration,
     pub spread: Duration,
     pub why: String,
 }
 
-/// Recoveries that settle a setting, and that show what the next cheaper one misses.
+/// Number of recoveries that confirm a setting, and that show the next cheaper one to miss the target.
 const SURE: u64 = 20;
 const ENOUGH: u64 = 8;
-/// Faults in one run, at the most.
+/// Maximum number of faults in one run.
 const PER_RUN: u32 = 10;
-/// After a recovery, before the next fault.
+/// Time from a recovery to the next fault.
 const GAP: Duration = Duration::from_millis(1_500);
-/// What a fault takes besides: being down, recovering.
+/// Expected downtime and recovery time of a fault.
 const FAULT: Duration = Duration::from_millis(1_600);
-/// In the first run the log grows from fault to fault.
+/// Number of faults in the first run, in which the log grows from fault to fault.
 const GROWING: u32 = 8;
-/// Parts of the budget: the load of the first run, and of any other.
+/// Shares of the budget for the load of the first run, and of any other.
 const FIRST: f64 = 0.18;
 const ONE: f64 = 0.25;
-/// The next cheaper setting is looked for where so many recoveries should still end in time: the least rare checkpoints that
-/// miss the target mostly, also where the machine is a little quicker by then.
+/// The next cheaper setting is chosen so that this share of its recoveries should meet the target. It then mostly
+/// misses, even if the machine becomes a little faster.
 const MISSES: f64 = 0.25;
-const MISSES_AT_MOST: f64 = 0.35;
-/// Its checkpoints are so many times as rare at least, which is enough to matter, and at most.
+const MAX_MISSING_SHARE: f64 = 0.35;
+/// Minimum and maximum ratio of its interval to the recommended one.
 const CHEAPER: (f64, f64) = (1.5, 10.0);
-/// A setting that was tried is kept if it is so near to what the model would choose by now.
+/// A setting that was tried is kept if it is at least this share of what the model would now choose.
 const NEAR: f64 = 0.6;
-/// The setting is looked for where so many recoveries should end in time: some more than the target asks for.
+/// Share of recoveries that should finish in time, slightly more than the target requires.
 const SHARE: f64 = 0.97;
-/// ... and within so much of the target, as the machine may be slower another time.
+/// Share of the RTO that is aimed for, because the machine may be slower at another time.
 const WITHIN: f64 = 0.8;
 const AT_FIRST: f64 = 0.9;
 
-/// The next run, as far as the time allows; `None`: this is the answer. `besides` is what a run takes besides its load.
+/// Returns the next run that fits into the time, or `None` if the tuning is done. `besides` is the overhead of a run.
 pub fn next(tuning: &Tuning, besides: Duration) -> Option<PlannedTrial> {
     let planner = Planner {
         tuning,
@@ -56,8 +56,7 @@ pub fn next(tuning: &Tuning, besides: Duration) -> Option<PlannedTrial> {
     planner.next()
 }
 
-/// How many intervals the pauses before so many faults take, which are drawn at random: two standard deviations more than on
-/// average.
+/// Returns how many intervals the random pauses before this many faults take: the mean plus two standard deviations.
 fn intervals(faults: u32) -> f64 {
     let n = f64::from(faults);
     n / 2.0 + 2.0 * (n / 12.0).sqrt()
@@ -65,7 +64,7 @@ fn intervals(faults: u32) -> f64 {
 
 struct Planner<'a> {
     tuning: &'a Tuning,
-    /// For the load of a run, in seconds.
+    /// Seconds that remain for the load of a run.
     left: f64,
     answer: Answer,
 }
@@ -99,21 +98,21 @@ impl Planner<'_> {
             .or_else(|| lacking(&then))
     }
 
-    /// The next setting that should miss the target. One that was tried is kept while it should.
+    /// Returns the next setting that should miss the target, preferring one that was already tried.
     fn cheaper(&self, model: &Model, number: u64) -> u64 {
         let target = self.tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let [least, most] = [CHEAPER.0, CHEAPER.1].map(|times| number as f64 * times);
         let misses = |one: &&Tried| {
             let log = model.log_of(self.tuning.interval(one.number));
             (least..=most).contains(&(one.number as f64))
-                && model.share_within(target, log) <= MISSES_AT_MOST
+                && model.share_within(target, log) <= MAX_MISSING_SHARE
         };
         if let Some(one) = self.answer.tried.iter().find(misses) {
             return one.number;
         }
         let longest = model.longest_within(target, MISSES);
         let wanted = longest.map_or(least, |longest| model.number_of(self.tuning, longest));
-        // Where little is written, a run may be too short for so rare ones: then about the rarest that it can meet.
+        // At a low write rate, a run may be too short for that interval. Use about the longest that it can cover.
         let wanted = wanted.min(0.94 * self.reached(model, 1));
         results::tune::two_digits(wanted.clamp(least, most)).min(self.tuning.to)
     }
@@ -123,9 +122,9 @@ impl Planner<'_> {
         tried.find(|one| one.number == number)
     }
 
-    /// The log grows from fault to fault, with as few checkpoints as there can be.
+    /// Plans the first run, in which the log grows from fault to fault with as few checkpoints as possible.
     fn growing(&self) -> Option<PlannedTrial> {
-        // What did not work twice will not work.
+        // Give up after two runs without a model.
         if self.tuning.trials.len() >= 2 {
             return None;
         }
@@ -133,7 +132,7 @@ impl Planner<'_> {
         let most = (load / (GAP + FAULT).as_secs_f64()) as u32;
         let faults = most.min(GROWING);
         let gap = Duration::try_from_secs_f64(load / f64::from(faults.max(1))).ok()?;
-        // A line needs some points.
+        // The fit needs several points.
         (faults >= GROWING / 2).then(|| PlannedTrial {
             number: None,
             scenario: self.tuning.after,
@@ -144,14 +143,14 @@ impl Planner<'_> {
         })
     }
 
-    /// The rarest checkpoints that should do, by all that is known. One that was tried is kept while it holds.
+    /// Returns the longest interval that should meet the target, preferring one that was already tried.
     fn candidate(&self, model: &Model) -> Option<u64> {
         let target = self.tuning.target.rto_ms?;
-        // Checkpoints that are rarer can't be tried in this time.
+        // Longer intervals do not fit into the time.
         let reached = self.reached(model, 5);
         let tried = self.answer.tried.iter().rev();
         let mut tried = tried.filter(|one| one.number as f64 <= reached);
-        // A line through few points may be too unsure to allow any log at all: runs will tell.
+        // A fit through few points may be too uncertain to allow any log. Further runs will improve it.
         let longest = [target * WITHIN, target]
             .into_iter()
             .filter_map(|target| model.longest_within(target, SHARE))
@@ -171,7 +170,7 @@ impl Planner<'_> {
         }
     }
 
-    /// The number whose checkpoints come often enough for a run to have so many faults at every age of them.
+    /// Returns the longest interval for which a run can have this many faults at all checkpoint ages.
     fn reached(&self, model: &Model, faults: u32) -> f64 {
         let fixed = f64::from(faults) * (GAP + FAULT).as_secs_f64();
         let load = self.tuning.budget_s * ONE;
@@ -185,7 +184,8 @@ impl Planner<'_> {
         }
     }
 
-    /// No setting should do: the one with the least to replay shows what can be had at all.
+    /// Plans a run with the shortest interval, to show the best possible recovery when no setting should meet the
+    /// target.
     fn shortest(&self, model: &Model) -> Option<PlannedTrial> {
         let least = self.least(model);
         let near = |one: &&Tried| one.number <= least.saturating_mul(2);
@@ -196,7 +196,7 @@ impl Planner<'_> {
         }
     }
 
-    /// More checkpoints than this shorten nothing that could be seen.
+    /// Returns the interval below which more checkpoints make no measurable difference.
     fn least(&self, model: &Model) -> u64 {
         let tenth = 0.1 * model.expected_ms(0.0) / model.line.slope.max(1e-9);
         let number = model.number_of(self.tuning, tenth.min(model.write_per_s));
@@ -235,5 +235,5 @@ impl Planner<'_> {
     }
 }
 
-#[deprecated(note = "it is called PlannedTrial")]
+#[deprecated(note = "renamed to PlannedTrial")]
 pub type Attempt = PlannedTrial;

@@ -1,4 +1,4 @@
-//! Tunings of a store that exists only as a formula, on a machine that changes its speed: what was planted must be found.
+//! Tunes a store that is only a formula, on a machine whose speed drifts. The tuning must find the planted effects.
 
 use super::design::{self, Candidates, Speed};
 use super::steps::{self, TuningStep};
@@ -186,7 +186,7 @@ fn a_limit_of_memory_bounds_the_interval_where_the_rto_does_not() {
     assert_eq!(chosen(&play(tuning.clone()).1), "every=25000");
     tuning.limits.memory_bytes = Some(56 << 20);
     assert_eq!(chosen(&play(tuning.clone()).1), "every=5000");
-    // It was not measured, so it is not kept.
+    // A limit on something that was not measured counts as missed.
     tuning.limits.p99_ms = Some(20.0);
     assert_eq!(play(tuning).1.outcome, Outcome::Impossible);
 }
@@ -217,18 +217,16 @@ fn sentence_table_and_slider_have_one_estimate() {
         tune::sentence(&tuning, &answer),
         results::amounts::duration(least),
     );
-    assert!(
-        sentence.starts_with("No every") && sentence.contains(&least),
-        "{sentence}"
-    );
+    assert!(sentence.starts_with("No setting meets"), "{sentence}");
     let said = tune::text(&tuning, &answer);
+    assert!(said.contains(&format!("recovery takes {least}")), "{said}");
     let first_row = said
         .lines()
-        .skip_while(|line| !line.contains("95 of 100  "))
+        .skip_while(|line| !line.contains("p95  "))
         .nth(1)
         .unwrap();
     assert!(
-        first_row.contains("every=1000 (today)") && first_row.contains(&least),
+        first_row.contains("every=1000 (current)") && first_row.contains(&least),
         "{said}"
     );
 }

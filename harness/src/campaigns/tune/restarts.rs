@@ -1,17 +1,27 @@
-//! Many recoveries from one state: a cluster takes its writes and is killed, its folders are kept as they lie, and servers are
-//! started from a copy of them as often as wanted.
+//! Measures many recoveries from one crash: a cluster takes its writes and is killed, its files are kept, and servers are
+//! restarted from a copy of them as often as needed.
 //!
-//! Servers write paths and addresses into their files, so all variants take turns on the same nodes:
+//! [`base`] loads the state that variants share, [`tail`] writes the rest of each variant's state, and [`catch_up`] times a
+//! returning follower. Servers write paths and addresses into their files, so all variants take turns on the same nodes:
 //!
-//! | below `states/` | what |
+//! | below `states/` | content |
 //! |---|---|
-//! | `nodes/` | the folders of the cluster that runs |
-//! | `empty/` | the same as the environment made them |
-//! | `N/kept/` | those of variant N as its servers left them |
-//! | `N/copy/` | the copy that it is started from, while another variant has the nodes |
+//! | `nodes/` | the directories of the running cluster |
+//! | `empty/` | the same, as the environment created them |
+//! | `base-BYTES/` | the data directories of a base state |
+//! | `N/kept/` | the directories of variant N after the crash |
 //! | `N/nodes.txt` | paths and addresses of the nodes; written last |
 
+mod base;
+mod catch_up;
+mod tail;
+
+pub use catch_up::Absence;
+pub use tail::Tail;
+
+use super::design::sized::writes_in;
 use super::design::{Speed, writes_made};
+use super::page_cache::PageCache;
 use super::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
@@ -19,10 +29,11 @@ use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::Checked;
 use crate::run::upkeep::Upkeep;
 use crate::run::{READY_TIMEOUT, background, servers};
+use crate::spec::Spec;
 use futures::future::{join_all, try_join_all};
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Recovered, Waited};
-use results::tune::Design;
+use results::tune::{Design, Sizing};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,38 +41,78 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{ServerStatus, System};
+use testbed::disk::{self, Disk};
 use testbed::process::usage::Usage;
-use testbed::{Environment, NodeId, files};
+use testbed::{Environment, Node, NodeId, files};
 use tokio::time::{Instant, sleep, timeout};
 
-/// Of the pilot: how long it writes, and over how many keys.
-const PILOT: (Duration, u64) = (Duration::from_secs(3), 1_000);
-/// Between two looks at memory and disk.
-const SAMPLE: Duration = Duration::from_millis(250);
-/// After the last write, for followers to get it.
-const SETTLE: Duration = Duration::from_millis(300);
-const STATUS_LIMIT: Duration = Duration::from_millis(500);
-const KILL_LIMIT: Duration = Duration::from_secs(30);
-/// A write that fails is tried again for so long after all of them should have been made.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Duration of the pilot load, and its number of keys.
+const PILOT_TIME: Duration = Duration::from_secs(3);
+const PILOT_KEYS: u64 = 1_000;
+/// Interval between samples of memory and disk usage.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// Time for followers to receive the last write.
+const REPLICATION_DELAY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
+const KILL_TIMEOUT: Duration = Duration::from_secs(30);
+/// Failed writes are retried until a load has taken this multiple of its expected duration, plus `RETRY_TIME`.
+const MAX_SLOWDOWN: u32 = 10;
+const RETRY_TIME: Duration = Duration::from_secs(60);
+/// A cluster is idle when it writes less than this many bytes in this time.
+const IDLE: (u64, Duration) = (64 << 10, Duration::from_millis(400));
+/// Timeouts allow for a store that processes its state this slowly.
+const MIN_BYTES_PER_S: u64 = 4 << 20;
 
 pub struct Restarts {
     environment: Arc<dyn Environment>,
-    folder: PathBuf,
-    /// Of the variants whose nodes have been prepared.
+    directory: PathBuf,
+    /// The system of each variant whose nodes have been prepared.
     systems: BTreeMap<usize, Arc<dyn System>>,
+    /// Bandwidth and latency of the disks in cold restarts, and the disks that are mounted for it.
+    throttle: Option<(Option<u64>, Duration)>,
+    disks: Vec<Arc<dyn Disk>>,
+    /// For stores that only count their checkpoints: the applied index just before the count last rose.
+    observed_checkpoint: Cell<Option<u64>>,
+}
+
+/// The peak usage of each server, in bytes.
+struct Peaks {
+    memory: Vec<u64>,
+    disk: Vec<u64>,
+}
+
+/// The log that a restart would replay.
+#[derive(Clone, Copy)]
+struct Log {
+    /// Exact if the store counts entries, and estimated from `bytes` otherwise.
+    writes: u64,
+    bytes: Option<u64>,
+    checkpoint_bytes: Option<u64>,
 }
 
 impl Restarts {
-    pub async fn open(environment: &str, nodes: usize, folder: &Path) -> Result<Self> {
-        let (running, empty) = (folder.join("nodes"), folder.join("empty"));
+    pub async fn open(
+        environment: &str,
+        nodes: usize,
+        directory: &Path,
+        sizing: Option<&Sizing>,
+    ) -> Result<Self> {
+        let (running, empty) = (directory.join("nodes"), directory.join("empty"));
         files::remove_folder(&running)?;
         let environment = testbed::open(environment, nodes, &running).await?;
-        mirror::folder(&running, &empty).harness_at(&empty)?;
+        mirror::sync(&running, &empty).harness_at(&empty)?;
+        let throttle = sizing.filter(|sizing| sizing.is_throttled()).map(|sizing| {
+            let latency_s = sizing.disk_latency_ms.unwrap_or(0.0) / 1e3;
+            (sizing.disk_bytes_per_s, Duration::from_secs_f64(latency_s))
+        });
         Ok(Self {
             environment,
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             systems: BTreeMap::new(),
+            throttle,
+            disks: Vec::new(),
+            observed_checkpoint: Cell::new(None),
         })
     }
 
@@ -69,40 +120,39 @@ impl Restarts {
         Ok(self.environment.teardown().await?)
     }
 
-    /// One of an earlier start of this tuning serves if the nodes are what they were.
+    /// Returns whether a variant can be restarted. A state from before a resume is valid if the nodes are unchanged.
     pub fn has_state(&self, variant: usize) -> bool {
         std::fs::read_to_string(self.path(variant, "nodes.txt"))
-            .is_ok_and(|nodes| nodes == self.described())
+            .is_ok_and(|nodes| nodes == self.node_list())
     }
 
-    /// How long a cluster takes to come up, and how fast it takes writes.
+    /// Measures how long a cluster takes to start, and how fast it accepts writes.
     pub async fn pilot(&self, checked: &Checked) -> Result<Speed> {
-        let (system, began) = (checked.system.as_ref(), Instant::now());
+        let speed = self.measure_speed(checked).await?;
+        self.kill(checked.system.as_ref()).await?;
+        Ok(speed)
+    }
+
+    /// Like [`Self::pilot`], but leaves the cluster running.
+    async fn measure_speed(&self, checked: &Checked) -> Result<Speed> {
+        let (system, start) = (checked.system.as_ref(), Instant::now());
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
-        let deploy_s = began.elapsed().as_secs_f64();
+        let deploy_s = start.elapsed().as_secs_f64();
         let writes = Writes {
             count: u64::MAX,
-            ..Writes::filling(PILOT.1 * VALUE, checked.spec.deadline.0)
+            ..Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0)
         };
-        if let Ok(ended) = timeout(
-            PILOT.0,
-            writes.make(system, &self.nodes(), Instant::now() + PATIENCE),
-        )
-        .await
-        {
-            ended?.map_err(Failure::harness)?;
+        if let Ok(failed) = timeout(PILOT_TIME, self.send(system, &writes, PILOT_TIME)).await {
+            failed?;
         }
-        self.kill(system).await?;
-        let most_per_s = writes.begun.into_inner() as f64 / PILOT.0.as_secs_f64();
         Ok(Speed {
             deploy_s,
-            most_per_s,
+            most_per_s: writes.begun.into_inner() as f64 / PILOT_TIME.as_secs_f64(),
         })
     }
 
-    /// Writes the state of a variant and keeps it. Returns what that cost, and the entries since the last checkpoint if the
-    /// servers say them.
+    /// Writes the whole state of a variant on a new cluster, and keeps it. Returns the cost, and the log length if it is known.
     pub async fn write_state(
         &mut self,
         variant: usize,
@@ -115,112 +165,53 @@ impl Restarts {
         files::remove_folder(&self.path(variant, ""))?;
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
-        let (memory, disk) = (Cell::new(0), Cell::new(0));
-        let sampling = async {
-            loop {
-                memory.set(
-                    self.usage(system)
-                        .map(|usage| usage.resident)
-                        .fold(memory.get(), u64::max),
-                );
-                let folders = self
-                    .environment
-                    .nodes()
-                    .iter()
-                    .map(|node| systems::data_folder(node.as_ref()));
-                disk.set(
-                    folders
-                        .filter_map(|folder| files::bytes(&folder).ok())
-                        .fold(disk.get(), u64::max),
-                );
-                sleep(SAMPLE).await;
-            }
-        };
-        let cost = tokio::select! {
-            cost = self.write(checked, design, seed, progress) => cost?,
-            never = sampling => never,
-        };
-        let told = self.statuses(system).await;
-        let logs = told.iter().filter_map(|status| {
-            Some(status.applied?.saturating_sub(status.checkpoint_index?) as f64)
-        });
-        let log = median(&Vec::from_iter(logs)).map(|log| log as u64);
-        let cost = Cost {
-            resident_bytes: Some(memory.get()),
-            disk_bytes: Some(disk.get()),
-            written_bytes: self.usage(system).map(|usage| usage.written).sum(),
-            checkpoints: told
-                .iter()
-                .filter_map(|status| status.checkpoints_written)
-                .sum(),
-            checkpoint_bytes: told
-                .iter()
-                .map(|status| status.checkpoint_bytes_written)
-                .sum(),
-            checkpoint_ms: told
-                .iter()
-                .map(|status| status.checkpoint_last_ms)
-                .find(|ms| *ms > 0.0),
-            ..cost
-        };
-        self.kill(system).await?;
-        files::make_folder(&self.path(variant, ""))?;
-        rename(&self.folder.join("nodes"), &self.path(variant, "kept"))?;
-        self.copy(variant)?;
-        files::write(
-            &self.path(variant, "nodes.txt"),
-            self.described().as_bytes(),
-        )?;
-        self.systems.insert(variant, checked.system.clone());
-        Ok((cost, log))
+        let load = self.write_all(checked, design, seed, progress);
+        let (cost, peaks) = self.with_peaks(system, load).await?;
+        let log = self.log(checked).await.filter(|log| log.bytes.is_none());
+        let cost = self.complete(system, cost, &peaks).await;
+        self.keep(variant, checked).await?;
+        self.seal(variant)?;
+        Ok((cost, log.map(|log| log.writes)))
     }
 
-    /// The prefill as fast as it is taken, then the rest at the pace of the design.
-    async fn write(
+    /// Writes the prefill at full speed, and then the remaining writes at the rate of the design.
+    async fn write_all(
         &self,
         checked: &Checked,
         design: &Design,
         seed: u64,
         progress: &Progress,
     ) -> Result<Cost> {
-        let (system, spec, nodes) = (checked.system.as_ref(), &checked.spec, self.nodes());
-        let end = Instant::now()
-            + PATIENCE
-            + Duration::from_secs_f64(2.0 * (design.setup_s + design.load_s));
+        let (system, spec) = (checked.system.as_ref(), &checked.spec);
+        let expected = Duration::from_secs_f64(design.setup_s + design.load_s);
         let prefill = Writes::filling(spec.prefill.0, spec.deadline.0);
         progress.phase("prefill", &spec.prefill.to_string());
         prefill
-            .make_shown(system, &nodes, end, progress)
+            .make_shown(
+                system,
+                &self.nodes(),
+                Instant::now() + RETRY_TIME + 2 * expected,
+                progress,
+            )
             .await?
             .map_err(Failure::harness)?;
         let upkeep = Upkeep::new(system, spec, progress);
         upkeep.once().await;
-        let load = spec.background.clone().unwrap_or_default();
         let writes = Writes {
-            count: writes_made(design).saturating_sub(prefill.count),
-            keys: match (load.keys, prefill.keys) {
-                (0, 1..) => prefill.keys,
-                _ => background::keys(&load, spec.prefill),
-            },
-            seed,
-            bytes: load.value.0 as usize,
-            clients: load.clients,
             rate: Some(design.writes_per_s),
-            ..Writes::filling(0, spec.deadline.0)
-        };
-        // Upkeep comes after the same writes in all variants, also in one that falls behind.
-        let elapsed = || {
-            Duration::from_secs_f64(
-                writes.begun.load(Ordering::Relaxed) as f64 / design.writes_per_s,
+            ..overwrites(
+                spec,
+                writes_made(design).saturating_sub(prefill.count),
+                seed,
             )
         };
-        let began = Instant::now();
+        let start = Instant::now();
+        let load = self.send(system, &writes, expected);
         let latencies = upkeep
-            .beside(elapsed, writes.make(system, &nodes, end))
-            .await?
-            .map_err(Failure::harness)?;
-        let entries_per_s = latencies.len() as f64 / began.elapsed().as_secs_f64();
-        sleep(SETTLE).await;
+            .beside(|| nominal_time(&writes, design), load)
+            .await?;
+        let entries_per_s = latencies.len() as f64 / start.elapsed().as_secs_f64();
+        sleep(REPLICATION_DELAY).await;
         Ok(Cost {
             entries_per_s,
             entries: prefill.count + writes.count,
@@ -230,34 +221,147 @@ impl Restarts {
         })
     }
 
-    /// Starts all servers of a variant from its state, and takes the time until a write succeeds.
+    /// Sends writes that should take about `expected`. Returns their latencies if they are paced.
+    async fn send(
+        &self,
+        system: &dyn System,
+        writes: &Writes,
+        expected: Duration,
+    ) -> Result<Vec<f64>> {
+        let deadline = Instant::now() + RETRY_TIME + MAX_SLOWDOWN * expected;
+        writes
+            .make(system, &self.nodes(), deadline)
+            .await?
+            .map_err(Failure::harness)
+    }
+
+    /// Runs `load` while sampling the servers.
+    async fn with_peaks<T>(
+        &self,
+        system: &dyn System,
+        load: impl Future<Output = Result<T>>,
+    ) -> Result<(T, Peaks)> {
+        let nodes = self.environment.nodes();
+        let mut peaks = Peaks {
+            memory: vec![0; nodes.len()],
+            disk: vec![0; nodes.len()],
+        };
+        let sampling = async {
+            let mut previous: Option<(u64, u64)> = None;
+            loop {
+                for (i, node) in nodes.iter().enumerate() {
+                    let resident = usage(system, node.id()).map_or(0, |usage| usage.resident);
+                    peaks.memory[i] = peaks.memory[i].max(resident);
+                    peaks.disk[i] = peaks.disk[i].max(data_bytes(node.as_ref()));
+                }
+                if system.tunable().is_none()
+                    && let Some(status) = status(system, nodes[0].id()).await
+                    && let Some((count, applied)) = status.checkpoints_written.zip(status.applied)
+                    && let Some((count_before, applied_before)) = previous.replace((count, applied))
+                    && count > count_before
+                {
+                    self.observed_checkpoint.set(Some(applied_before));
+                }
+                sleep(SAMPLE_INTERVAL).await;
+            }
+        };
+        let result = tokio::select! {
+            result = load => result?,
+            never = sampling => never,
+        };
+        Ok((result, peaks))
+    }
+
+    /// Adds what the servers and the kernel report to the cost of a load.
+    async fn complete(&self, system: &dyn System, cost: Cost, peaks: &Peaks) -> Cost {
+        let statuses = self.statuses(system).await;
+        let statuses = || statuses.iter().map(|(_, status)| status);
+        Cost {
+            resident_bytes: peaks.memory.iter().copied().max(),
+            disk_bytes: peaks.disk.iter().copied().max(),
+            written_bytes: self.written_bytes(system),
+            checkpoints: statuses()
+                .filter_map(|status| status.checkpoints_written)
+                .sum(),
+            checkpoint_bytes: statuses()
+                .map(|status| status.checkpoint_bytes_written)
+                .sum(),
+            checkpoint_ms: statuses()
+                .map(|status| status.checkpoint_last_ms)
+                .find(|ms| *ms > 0.0),
+            ..cost
+        }
+    }
+
+    /// Returns the leader's log, from its status, its files or its count of checkpoints.
+    async fn log(&self, checked: &Checked) -> Option<Log> {
+        let system = checked.system.as_ref();
+        let (id, status) = self.leader(system).await?;
+        let data = systems::data_folder(self.node(&id)?);
+        let files = system
+            .tunable()
+            .map(|tunable| tunable.log_files(&data))
+            .unwrap_or_default();
+        let checkpoint = status
+            .checkpoint_index
+            .or(files.checkpoint_index)
+            .or(self.observed_checkpoint.get());
+        let entries = status
+            .applied
+            .zip(checkpoint)
+            .map(|(last, first)| last.saturating_sub(first));
+        let write_bytes = checked.spec.background.clone().unwrap_or_default().value.0;
+        Some(Log {
+            writes: entries.or(files
+                .log_bytes
+                .map(|bytes| writes_in(bytes, write_bytes) as u64))?,
+            bytes: files.log_bytes.filter(|_| entries.is_none()),
+            checkpoint_bytes: files.checkpoint_bytes,
+        })
+    }
+
+    /// Kills the cluster and moves its files to the variant's directory.
+    async fn keep(&mut self, variant: usize, checked: &Checked) -> Result<()> {
+        self.kill(checked.system.as_ref()).await?;
+        self.disks.clear();
+        files::make_folder(&self.path(variant, ""))?;
+        self.systems.insert(variant, checked.system.clone());
+        rename(&self.directory.join("nodes"), &self.path(variant, "kept"))
+    }
+
+    /// Marks the kept files of a variant as complete.
+    fn seal(&self, variant: usize) -> Result<()> {
+        // Otherwise their writeback would slow down the next measurement.
+        let kept = self.path(variant, "kept");
+        PageCache::Cold.prepare(&kept).harness_at(&kept)?;
+        Ok(files::write(
+            &self.path(variant, "nodes.txt"),
+            self.node_list().as_bytes(),
+        )?)
+    }
+
+    /// Restarts all servers of a variant from its state, and measures the time until a write succeeds.
     pub async fn recover(
         &mut self,
         variant: usize,
         checked: &Checked,
+        cache: PageCache,
         limit: Duration,
     ) -> Result<Recovered> {
-        if !self.systems.contains_key(&variant) {
-            // What a first start does to a node must not be done to the state.
-            self.deploy(checked.system.as_ref()).await?;
-            self.kill(checked.system.as_ref()).await?;
+        let system = self.prepared(variant, checked).await?;
+        let system = system.as_ref();
+        let nodes = self.directory.join("nodes");
+        mirror::sync(&self.path(variant, "kept"), &nodes).harness_at(&nodes)?;
+        for node in self.environment.clone().nodes() {
+            self.prepare_disk(node.as_ref(), cache)?;
         }
-        let system = self
-            .systems
-            .entry(variant)
-            .or_insert_with(|| checked.system.clone())
-            .clone();
-        let (nodes, copy) = (self.folder.join("nodes"), self.copy(variant)?);
-        files::remove_folder(&nodes)?;
-        rename(&copy, &nodes)?;
-        let service = self.time_to_serve(system.as_ref(), limit).await?;
-        let told = self.statuses(system.as_ref()).await;
-        let leader = told
-            .into_iter()
-            .find(|status| status.role == "leader")
+        let service = self.time_to_serve(system, limit).await?;
+        let (_, leader) = self.leader(system).await.unzip();
+        let leader = leader
+            .filter(|status| status.role == "leader")
             .unwrap_or_default();
-        self.kill(system.as_ref()).await?;
-        rename(&nodes, &copy)?;
+        self.kill(system).await?;
+        self.disks.clear();
         Ok(Recovered {
             service: Some(service),
             replayed_entries: leader.recovery_counts.get("replayed_entries").copied(),
@@ -267,21 +371,91 @@ impl Restarts {
         })
     }
 
+    /// Returns the system of a variant, after its first start. That start writes files, which must not happen to the state.
+    async fn prepared(&mut self, variant: usize, checked: &Checked) -> Result<Arc<dyn System>> {
+        if !self.systems.contains_key(&variant) {
+            self.deploy(checked.system.as_ref()).await?;
+            self.kill(checked.system.as_ref()).await?;
+            self.systems.insert(variant, checked.system.clone());
+        }
+        Ok(self.systems[&variant].clone())
+    }
+
+    /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
+    fn prepare_disk(&mut self, node: &dyn Node, cache: PageCache) -> Result<()> {
+        let data = systems::data_folder(node);
+        cache.prepare(&data).harness_at(&data)?;
+        if let Some((bytes_per_s, latency)) = self.throttle.filter(|_| cache == PageCache::Cold) {
+            self.disks
+                .push(disk::mount_throttled(&data, bytes_per_s, latency)?);
+        }
+        Ok(())
+    }
+
     async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<Waited> {
-        let (nodes, began) = (self.nodes(), Instant::now());
+        let (nodes, start) = (self.nodes(), Instant::now());
         self.start(system).await?;
         let served = timeout(limit, first_write::at_any(system, &nodes)).await;
-        let ms = began.elapsed().as_secs_f64() * 1e3;
+        let ms = start.elapsed().as_secs_f64() * 1e3;
         match served {
             Ok(served) => served.map(|()| Waited::Ms(ms)),
             Err(_) => Ok(Waited::LongerThanMs(ms)),
         }
     }
 
+    /// Starts the servers on existing data, and waits until all of them have caught up and are idle.
+    async fn resume(&self, checked: &Checked) -> Result<()> {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        if let Waited::LongerThanMs(_) = self.time_to_serve(system, limit).await? {
+            self.kill(system).await?;
+            return Err(Failure::harness(format!(
+                "the cluster accepted no write within {limit:?} of its start"
+            )));
+        }
+        self.settle(checked).await;
+        Ok(())
+    }
+
+    /// Waits, for a limited time, until the followers have caught up and the servers are idle.
+    async fn settle(&self, checked: &Checked) {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        if let Some(index) = self
+            .leader(system)
+            .await
+            .and_then(|(_, leader)| leader.applied)
+        {
+            // Redis reports 0 on all servers until a replica has connected, which must not count as caught up.
+            let nodes = self.nodes();
+            let followers = nodes.iter().map(|node| applied(system, node, index.max(1)));
+            timeout(limit, join_all(followers)).await.ok();
+        }
+        self.await_idle(checked).await;
+    }
+
+    /// Waits, for a limited time, until no server is writing a checkpoint.
+    async fn await_idle(&self, checked: &Checked) {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        let activity = || {
+            let nodes = self.environment.nodes().iter();
+            let stored: u64 = nodes.map(|node| data_bytes(node.as_ref())).sum();
+            (stored, self.written_bytes(system).unwrap_or(0))
+        };
+        let (deadline, mut before) = (Instant::now() + limit / 4, activity());
+        while Instant::now() < deadline {
+            sleep(IDLE.1).await;
+            let after = activity();
+            if after.0.abs_diff(before.0) + after.1.abs_diff(before.1) < IDLE.0 {
+                break;
+            }
+            before = after;
+        }
+    }
+
     /// Starts a new cluster on empty nodes.
     async fn deploy(&self, system: &dyn System) -> Result<()> {
-        let nodes = self.folder.join("nodes");
-        mirror::folder(&self.folder.join("empty"), &nodes).harness_at(&nodes)?;
+        let nodes = self.directory.join("nodes");
+        mirror::sync(&self.directory.join("empty"), &nodes).harness_at(&nodes)?;
+        self.observed_checkpoint.set(None);
         system.setup(self.environment.clone()).await?;
         self.start(system).await
     }
@@ -293,36 +467,46 @@ impl Restarts {
         Ok(())
     }
 
-    /// A server that has ended by itself is an error: the trial was not of the whole cluster.
+    /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
         let processes = servers::of(system)?.processes();
         for node in self.environment.nodes() {
-            if let Some(ended) = processes.exit_report(node.id()).await {
-                return Err(ended.into());
+            if let Some(exit) = processes.exit_report(node.id()).await {
+                return Err(exit.into());
             }
         }
         let nodes = self.environment.nodes().iter();
-        let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_LIMIT));
+        let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_TIMEOUT));
         try_join_all(kills).await.map(drop)
     }
 
-    /// Makes the copy of a variant what its kept folders are.
-    fn copy(&self, variant: usize) -> Result<PathBuf> {
-        let copy = self.path(variant, "copy");
-        mirror::folder(&self.path(variant, "kept"), &copy).harness_at(&copy)?;
-        Ok(copy)
+    /// Returns the status of each server that responds.
+    async fn statuses(&self, system: &dyn System) -> Vec<(NodeId, ServerStatus)> {
+        let requests = self.nodes().into_iter().map(|node| async move {
+            let status = status(system, &node).await?;
+            Some((node, status))
+        });
+        join_all(requests).await.into_iter().flatten().collect()
     }
 
-    async fn statuses(&self, system: &dyn System) -> Vec<ServerStatus> {
-        let nodes = self.environment.nodes().iter();
-        let asked =
-            nodes.filter_map(|node| Some(system.monitor()?.status(node.id(), STATUS_LIMIT)));
-        join_all(asked).await.into_iter().flatten().collect()
+    /// Returns the leader, or the first server that responds if none leads.
+    async fn leader(&self, system: &dyn System) -> Option<(NodeId, ServerStatus)> {
+        let statuses = self.statuses(system).await.into_iter();
+        statuses.min_by_key(|(_, status)| status.role != "leader")
     }
 
-    fn usage(&self, system: &dyn System) -> impl Iterator<Item = Usage> {
+    /// Returns the number of bytes that all servers have written to disk since they started.
+    fn written_bytes(&self, system: &dyn System) -> Option<u64> {
         let nodes = self.environment.nodes().iter();
-        nodes.filter_map(|node| Some(Usage::of(&servers::process(system, node.id())?)))
+        nodes
+            .filter_map(|node| usage(system, node.id()))
+            .map(|usage| usage.written)
+            .sum()
+    }
+
+    fn node(&self, id: &NodeId) -> Option<&dyn Node> {
+        let mut nodes = self.environment.nodes().iter();
+        nodes.find(|node| node.id() == id).map(Arc::as_ref)
     }
 
     fn nodes(&self) -> Vec<NodeId> {
@@ -333,7 +517,7 @@ impl Restarts {
             .collect()
     }
 
-    fn described(&self) -> String {
+    fn node_list(&self) -> String {
         let nodes = self.environment.nodes().iter();
         nodes
             .map(|node| format!("{} {}\n", node.addr(), node.dir().display()))
@@ -341,8 +525,55 @@ impl Restarts {
     }
 
     fn path(&self, variant: usize, name: &str) -> PathBuf {
-        self.folder.join(variant.to_string()).join(name)
+        self.directory.join(variant.to_string()).join(name)
     }
+}
+
+/// Returns unpaced writes to random keys of the state, shaped like the background load of the spec.
+fn overwrites(spec: &Spec, count: u64, seed: u64) -> Writes {
+    let load = spec.background.clone().unwrap_or_default();
+    Writes {
+        count,
+        keys: match (load.keys, spec.prefill.0.div_ceil(VALUE)) {
+            (0, keys @ 1..) => keys,
+            _ => background::keys(&load, spec.prefill),
+        },
+        seed,
+        bytes: load.value.0 as usize,
+        clients: load.clients,
+        ..Writes::filling(0, spec.deadline.0)
+    }
+}
+
+/// Returns the time that the writes so far take at the write rate. Upkeep follows this clock, so that it runs after the same
+/// writes in all variants, whatever their speed.
+fn nominal_time(writes: &Writes, design: &Design) -> Duration {
+    Duration::from_secs_f64(writes.begun.load(Ordering::Relaxed) as f64 / design.writes_per_s)
+}
+
+/// Returns the timeout for anything that processes the whole state, such as a restart.
+pub fn state_timeout(checked: &Checked) -> Duration {
+    2 * servers::answer_within(checked.system.as_ref())
+        + Duration::from_secs(checked.spec.prefill.0 / MIN_BYTES_PER_S)
+}
+
+/// Waits until a server has applied the log up to `index`. The caller must set a timeout.
+async fn applied(system: &dyn System, node: &NodeId, index: u64) {
+    while status(system, node).await.and_then(|status| status.applied) < Some(index) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn status(system: &dyn System, node: &NodeId) -> Option<ServerStatus> {
+    system.monitor()?.status(node, STATUS_TIMEOUT).await.ok()
+}
+
+fn usage(system: &dyn System, node: &NodeId) -> Option<Usage> {
+    Some(Usage::of(&servers::process(system, node)?))
+}
+
+fn data_bytes(node: &dyn Node) -> u64 {
+    files::bytes(&systems::data_folder(node)).unwrap_or(0)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {

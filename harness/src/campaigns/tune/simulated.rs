@@ -1,4 +1,4 @@
-//! The planner against stores whose answer is known: recoveries follow a line over the log, with noise.
+//! Tests the planner against simulated stores whose recovery time is linear in the log length, plus noise.
 
 use super::plan::{PlannedTrial, next};
 use checker::history::promises::Unit;
@@ -14,12 +14,12 @@ struct Store {
     noise_ms: f64,
 }
 
-/// What a run takes besides its load.
+/// Seconds that a run takes besides its load.
 const BESIDES: f64 = 15.0;
 
 impl Store {
     fn recovery_ms(&self, entries: f64, rng: &mut impl RngExt) -> f64 {
-        // About normal.
+        // Approximately normal.
         let noise: f64 = (0..4).map(|_| rng.random::<f64>() - 0.5).sum();
         self.fixed_ms + entries * self.ms_per_entry + noise * 1.7 * self.noise_ms
     }
@@ -112,7 +112,7 @@ impl Store {
         (tuning, answer)
     }
 
-    /// The share of recoveries that end in time, if faults fall on all ages alike.
+    /// Returns the share of recoveries that finish in time if faults hit all checkpoint ages uniformly.
     fn within(&self, every: u64, target_ms: f64) -> f64 {
         let mut rng = workloads::seed::stream(1, "within");
         let one = |_| {
@@ -137,7 +137,7 @@ const SLOW: Store = Store {
     noise_ms: 120.0,
 };
 
-/// One on which a long log takes minutes to write.
+/// A machine on which a long log takes minutes to write.
 const CRAWLING: Store = Store {
     fixed_ms: 535.0,
     ms_per_entry: 1.0 / 90.0,
@@ -160,7 +160,7 @@ fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
             let tried: Vec<_> = tried
                 .map(|one| (one.number, one.within, one.waited.n))
                 .collect();
-            // Shown where it fails.
+            // Only shown if the test fails.
             println!("{name}, seed {seed}: {chosen:?}, {cheaper:?} of {tried:?}");
         }
         assert!(met >= 14 && missed >= 12, "{name}: {met}, {missed} of 15");

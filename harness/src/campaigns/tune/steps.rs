@@ -1,11 +1,15 @@
-//! What a tuning does next: a function of what its trials brought, so that one that was killed goes on as it would have.
+//! Chooses the next step of a tuning. The choice depends only on the recorded trials, so an interruption does not
+//! change it.
 //!
-//! First the screening, in which each factor is tried at two levels. Then the interval that matters most is narrowed down by
-//! bisection. Rounds go on with those variants of which something is still open, and one judged run ends it.
+//! First, each factor is tried at its screened levels. Then the interval with the largest effect is narrowed down by
+//! bisection, if it has further levels. Rounds continue with the variants whose result is still open, and a run with a
+//! consistency check ends the tuning.
 
 use results::statistics::mean;
 use results::trials::{ENOUGH, Effect, FEWEST};
-use results::tune::{Controlled, Design, Factor, Method, Miss, Purpose, TODAY, Tuning};
+use results::tune::{
+    Controlled, Design, Factor, Method, Miss, Purpose, Sizing, TODAY, Tradeoff, Tuning,
+};
 use std::collections::BTreeSet;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -14,49 +18,68 @@ pub enum TuningStep {
     State(usize),
     /// Rounds with these numbers, each with a recovery of these variants.
     Rounds(std::ops::Range<u32>, Vec<usize>),
-    /// A run of a variant whose history is judged.
+    /// A run of a variant whose history is checked for consistency.
     Check(usize),
 }
 
-/// Recoveries of a variant before it is held against the target for good, and rounds after which nothing is pursued further.
-const SURE: usize = 20;
-const MOST_ROUNDS: u32 = 200;
-/// Restarts are looked at after so many rounds, not after each.
+/// Number of recoveries after which a variant's verdict is final.
+const FINAL_RECOVERIES: usize = 20;
+const MAX_ROUNDS: u32 = 200;
+/// Number of rounds of restarts between two evaluations.
 const BATCH: u32 = 4;
-/// An estimate is clear of the target at so many standard errors.
-const CLEAR: f64 = 2.5;
-/// Levels of an interval that matters are tried until there are so many, to show what lies between, while this share of the time
-/// is left.
+/// With a sizing, a state is only written if this many rounds fit after it.
+const RESERVED_ROUNDS: u32 = 5;
+/// An estimate is clearly on one side of the target at this many standard errors.
+const CLEAR_ERRORS: f64 = 2.5;
+/// Further levels of an interval with an effect are tried until there are this many, as long as this share of the time
+/// remains.
 const SHOWN: (usize, f64) = (4, 0.4);
-/// What a restart takes until that is known, and what a run takes besides setting up and its load, in seconds.
+/// Initial estimates, in seconds, of a restart and of checking a run.
 const RESTART_S: f64 = 2.0;
-const JUDGING_S: f64 = 5.0;
-/// The load of the judged run.
+const CHECKING_S: f64 = 5.0;
+/// Duration of the load in the consistency check, in seconds.
 pub const CHECK_S: f64 = 8.0;
 
-/// The variants that are tried in any case.
+/// Returns the variants that are always tried.
 pub fn screened(design: &Design) -> BTreeSet<usize> {
     let levels = design.factors.iter().flat_map(Factor::screened);
     levels.map(|level| level.variant).chain([TODAY]).collect()
 }
 
-/// `None`: this is the answer. `has_state`: whether a variant can be restarted.
+/// Returns the next step, or `None` if the tuning is done. `has_state` reports whether a variant can be restarted.
 pub fn next(
     tuning: &Tuning,
     design: &Design,
     has_state: impl Fn(usize) -> bool,
 ) -> Option<TuningStep> {
-    let found = Controlled::of(tuning, design);
+    next_step(tuning, design, None, has_state)
+}
+
+/// Returns what the trials so far have shown.
+pub(super) fn findings(tuning: &Tuning, design: &Design, sizing: Option<&Sizing>) -> Controlled {
+    let sized = sizing.and_then(|sizing| Tradeoff::new(tuning, sizing).answer.controlled);
+    sized.unwrap_or_else(|| Controlled::of(tuning, design))
+}
+
+/// Like [`next`], for a tuning that may have a sizing.
+pub(super) fn next_step(
+    tuning: &Tuning,
+    design: &Design,
+    sizing: Option<&Sizing>,
+    has_state: impl Fn(usize) -> bool,
+) -> Option<TuningStep> {
+    let found = findings(tuning, design, sizing);
     let factor = found.factor(design)?;
     let is_checked = design.method == Method::Restarts || tuning.target.rpo_s.is_some();
     let check_s = if is_checked {
-        design.setup_s + CHECK_S + JUDGING_S
+        design.setup_s + CHECK_S + CHECKING_S
     } else {
         0.0
     };
     let planner = Planner {
         tuning,
         design,
+        sizing,
         found: &found,
         factor,
         left_s: tuning.left_s() - check_s,
@@ -70,7 +93,7 @@ pub fn next(
         let is_due = is_checked
             && !is_done
             && !found.tested.is_empty()
-            && tuning.left_s() >= check_s - JUDGING_S;
+            && tuning.left_s() >= check_s - CHECKING_S;
         is_due.then_some(TuningStep::Check(variant))
     })
 }
@@ -78,8 +101,9 @@ pub fn next(
 struct Planner<'a> {
     tuning: &'a Tuning,
     design: &'a Design,
+    sizing: Option<&'a Sizing>,
     found: &'a Controlled,
-    /// The one that is tuned.
+    /// The factor that is tuned.
     factor: &'a Factor,
     left_s: f64,
 }
@@ -104,12 +128,22 @@ impl Planner<'_> {
                 .flat_map(|variant| [base, variant]),
         );
         let mut open = Vec::from_iter(open);
-        if let Some(variant) = open.iter().find(|variant| !is_ready(variant)) {
+        // With large states, an early round shows how much time the later ones need.
+        let needs_first_round = self.sizing.is_some()
+            && done == 0
+            && open.iter().filter(|variant| is_ready(variant)).count() > 1;
+        let reserved_rounds = if self.sizing.is_some() {
+            RESERVED_ROUNDS
+        } else {
+            BATCH
+        };
+        if !needs_first_round && let Some(variant) = open.iter().find(|variant| !is_ready(variant))
+        {
             let ready = open
                 .iter()
                 .filter(|other| is_ready(other) || *other == variant);
             let round_s: f64 = ready.map(|variant| self.trial_s(*variant)).sum();
-            if self.left_s >= self.state_s() + f64::from(BATCH) * round_s {
+            if self.left_s >= self.state_s() + f64::from(reserved_rounds) * round_s {
                 return Some(TuningStep::State(*variant));
             }
         }
@@ -122,11 +156,12 @@ impl Planner<'_> {
         };
         let count = ((self.left_s / round_s) as u32)
             .min(batch)
-            .min(MOST_ROUNDS.saturating_sub(done));
-        (open.len() > 1 && count > 0).then(|| TuningStep::Rounds(done + 1..done + 1 + count, open))
+            .min(MAX_ROUNDS.saturating_sub(done));
+        (open.len() >= self.factor.levels.len().min(2) && count > 0)
+            .then(|| TuningStep::Rounds(done + 1..done + 1 + count, open))
     }
 
-    /// The variants of which more recoveries could change what is said.
+    /// Returns the variants for which more recoveries could change the answer.
     fn open(&self) -> BTreeSet<usize> {
         let mut open = BTreeSet::new();
         for factor in &self.design.factors {
@@ -163,20 +198,26 @@ impl Planner<'_> {
                 .tuning
                 .target
                 .rto_ms
-                .is_some_and(|rto| (one.p95_ms - rto).abs() < CLEAR * one.p95_error_ms);
-            let wanted = if deciding.contains(&at) { SURE } else { ENOUGH };
+                .is_some_and(|rto| (one.p95_ms - rto).abs() < CLEAR_ERRORS * one.p95_error_ms);
+            let wanted = if deciding.contains(&at) {
+                FINAL_RECOVERIES
+            } else {
+                ENOUGH
+            };
             is_open |= !one.is_cut_off()
                 && (one.recoveries.len() < wanted || is_near && deciding.contains(&at));
         }
-        // The rows of the table are held against each other, so they are measured in the same rounds.
+        // The levels are compared with each other, so they are measured in the same rounds.
         if is_open || levels.iter().any(|(_, one)| open.contains(&one.variant)) {
             let ending = levels.iter().filter(|(_, one)| !one.is_cut_off());
             open.extend(ending.map(|(_, one)| one.variant).chain([TODAY]));
+            let smaller = self.sizing.iter().flat_map(|sizing| &sizing.smaller);
+            open.extend(smaller.map(|state| state.variant));
         }
         open
     }
 
-    /// A level of the tuned interval that is worth trying: between the longest that is short enough and the next that is not.
+    /// Returns an untried level between the longest interval that meets the targets and the next one that does not.
     fn another_level(&self) -> Option<usize> {
         let levels = &self.factor.levels;
         let tested = |at: usize| self.found.variant(levels[at].variant);
@@ -215,7 +256,7 @@ impl Planner<'_> {
         (self.left_s >= (2 * FEWEST) as f64 * self.trial_s(variant)).then_some(variant)
     }
 
-    /// Not if the shortest interval that was tried would miss the RTO without any log, too.
+    /// Returns false if the shortest interval so far would miss the RTO even without a log.
     fn shorter_may_help(&self, shortest: usize) -> bool {
         let level = &self.factor.levels[shortest];
         let without_log = || {
@@ -252,8 +293,8 @@ impl Planner<'_> {
         );
         let any = || self.seconds(|purpose| matches!(purpose, Purpose::Recovery { .. }));
         own.or_else(any).unwrap_or(match self.design.method {
-            Method::Restarts => RESTART_S,
-            Method::Runs => self.design.setup_s + self.design.load_s + JUDGING_S,
+            Method::Restarts => self.sizing.map_or(RESTART_S, |sizing| sizing.trial_s),
+            Method::Runs => self.design.setup_s + self.design.load_s + CHECKING_S,
         })
     }
 }

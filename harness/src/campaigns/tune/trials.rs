@@ -1,7 +1,10 @@
-//! Makes the trials that [`steps`] or [`plan`] asks for, and writes each down.
+//! Executes and records the trials that [`steps`] or [`plan`] chooses.
 
+use super::cache::Cache;
+use super::design::sized::{self, MAX_CHECK_STATE_BYTES};
 use super::design::{self, Candidates, Speed};
-use super::restarts::Restarts;
+use super::page_cache::{self, PageCache};
+use super::restarts::{Absence, Restarts, Tail, state_timeout};
 use super::steps::{self, CHECK_S, TuningStep};
 use super::{TuneEngine, plan};
 use crate::campaigns::sweep::grid::title;
@@ -10,25 +13,29 @@ use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, Checked};
-use crate::run::servers;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::amounts::{assigned, count, duration, or_else};
-use results::sweep::{Cell, Durability, Interval, Repeat, Scenario};
+use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario};
 use results::trials;
 use results::tune::{
-    Controlled, Design, Method, Outcome, Purpose, STATE_SIZE, Store, TODAY, Trial, Tuning,
+    Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, TODAY, Trial, Tuning,
 };
 use std::time::{Duration, Instant};
+use systems::{IntervalSetting, Unit};
 
-/// Where runs are made there is no pilot: deploying is taken to need so many seconds.
+/// Assumed deployment time, in seconds, for a tuning by whole runs, which has no pilot.
 const DEPLOY_S: f64 = 3.0;
-/// In a run: the least time from one fault to the next, in seconds, and the most faults.
+/// Minimum seconds between two faults of a run.
 const FAULT_S: f64 = 4.0;
-const MOST_FAULTS: u32 = 10;
+const MAX_FAULTS: u32 = 10;
+/// Rounds that also have warm restarts. They are only reported, so a few are enough.
+const WARM_ROUNDS: [u32; 5] = [2, 4, 6, 8, 10];
+/// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
+const LOADING_INTERVAL: u64 = 1_000;
 
-/// Until there is an answer, the time is over, or it is interrupted.
+/// Runs until there is an answer, the time runs out, or it is interrupted.
 pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
     let tuning = Store::read(engine.store.path())?;
     let (binary, program) = (engine.binary.clone(), tuning.program.clone());
@@ -40,6 +47,8 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         maker,
         tuning,
         design,
+        sizing: Sizing::read(engine.store.path())?,
+        has_bases: false,
         since: Instant::now(),
     };
     if trials.tuning.design.is_none() {
@@ -49,8 +58,13 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
     let check = match trials.design.method {
         Method::Runs => trials.measure(None).await?,
         Method::Restarts => {
-            let mut restarts =
-                Restarts::open(session.environment(), engine.base.nodes, &states).await?;
+            let mut restarts = Restarts::open(
+                session.environment(),
+                engine.base.nodes,
+                &states,
+                trials.sizing.as_ref(),
+            )
+            .await?;
             let left = trials.left();
             let measured = tokio::select! {
                 measured = tokio::time::timeout(left, trials.measure(Some(&mut restarts))) => measured.ok(),
@@ -58,6 +72,12 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
             };
             restarts.close().await?;
             match measured {
+                Some(Err(refusal))
+                    if !trials.design.is_laid_out() && matches!(refusal, Failure::Usage(_)) =>
+                {
+                    testbed::files::remove_folder(&states)?;
+                    return Err(refusal);
+                }
                 Some(check) => check?,
                 None => trials
                     .record(Purpose::Unfinished, TODAY, Repeat::default())
@@ -68,16 +88,16 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
     if let Some(variant) = check {
         trials.check(variant).await?;
     }
-    // They are large, and stay only where somebody is likely to go on.
-    let found = Controlled::of(&trials.tuning, &trials.design);
-    match session.interrupt().happened()
-        || found.outcome == Outcome::Unsure && found.tuned.is_some()
-    {
-        true if states.exists() => trials.note(&format!(
-            "the servers' data stay in {} for going on",
+    // The states are large, so they are kept only if the tuning is likely to be resumed.
+    let found = steps::findings(&trials.tuning, &trials.design, trials.sizing.as_ref());
+    let is_open = found.outcome == Outcome::Unsure && found.tuned.is_some();
+    if (session.interrupt().happened() || is_open) && states.exists() {
+        trials.note(&format!(
+            "keeping the servers' data in {} for a resume",
             states.display()
-        )),
-        _ => testbed::files::remove_folder(&states)?,
+        ));
+    } else {
+        testbed::files::remove_folder(&states)?;
     }
     Ok(())
 }
@@ -88,25 +108,30 @@ struct Trials<'a> {
     maker: Maker,
     tuning: Tuning,
     design: Design,
+    sizing: Option<Sizing>,
+    /// Whether the base states have been provided since the tuning was started or resumed.
+    has_bases: bool,
     /// The end of the last trial.
     since: Instant,
 }
 
 impl Trials<'_> {
-    /// Everything but the judged run at the end; returns the variant of that, if one is due.
+    /// Executes every step but the final consistency check. Returns the variant to check, if that is due.
     async fn measure(&mut self, mut restarts: Option<&mut Restarts>) -> Result<Option<usize>> {
-        if !self.design.is_laid_out() || steps::next(&self.tuning, &self.design, |_| true).is_some()
-        {
+        if !self.design.is_laid_out() || self.next_step(|_| true).is_some() {
             let (folder, now) = (self.engine.store.path(), self.checked(TODAY)?.program()?);
             crate::campaigns::same_program(
                 folder,
                 &self.tuning.program,
                 &now,
-                "name that one by --binary, or begin anew",
+                "pass the original with --binary, or start a new tuning",
             )?;
         }
         if !self.design.is_laid_out() {
-            self.lay_out(restarts.as_deref()).await?;
+            match (restarts.as_deref(), self.sizing.clone()) {
+                (Some(restarts), Some(sizing)) => self.plan(restarts, sizing).await?,
+                (restarts, _) => self.lay_out(restarts).await?,
+            }
         }
         while !self.session.interrupt().happened() {
             let has_state = |variant| {
@@ -114,10 +139,7 @@ impl Trials<'_> {
                     .as_ref()
                     .is_some_and(|restarts| restarts.has_state(variant))
             };
-            match (
-                steps::next(&self.tuning, &self.design, has_state),
-                &mut restarts,
-            ) {
+            match (self.next_step(has_state), &mut restarts) {
                 (Some(TuningStep::Check(variant)), _) => return Ok(Some(variant)),
                 (Some(TuningStep::State(variant)), Some(restarts)) => {
                     self.state(restarts, variant).await?
@@ -134,7 +156,7 @@ impl Trials<'_> {
         Ok(None)
     }
 
-    /// Goes on with a tuning that an earlier version began.
+    /// Resumes a tuning that an earlier version started without a design.
     async fn without_design(&mut self) -> Result<()> {
         while let Some(trial) = plan::next(&self.tuning, self.maker.total(Duration::ZERO)) {
             let tuning = &self.tuning;
@@ -169,7 +191,7 @@ impl Trials<'_> {
         let today = self.checked(TODAY)?;
         let speed = match restarts {
             Some(restarts) => {
-                self.note("measuring how fast the store takes writes");
+                self.note("measuring how fast the store accepts writes");
                 let speed = restarts.pilot(&today).await?;
                 let mut repeat = Repeat::default();
                 repeat.cost.entries_per_s = speed.most_per_s;
@@ -199,21 +221,177 @@ impl Trials<'_> {
         Ok(())
     }
 
+    fn next_step(&self, has_state: impl Fn(usize) -> bool) -> Option<TuningStep> {
+        steps::next_step(&self.tuning, &self.design, self.sizing.as_ref(), has_state)
+    }
+
+    /// Lays out a tuning with a sizing, and announces what it will measure.
+    async fn plan(&mut self, restarts: &Restarts, mut sizing: Sizing) -> Result<()> {
+        let (current, directory) = (self.checked(TODAY)?, self.engine.store.path());
+        self.note("measuring how fast the store accepts writes");
+        let capacity = restarts.measure_capacity(&current).await?;
+        self.record(Purpose::Pilot, TODAY, Repeat::default())?;
+        sizing.is_in_memory = page_cache::is_in_memory(directory);
+        let planner = sized::Planner {
+            tuning: &self.tuning,
+            design: &self.design,
+            sizing: &sizing,
+            setting: self.interval_setting(&current)?,
+            candidates: &Candidates::of(current.system.as_ref()),
+            capacity,
+        };
+        let plan = planner.plan().map_err(Failure::usage)?;
+        self.session
+            .progress()
+            .note(&plan.lines(&self.tuning).join("\n"));
+        plan.sizing.write(directory)?;
+        self.tuning.design = Some(plan.design.clone());
+        (self.design, self.sizing) = (plan.design, Some(plan.sizing));
+        Ok(self.engine.store.settle(&self.tuning)?)
+    }
+
+    fn interval_setting(&self, checked: &Checked) -> Result<IntervalSetting> {
+        let (key, mut intervals) = (&self.tuning.setting, checked.system.intervals().into_iter());
+        let found = intervals.find(|setting| setting.key == key);
+        found.ok_or_else(|| {
+            Failure::usage(format!(
+                "{key} is no longer an interval of {}",
+                self.tuning.system
+            ))
+        })
+    }
+
+    /// Provides the base state of every size in the plan. Each is loaded on top of the next smaller one.
+    async fn provide_bases(
+        &self,
+        restarts: &Restarts,
+        sizing: &Sizing,
+        setting: IntervalSetting,
+    ) -> Result<()> {
+        let cache = Cache {
+            directory: &sizing.cache,
+            max_bytes: sizing.max_cache_bytes,
+        };
+        let (mut spec, mut flush_writes, mut smaller) = (self.engine.base.clone(), 0, None);
+        if setting.unit == Unit::Entries {
+            let interval = LOADING_INTERVAL.min(setting.to).max(setting.from);
+            spec.settings
+                .insert(setting.key.to_owned(), Setting(interval.to_string()));
+            flush_writes = interval + interval / 10;
+        }
+        let sizes = sizing.smaller.iter().map(|state| state.bytes);
+        for bytes in sizes.chain([self.design.prefill_bytes]).sorted().dedup() {
+            spec.prefill = Size(bytes);
+            let checked = prepare::check(spec.clone(), self.engine.binary.clone())?;
+            let provided = restarts.provide_base(
+                &checked,
+                smaller,
+                flush_writes,
+                &cache,
+                self.session.progress(),
+            );
+            provided.await.map_err(|failure| failure.of("base state"))?;
+            smaller = Some(bytes);
+        }
+        Ok(())
+    }
+
     async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
-        self.note(&format!("writing a state with {}", self.name(variant)));
         let (checked, progress) = (self.checked(variant)?, self.session.progress());
-        let written = restarts
-            .write_state(variant, &checked, &self.design, self.tuning.seed, progress)
-            .await;
-        let (cost, log) = written.map_err(|failure| failure.of(self.name(variant)))?;
-        self.record(
-            Purpose::State { variant, log },
-            variant,
-            Repeat {
-                cost,
-                ..Repeat::default()
-            },
-        )
+        let (name, setting) = (self.name(variant), self.interval_setting(&checked)?);
+        let needs_bases = checked.system.tunable().is_some() && !self.has_bases;
+        if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
+            self.provide_bases(restarts, sizing, setting).await?;
+            self.has_bases = true;
+            // Its own record keeps this time out of the estimate for the next state.
+            self.record(Purpose::Pilot, TODAY, Repeat::default())?;
+        }
+        progress.phase(
+            &format!("{} left", Span::whole_seconds(self.left())),
+            &format!("writing a state with {name}"),
+        );
+        let (cost, log) = if let Some(sizing) = &self.sizing {
+            let tail = Tail {
+                tuning: &self.tuning,
+                design: &self.design,
+                sizing,
+                setting,
+                progress,
+            };
+            let written = restarts.write_tail(variant, &checked, &tail).await;
+            let (cost, costs, log) = written.map_err(|failure| failure.of(name))?;
+            self.add_sample(Sample::Load { variant, costs })?;
+            (cost, log)
+        } else {
+            let written =
+                restarts.write_state(variant, &checked, &self.design, self.tuning.seed, progress);
+            written.await.map_err(|failure| failure.of(name))?
+        };
+        let repeat = Repeat {
+            cost,
+            ..Repeat::default()
+        };
+        self.record(Purpose::State { variant, log }, variant, repeat)
+    }
+
+    /// Measures the recovery of a variant that is checked against the RTO, and in some rounds a warm restart as well.
+    async fn recover(
+        &mut self,
+        restarts: &mut Restarts,
+        variant: usize,
+        round: u32,
+    ) -> Result<Recovered> {
+        let mut checked = self.checked(variant)?;
+        let rto = Duration::from_secs_f64(self.tuning.target.rto_ms.unwrap_or_default() / 1e3);
+        let limit = state_timeout(&checked).max(2 * rto);
+        let Some(sizing) = &self.sizing else {
+            return restarts
+                .recover(variant, &checked, PageCache::Warm, limit)
+                .await;
+        };
+        if self.tuning.after == Scenario::Lag {
+            let absence = Absence {
+                design: &self.design,
+                seconds: sizing.away_s,
+                seed: trials::seed(self.tuning.seed, round),
+                limit,
+            };
+            let progress = self.session.progress();
+            let (waited, snapshot) = restarts
+                .catch_up(variant, &mut checked, &absence, progress)
+                .await?;
+            if let Some(snapshot) = snapshot {
+                self.add_sample(Sample::CatchUp { variant, snapshot })?;
+            }
+            return Ok(Recovered {
+                restart: Some(waited),
+                ..Recovered::default()
+            });
+        }
+        let cold = restarts
+            .recover(variant, &checked, PageCache::Cold, limit)
+            .await?;
+        let is_on_curve = self
+            .design
+            .factors
+            .first()
+            .is_some_and(|tuned| tuned.level_of(variant).is_some());
+        if is_on_curve && WARM_ROUNDS.contains(&round) {
+            let warm = restarts
+                .recover(variant, &checked, PageCache::Warm, limit)
+                .await?;
+            if let Some(recovery) = warm.service {
+                self.add_sample(Sample::Warm { variant, recovery })?;
+            }
+        }
+        Ok(cold)
+    }
+
+    fn add_sample(&mut self, sample: Sample) -> Result<()> {
+        match &mut self.sizing {
+            Some(sizing) => Ok(sizing.append(self.engine.store.path(), sample)?),
+            None => Ok(()),
+        }
     }
 
     async fn round(
@@ -240,17 +418,11 @@ impl Trials<'_> {
                 }
                 continue;
             };
-            let checked = self.checked(variant)?;
-            let answers = servers::answer_within(checked.system.as_ref());
-            let limit = 2 * answers.max(Duration::from_secs_f64(
-                self.tuning.target.rto_ms.unwrap_or_default() / 1e3,
-            ));
-            let recovered = restarts.recover(variant, &checked, limit).await;
+            let recovered = self.recover(restarts, variant, round).await;
             let recovered = recovered
                 .map_err(|failure| failure.of(format!("restart with {}", self.name(variant))))?;
             times.extend(
-                recovered
-                    .service
+                (recovered.service.or(recovered.restart))
                     .map(|waited| (variant, duration(waited.reading().known()))),
             );
             self.record(
@@ -276,10 +448,10 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// With an RPO its fault is a loss of power, where one can be had.
+    /// Runs the consistency check. With an RPO, its fault is a power loss if the environment can inject one.
     async fn check(&mut self, variant: usize) -> Result<()> {
         self.note(&format!(
-            "checking the store's answers with {}",
+            "checking the store for consistency with {}",
             self.name(variant)
         ));
         let (purpose, seed) = (
@@ -297,11 +469,14 @@ impl Trials<'_> {
                 made => return made,
             }
         }
-        self.run(purpose, variant, self.tuning.after, CHECK_S, seed)
-            .await
+        let scenario = match self.tuning.after {
+            Scenario::Lag => Scenario::KillFollower,
+            other => other,
+        };
+        self.run(purpose, variant, scenario, CHECK_S, seed).await
     }
 
-    /// A run whose length and faults follow from the seed alone.
+    /// Executes a run whose length and faults depend only on the seed.
     async fn run(
         &mut self,
         purpose: Purpose,
@@ -312,10 +487,13 @@ impl Trials<'_> {
     ) -> Result<()> {
         let faults = match scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
             true => 1,
-            false => ((load_s / FAULT_S) as u32).clamp(1, MOST_FAULTS),
+            false => ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS),
         };
         let apart = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
         let mut checked = self.checked(variant)?;
+        if self.sizing.is_some() {
+            checked.spec.prefill.0 = checked.spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
+        }
         if let Some(background) = &mut checked.spec.background {
             background.rate = self.design.writes_per_s as u64;
         }
@@ -331,8 +509,8 @@ impl Trials<'_> {
         }
     }
 
-    /// The run of a cell, which is completed with what its settings guarantee; `None` if it was interrupted. Between two faults
-    /// is the `gap` at least, and up to the `spread` more.
+    /// Executes the run of a cell, and fills in the cell's interval and durability. Faults are between `gap` and `gap +
+    /// spread` apart. Returns `None` if the run was interrupted.
     async fn make(
         &mut self,
         checked: Checked,
@@ -390,7 +568,7 @@ impl Trials<'_> {
     }
 
     fn record(&mut self, purpose: Purpose, variant: usize, repeat: Repeat) -> Result<()> {
-        // Nothing of it was judged.
+        // Such a trial has no history to check.
         let repeat = Repeat {
             valid: checker::Validity::Unknown,
             ..repeat
@@ -399,7 +577,7 @@ impl Trials<'_> {
         self.append(Some(purpose), self.number(variant), cell, repeat)
     }
 
-    /// The number that a variant has for the setting that is looked for.
+    /// Returns the value that a variant has for the tuned setting.
     fn number(&self, variant: usize) -> Option<u64> {
         let mut factors = self.design.factors.iter();
         let factor = factors.find(|factor| factor.name == self.tuning.setting)?;
@@ -430,7 +608,7 @@ impl Trials<'_> {
     fn name(&self, variant: usize) -> String {
         or_else(
             assigned(&self.cell(variant).settings, ", "),
-            "today's settings",
+            "the current settings",
         )
     }
 

@@ -16,7 +16,7 @@ use systems::backups::INTERVAL_SETTING;
 const SHARES_OF_RPO: [f64; 3] = [0.2, 0.5, 0.9];
 /// Stands for the RPO if only an RTO is given.
 const DEFAULT_RPO: Duration = Duration::from_secs(15);
-/// A loss has to wait for up to one interval, so the longest is at most one in so many parts of the time.
+/// A loss waits for up to one interval, so at least this many of the longest interval must fit into the time.
 const MIN_INTERVALS_IN_TIME: f64 = 12.0;
 /// Estimated seconds of a run besides that wait, and of a run without faults.
 const RUN_OVERHEAD_S: f64 = 20.0;
@@ -39,6 +39,10 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
         ("--p99", args.p99.is_some()),
         ("--disk", args.disk.is_some()),
         ("--writes", args.writes.is_some()),
+        (
+            args.sizing.restart_flag().unwrap_or_default(),
+            args.sizing.restart_flag().is_some(),
+        ),
         (
             "--vary",
             args.vary
@@ -75,7 +79,8 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
         args.values.iter().map(parse).try_collect()?
     };
     // Without a spec file, this is a load that fills the log, which a backup does not contain.
-    base.background.take_if(|_| args.from.is_none());
+    base.background
+        .take_if(|_| args.from.is_none() && args.sizing.write_rate.is_none());
     let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
     fields.retain(|field, _| !OURS.iter().any(|own| field == own));
     let spec = json!({

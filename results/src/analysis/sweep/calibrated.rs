@@ -1,10 +1,10 @@
-//! The figures that predictions are made of, from the runs that were made for them.
+//! Derives the parameters of the predictions from the calibration runs.
 //!
-//! A server that restarts reads its log before it applies it, so what an entry costs is in two phases of its account:
-//! opening and replaying. The rate of replay is the slope of both together over the entries, the median over
-//! restarts whose logs had different lengths. Where one server restarts, the others write on meanwhile, and it joins the
-//! later for that: there the slope is that of all of its restart but loading. What does not grow with the entries belongs
-//! to the restart, and short logs tell it best: a rate that is a little off makes a large error of a long one.
+//! A restarting server reads its log before it applies it, so the cost of an entry appears in two phases: open and
+//! replay. The replay rate is the median slope of their sum over the number of entries. If only one server restarts,
+//! the others keep writing and it takes longer to join, so that slope covers the whole restart except loading. The
+//! constant part of a restart is estimated from short logs, because a small error in the rate causes a large error for
+//! a long log.
 
 use crate::analysis::statistics::{line, median};
 use crate::records::folder::Result;
@@ -14,17 +14,18 @@ use crate::records::sweep::{
 use itertools::Itertools;
 use std::path::Path;
 
-/// Fewer do not tell a rate.
-const LEAST_REPLAYED: u64 = 1_000;
-const LEAST_LOADED: u64 = 1 << 20;
-/// The longest log must be so many times as long as the shortest for a slope.
-const LEAST_RATIO: u64 = 3;
-/// A log is short if the longest is so many times as long; and fewer short ones tell nothing by themselves.
+/// Minimum numbers of entries and bytes from which a rate is derived.
+const MIN_REPLAYED_ENTRIES: u64 = 1_000;
+const MIN_LOADED_BYTES: u64 = 1 << 20;
+/// A slope needs a longest log that is at least this multiple of the shortest.
+const MIN_RATIO: u64 = 3;
+/// A log is short if the longest is at least this multiple of it. Short logs are used alone only if there are enough of
+/// them.
 const SHORT_RATIO: u64 = 10;
-const FEWEST_SHORT: usize = 3;
+const MIN_SHORT_LOGS: usize = 3;
 
 impl Store {
-    /// Everything that is known by now. Reads only, so that it can be done while the sweep goes on.
+    /// Reads all records so far. It writes nothing, so the sweep may still be running.
     pub fn read(path: &Path) -> Result<Sweep> {
         let store = Self::at(path);
         Ok(Sweep {
@@ -59,7 +60,7 @@ impl Calibration {
             let (amount, ms) = (amount?, ms?);
             (amount >= least && ms > 0.0).then(|| amount as f64 / ms * 1e3)
         };
-        // What is left of a duration besides loading and replaying.
+        // The part of a duration that is neither loading nor replay.
         let besides = |one: &Recovered, whole: Option<Waited>, per_s: Option<Measured>| match whole?
         {
             Waited::Ms(ms) => {
@@ -80,7 +81,7 @@ impl Calibration {
             load_per_s: measured(
                 restarts
                     .iter()
-                    .filter_map(|one| rate(one.loaded_bytes, LEAST_LOADED, phase(one, "load"))),
+                    .filter_map(|one| rate(one.loaded_bytes, MIN_LOADED_BYTES, phase(one, "load"))),
             ),
             loads_nothing: !restarts.is_empty()
                 && restarts.iter().all(|one| one.loaded_bytes == Some(0)),
@@ -111,7 +112,7 @@ impl Calibration {
     }
 }
 
-/// Entries that a server read and replayed in a second of its restart, by its own account.
+/// Returns the entries that a server reads and replays per second, according to its own report.
 pub(super) fn replayed_per_s<'a>(
     restarts: impl Iterator<Item = &'a Recovered>,
 ) -> Option<Measured> {
@@ -121,7 +122,7 @@ pub(super) fn replayed_per_s<'a>(
     }))
 }
 
-/// Those that had a short log to replay; all, if these are too few.
+/// Returns the recoveries with a short log, or all if there are too few of those.
 fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a Recovered> {
     let faults: Vec<&Recovered> = faults.collect();
     let log = |one: &Recovered| one.replayed_entries.or(one.age_entries);
@@ -133,21 +134,21 @@ fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a R
             .is_some_and(|(own, longest)| times(own) <= longest)
     };
     let short: Vec<&Recovered> = faults.iter().copied().filter(is_short).collect();
-    match short.len() >= FEWEST_SHORT {
+    match short.len() >= MIN_SHORT_LOGS {
         true => short,
         false => faults,
     }
 }
 
-/// There is no mean where a recovery was not seen to end: without it, the mean would be too short.
+/// Returns `None` if a recovery is censored, because the mean without it would be too low.
 fn all_ended<'a>(
     faults: impl IntoIterator<Item = &'a Recovered>,
     waited: fn(&Recovered) -> Option<Waited>,
     value: impl Fn(&Recovered) -> Option<f64>,
 ) -> Option<Measured> {
     let faults: Vec<&Recovered> = faults.into_iter().collect();
-    let cut_off = |one: &&Recovered| waited(one).is_some_and(|one| !one.reading().is_exact());
-    match faults.iter().any(cut_off) {
+    let is_censored = |one: &&Recovered| waited(one).is_some_and(|one| !one.reading().is_exact());
+    match faults.iter().any(is_censored) {
         true => None,
         false => measured(faults.into_iter().filter_map(value)),
     }
@@ -157,12 +158,12 @@ fn phase(one: &Recovered, name: &str) -> Option<f64> {
     one.phases_ms.get(name).copied()
 }
 
-/// Entries in a second, of entries with milliseconds. The spread is that of the single restarts around the slope.
+/// Fits entries per second to pairs of entries and milliseconds. The range is that of the individual restarts.
 fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
     let points: Vec<(f64, f64)> = points.map(|(entries, ms)| (entries as f64, ms)).collect();
     let entries = points.iter().map(|(entries, _)| *entries);
     let (least, most) = entries.minmax().into_option()?;
-    if most < LEAST_REPLAYED as f64 || most < least * LEAST_RATIO as f64 {
+    if most < MIN_REPLAYED_ENTRIES as f64 || most < least * MIN_RATIO as f64 {
         return None;
     }
     let slope = line::median_slope(&points).filter(|slope| *slope > 0.0)?;
@@ -193,8 +194,8 @@ mod tests {
     use crate::records::sweep::Repeat;
     use std::collections::BTreeMap;
 
-    /// Opening takes 10 ms and 4 ms for a thousand entries, replaying 1 ms, and joining 3 ms for what comes meanwhile;
-    /// besides, 35 ms to start and join.
+    /// Opening takes 10 ms. For each thousand entries, it takes 4 ms more, replay 1 ms and joining 3 ms. Starting and
+    /// joining take another 35 ms.
     fn restart(replayed: u64, loaded: u64, load_ms: f64) -> Recovered {
         let thousands = replayed as f64 / 1e3;
         let phases = [
@@ -259,7 +260,7 @@ mod tests {
     #[test]
     fn what_a_restart_takes_besides_is_told_by_short_logs() {
         let mut recoveries: Vec<Recovered> = (1..=3).map(|n| restart(n * 1_000, 0, 0.0)).collect();
-        // The machine was slow, and the last one did not end in time: neither says how long a start takes.
+        // One slow restart and one censored restart, neither of which may affect the constant part.
         let mut slow = restart(200_000, 0, 0.0);
         slow.restart = Some(Waited::Ms(2_645.0));
         let mut open = restart(300_000, 0, 0.0);

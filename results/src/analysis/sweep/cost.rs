@@ -1,11 +1,11 @@
-//! What a setting costs while nothing breaks: from the controls.
+//! Computes the cost of each setting without faults, from the control runs.
 
 use crate::analysis::statistics;
 use crate::analysis::statistics::{bootstrap, mean};
 use crate::records::sweep::{Cell, Cost, Interval, Scenario, Sweep};
 use serde::{Deserialize, Serialize};
 
-/// One combination of settings. Means over its controls; intervals are 95 %, by bootstrap.
+/// The costs of one combination of settings: means over its controls, with 95 % bootstrap intervals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Costs {
     pub cell: u32,
@@ -14,14 +14,13 @@ pub struct Costs {
     pub name: String,
     pub runs: u64,
     pub entries_per_s: Option<Spread>,
-    /// Of the throughput without checkpoints, where that was measured with the same other settings.
+    /// Throughput relative to that without checkpoints, if that was measured with otherwise equal settings.
     pub kept: Option<Spread>,
     pub p50_ms: Option<Spread>,
     pub p99_ms: Option<Spread>,
-    /// Of checkpoints, by all servers, for an entry committed. `None` where the interval is longer than any run, so
-    /// that no checkpoint was seen.
+    /// Checkpoint bytes of all servers per committed entry. `None` if no run was long enough for a checkpoint.
     pub bytes_per_entry: Option<f64>,
-    /// Those bytes are of all runs with these settings, since the controls were too short for a few checkpoints.
+    /// Whether `bytes_per_entry` covers all runs with these settings, because the controls had too few checkpoints.
     #[serde(default)]
     pub bytes_of_all_runs: bool,
     pub checkpoints: Option<f64>,
@@ -35,7 +34,7 @@ pub struct Costs {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Spread {
     pub mean: f64,
-    /// `None` of fewer than two runs.
+    /// `None` if there are fewer than two values.
     pub low: Option<f64>,
     pub high: Option<f64>,
 }
@@ -54,7 +53,7 @@ impl Spread {
     }
 }
 
-/// All controls, in the order of the cells.
+/// Returns the costs of all controls, in the order of the cells.
 pub fn costs(sweep: &Sweep) -> Vec<Costs> {
     let makes_interval = super::curves::interval_settings(sweep);
     let name = |cell: &Cell| super::curves::others(sweep, cell, &makes_interval);
@@ -64,7 +63,7 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
         .filter(|cell| cell.scenario == Scenario::Control)
         .map(|cell| (cell, name(cell)))
         .collect();
-    // A system that does not say what it committed has no rate.
+    // A system that does not report its commit index has no rate.
     let rates = |cell: &Cell| -> Vec<f64> {
         let known = |cost: &Cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0);
         made(sweep, cell).filter_map(known).collect()
@@ -108,11 +107,11 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
         .collect()
 }
 
-/// Fewer checkpoints in a run, by all servers, tell little of what they cost: the first one, or none, may just have fallen
-/// into it.
-const FEW: f64 = 10.0;
+/// Minimum number of checkpoints per run, over all servers. With fewer, the cost depends on whether one happens to fall
+/// into the run.
+const MIN_CHECKPOINTS: f64 = 10.0;
 
-/// And whether it took all runs with a control's settings to tell.
+/// Returns the checkpoint bytes per entry, and whether all runs with the control's settings were needed for it.
 fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     let sum =
         |costs: &[&Cost], of: fn(&Cost) -> u64| costs.iter().copied().map(of).sum::<u64>() as f64;
@@ -122,7 +121,9 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
         (entries > 0.0).then(|| sum(costs, |cost| cost.checkpoint_bytes) / entries)
     };
     let own = Vec::from_iter(made(sweep, control));
-    if control.interval == Some(Interval::Never) || checkpoints(&own) >= FEW * own.len() as f64 {
+    if control.interval == Some(Interval::Never)
+        || checkpoints(&own) >= MIN_CHECKPOINTS * own.len() as f64
+    {
         return (ratio(&own), false);
     }
     let alike = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
@@ -133,7 +134,7 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     }
 }
 
-/// Of the runs of a cell that could be made.
+/// Returns the costs of the cell's runs, except those that failed to start.
 fn made<'a>(sweep: &'a Sweep, cell: &Cell) -> impl Iterator<Item = &'a Cost> {
     let repeats = sweep.repeats_of(cell.number);
     repeats.filter_map(|repeat| (!repeat.run.is_empty()).then_some(&repeat.cost))

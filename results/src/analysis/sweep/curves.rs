@@ -9,7 +9,7 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// One scenario and measure, over all settings.
+/// The curves of one scenario and measure.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Chart {
     pub scenario: Scenario,
@@ -34,9 +34,9 @@ pub struct CurveCell {
     pub interval: Interval,
     pub points: Vec<Point>,
     pub summary: Summary,
-    /// Mean of the predictions of its points, at the ages that they met.
+    /// Mean prediction for its points, given the checkpoint age that each fault hit.
     pub predicted_ms: Option<f64>,
-    /// If faults fell on all ages of a checkpoint alike.
+    /// Prediction for faults that hit all checkpoint ages uniformly.
     pub expected_ms: Option<f64>,
     /// Means over the recoveries, by phase.
     pub phases_ms: BTreeMap<String, f64>,
@@ -49,20 +49,20 @@ pub struct Point {
     pub replayed_entries: Option<u64>,
 }
 
-/// How well the means of the cells follow what was predicted.
+/// How well the means of the cells match their predictions.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Fit {
-    /// Over all cells that have a mean and a prediction.
+    /// Number of cells that have both a mean and a prediction.
     pub cells: u64,
     pub r_squared: Option<f64>,
-    /// Over those in which replaying is at least half of what is predicted.
+    /// Number of cells in which replay is at least half of the prediction.
     pub replay_cells: u64,
     pub replay_r_squared: Option<f64>,
     /// Mean of measured minus predicted, over all cells.
     pub residual_ms: Option<f64>,
 }
 
-/// All charts that there is anything to show of.
+/// Returns all charts that have data.
 pub fn charts(sweep: &Sweep) -> Vec<Chart> {
     let makes_interval = interval_settings(sweep);
     let mut charts = Vec::new();
@@ -77,12 +77,12 @@ pub fn charts(sweep: &Sweep) -> Vec<Chart> {
     charts
 }
 
-/// The recoveries of a cell whose settings don't say how often checkpoints come: they have no place in a chart.
+/// The recoveries of a cell whose checkpoint interval is unknown, so that it cannot be plotted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Unplaced {
     pub scenario: Scenario,
     pub measure: Measure,
-    /// As `down-after.ms=500`.
+    /// The settings, such as `down-after.ms=500`.
     pub settings: String,
     pub summary: Summary,
 }
@@ -119,7 +119,7 @@ fn chart(
         .filter(|cell| cell.scenario == scenario)
         .filter_map(|cell| Some((cell, cell.interval?)))
         .collect();
-    // What all have in common tells no curve from another.
+    // Settings that all cells share do not distinguish curves.
     let common = sweep.varied.iter().map(String::as_str).filter(|name| {
         let mut values = cells.iter().map(|(cell, _)| cell.settings.get(*name));
         values.all_equal()
@@ -151,7 +151,8 @@ fn chart(
     })
 }
 
-/// Of what is varied, that which makes the interval: two cells that differ in nothing else have different ones.
+/// Returns the varied settings that determine the interval: cells that differ only in one of them have different
+/// intervals.
 pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
     let differ_only_in = |a: &Cell, b: &Cell, name: &str| {
         a.settings.get(name) != b.settings.get(name)
@@ -172,7 +173,7 @@ pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
         .collect()
 }
 
-/// The settings of a cell but those, as `checkpoint.mode=full sync=always`.
+/// Formats the settings of a cell except those in `but`, as in `checkpoint.mode=full sync=always`.
 pub fn others(sweep: &Sweep, cell: &Cell, but: &[&str]) -> String {
     let mut settings = sweep.varied.iter().filter_map(|name| {
         let value = cell.settings.get(name)?;
@@ -181,7 +182,7 @@ pub fn others(sweep: &Sweep, cell: &Cell, but: &[&str]) -> String {
     settings.join(" ")
 }
 
-/// Orders intervals; of one kind as a rule.
+/// Returns a sort key for intervals, which normally all have the same unit.
 pub fn rank(interval: Interval) -> f64 {
     match interval {
         Interval::Entries(entries) => entries as f64,
@@ -226,7 +227,7 @@ fn place(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> Cu
 }
 
 impl CurveCell {
-    /// Whether replaying is at least half of what is predicted for its recoveries together.
+    /// Returns whether replay is at least half of the total prediction for its recoveries.
     pub fn is_mostly_replay(&self) -> bool {
         let predictions = || self.points.iter().filter_map(|point| point.predicted);
         let replay: f64 = predictions().map(|one| one.replay_ms).sum();
@@ -247,7 +248,7 @@ impl Fit {
             .map(|(_, pair)| *pair)
             .collect();
         let residuals: Vec<f64> = all.iter().map(|(measured, said)| measured - said).collect();
-        // Of two cells the one explains the other.
+        // R² is meaningless for two points.
         let explained = |pairs: &[(f64, f64)]| match pairs.len() {
             0..=2 => None,
             _ => r_squared(pairs.iter().copied()),

@@ -1,4 +1,4 @@
-//! What each setting of a sweep does to recovery: cells that differ in it alone, held against each other round by round.
+//! Estimates the effect of each setting on recovery, by pairing the rounds of cells that differ only in that setting.
 
 use crate::analysis::trials::Effect;
 use crate::records::sweep::{Cell, Measure, Scenario, Sweep};
@@ -14,7 +14,7 @@ pub struct CellEffect {
     pub effect: Effect,
 }
 
-/// Each value against the first of its setting.
+/// Compares each value with the first value of its setting.
 pub fn effects(sweep: &Sweep) -> Vec<CellEffect> {
     let settings = sweep
         .cells

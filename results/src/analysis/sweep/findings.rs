@@ -1,4 +1,4 @@
-//! All that a sweep says.
+//! Collects all findings of a sweep.
 
 use super::calibrated::replayed_per_s;
 use super::cost::{Costs, costs};
@@ -12,7 +12,7 @@ use crate::records::sweep::{Calibration, Cell, Repeat, Scenario, Sweep, Target};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
-/// `results.json` of a sweep, but for the records themselves.
+/// The `findings` in a sweep's `results.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Findings {
     pub charts: Vec<Chart>,
@@ -24,20 +24,20 @@ pub struct Findings {
     pub costs: Vec<Costs>,
     pub recommendation: Recommendation,
     pub calibration: Calibration,
-    /// What a checkpoint costs, by kind of setting.
+    /// The overhead of a checkpoint, for each combination of the other settings.
     #[serde(default)]
     pub overheads: Vec<Overhead>,
     pub optima: Vec<Optimum>,
-    /// What is missing or limits what is said, one sentence each.
+    /// Missing data and other caveats, one sentence each.
     pub remarks: Vec<String>,
-    /// Runs that proved a violation: cell and folder.
+    /// The cell and the directory of each run that proved a violation.
     pub violations: Vec<(u32, String)>,
 }
 
-/// R² from which on measured means follow their predictions.
-const FOLLOWED: f64 = 0.9;
-/// So few recoveries in a cell are too few for a published curve.
-const PUBLISHED: u32 = 20;
+/// Minimum R² at which the measured means count as matching their predictions.
+const MIN_R_SQUARED: f64 = 0.9;
+/// Minimum number of recoveries per cell for a curve that is fit to publish.
+const MIN_RECOVERIES: u32 = 20;
 
 pub fn analyse(sweep: &Sweep, target: Target) -> Findings {
     let charts = charts(sweep);
@@ -106,8 +106,8 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     let remarks = [
         (empty > 0).then(|| format!("{empty} cells have no recovery yet: they are empty below.")),
         (few > 0).then(|| format!("{few} cells have fewer recoveries than were wanted.")),
-        (wanted < PUBLISHED).then(|| format!(
-            "{wanted} recoveries in a cell are a first look: {PUBLISHED} are the least for a curve to publish."
+        (wanted < MIN_RECOVERIES).then(|| format!(
+            "{wanted} recoveries in a cell are a first look: {MIN_RECOVERIES} are the least for a curve to publish."
         )),
         (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. What needs it has no prediction.")),
         (!broken.is_empty()).then(|| format!("{} runs could not be made.", broken.len())),
@@ -129,11 +129,16 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         .iter()
         .filter(|chart| of_checkpoints && chart.scenario.restarts())
     {
-        remarks.extend(doubt(chart));
+        remarks.extend(fit_warning(chart));
     }
-    let is_off = |chart: &Chart| chart.fit.replay_r_squared.is_some_and(|r| r < FOLLOWED);
+    let is_off = |chart: &Chart| {
+        chart
+            .fit
+            .replay_r_squared
+            .is_some_and(|r| r < MIN_R_SQUARED)
+    };
     if charts.iter().any(is_off) {
-        remarks.extend(other_speed(sweep));
+        remarks.extend(speed_warning(sweep));
     }
     remarks.extend(
         sweep
@@ -144,8 +149,9 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     remarks
 }
 
-/// Predictions take it that the machine was as fast in the cells' runs as in those that calibrated.
-fn other_speed(sweep: &Sweep) -> Option<String> {
+/// Returns a warning if the machine's speed differed between the calibration and the cells, which invalidates
+/// predictions.
+fn speed_warning(sweep: &Sweep) -> Option<String> {
     const MATTERS: f64 = 1.15;
     let restarts = sweep.repeats.iter().flat_map(|repeat| &repeat.recoveries);
     let cells = replayed_per_s(restarts)?.mean;
@@ -161,11 +167,11 @@ fn other_speed(sweep: &Sweep) -> Option<String> {
     })
 }
 
-/// Why the prediction does not hold, or can't be judged, where it should.
-fn doubt(chart: &Chart) -> Option<String> {
+/// Returns a warning if the prediction of a chart fits poorly or cannot be assessed.
+fn fit_warning(chart: &Chart) -> Option<String> {
     let name = format!("{} of {}", chart.measure.name(), chart.scenario);
     let fit = &chart.fit;
-    // What takes no replay can't follow it.
+    // The warning only concerns recoveries that replay a log.
     let depends = chart
         .curves
         .iter()
@@ -177,8 +183,8 @@ fn doubt(chart: &Chart) -> Option<String> {
     }
     let intervals = chart.curves.iter().map(|curve| curve.places.len()).max();
     match fit.replay_r_squared {
-        Some(r) if r >= FOLLOWED => None,
-        // A few intervals are no curve.
+        Some(r) if r >= MIN_R_SQUARED => None,
+        // Too few intervals for a curve.
         None if intervals.is_none_or(|count| count < 3) => None,
         Some(r) => Some(format!(
             "Prediction of {name}: R² is {r:.2} over the {} cells that mostly replay, where 0.9 was aimed at; measured \

@@ -1,29 +1,29 @@
-//! What losses of power, or of everything, took of what had been acknowledged, and how much they may take: by the settings,
-//! or as much as the archive was known to lack.
+//! Compares the acknowledged writes that a fault lost with what it may lose, according to the durability settings or
+//! the known lag of the archive.
 
 use crate::analysis::statistics::proportion;
 use crate::records::sweep::{Cell, Durability, Repeat, Scenario, Sweep};
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 
-/// One cell.
+/// The lost writes of one cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Loss {
     pub cell: u32,
     pub scenario: Scenario,
     pub durability: Option<Durability>,
-    /// Runs whose ledger was read in the end; those that lost something among them.
+    /// Number of runs whose ledger was read at the end.
     pub runs: u64,
     pub runs_with_loss: u64,
-    /// 95 %, exact: at most this share of runs loses something.
+    /// Exact 95 % upper bound for the share of runs that lose writes.
     pub share_upper: f64,
     pub acknowledged: u64,
     pub lost: u64,
     pub worst_writes: u64,
     pub worst_seconds: f64,
-    /// At least, in the worst run: from the first lost write to the last.
+    /// Lower bound for the worst run: the time from its first lost write to its last.
     pub least_seconds: f64,
-    /// The most that the settings allow, in seconds of work; `None` where they bound nothing.
+    /// Maximum loss that the settings allow, in seconds of writes; `None` if they set no bound.
     pub bound_seconds: Option<f64>,
     pub verdict: Verdict,
 }
@@ -33,18 +33,18 @@ pub struct Loss {
 pub enum Verdict {
     /// Nothing may be lost, and nothing was.
     Nothing,
-    /// Not more than what the settings allow.
+    /// The loss is within what the settings allow.
     Within,
-    /// More than that.
+    /// The loss exceeds what the settings allow.
     Beyond,
-    /// No run told.
+    /// No run measured it.
     Unknown,
-    /// The settings say nothing of it.
+    /// The settings make no promise.
     NotBounded,
 }
 
-/// Whether a run lost what its settings let a loss of power take, and no more: its history is invalid, as it must be,
-/// and that is no violation.
+/// Returns whether a run lost writes, but no more than its settings allow for a power loss. Its history is then invalid
+/// as expected, which is not a violation.
 pub fn is_allowed(cell: &Cell, repeat: &Repeat) -> bool {
     let may_lose = !matches!(cell.durability, None | Some(Durability::Always));
     cell.scenario == Scenario::PowerLoss
@@ -53,7 +53,7 @@ pub fn is_allowed(cell: &Cell, repeat: &Repeat) -> bool {
         && verdict(cell.durability, repeat) == Verdict::Within
 }
 
-/// All cells whose faults end every server, where something could be lost that a majority had.
+/// Returns the losses of all cells whose faults stop every server, since only those can lose replicated writes.
 pub fn losses(sweep: &Sweep) -> Vec<Loss> {
     let cells = sweep.cells.iter().filter(|cell| cell.scenario.hits_all());
     cells
@@ -62,7 +62,7 @@ pub fn losses(sweep: &Sweep) -> Vec<Loss> {
                 .repeats_of(cell.number)
                 .filter(|repeat| repeat.acknowledged > 0 && !repeat.recoveries.is_empty())
                 .collect();
-            // A kill loses nothing that the kernel has.
+            // A kill loses nothing that has reached the kernel.
             let durability = match cell.scenario {
                 Scenario::KillAll => Some(Durability::Always),
                 Scenario::LoseEverything => None,
@@ -76,7 +76,7 @@ pub fn losses(sweep: &Sweep) -> Vec<Loss> {
 fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&Repeat]) -> Loss {
     let with_loss = runs.iter().filter(|run| run.lost > 0).count() as u64;
     let verdicts = runs.iter().map(|run| match (scenario, run.valid) {
-        // Where more was gone than the archive was known to lack, the run is invalid.
+        // A run that lost more than the known lag of the archive is invalid.
         (Scenario::LoseEverything, Validity::Invalid) => Verdict::Beyond,
         (Scenario::LoseEverything, _) => Verdict::Within,
         _ => verdict(durability, run),
@@ -104,8 +104,8 @@ fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&
     }
 }
 
-/// Of one run, in seconds of work. What was being synced when the power went counts too, so what an operation takes
-/// at the 99th percentile comes on top.
+/// Returns the loss that a run may have, in seconds of writes. The p99 latency is added, because a sync may have been
+/// in progress when the power failed.
 fn bound(durability: Option<Durability>, run: &Repeat) -> Option<f64> {
     let under_way = run.cost.p99_ms.unwrap_or_default() / 1e3;
     match durability? {
@@ -114,7 +114,7 @@ fn bound(durability: Option<Durability>, run: &Repeat) -> Option<f64> {
         Durability::Checkpointed => {
             let ages = run.recoveries.iter().map(|one| one.age_ms);
             let oldest = ages.reduce(|a, b| Some(a?.max(b?))).flatten();
-            // A checkpoint takes its time: what is durable is the state at its beginning.
+            // A checkpoint holds the state at the time when it started.
             let writing = run.cost.checkpoint_ms.unwrap_or_default() / 1e3;
             Some(oldest? / 1e3 + writing + under_way)
         }
@@ -129,9 +129,9 @@ fn verdict(durability: Option<Durability>, run: &Repeat) -> Verdict {
             _ => Verdict::Nothing,
         },
         (Some(Durability::Always), _) => Verdict::Beyond,
-        // No checkpoint had come: everything may be lost.
+        // There was no checkpoint yet, so everything may be lost.
         (Some(_), None) => Verdict::Within,
-        // By what was lost at least: from the last write that survived it may be longer only because none came between.
+        // Use the lower bound: the time since the last surviving write may include a period without writes.
         (Some(_), Some(bound)) if run.lost_span_seconds <= bound => Verdict::Within,
         (Some(_), Some(_)) => Verdict::Beyond,
     }
@@ -231,7 +231,7 @@ mod tests {
         assert!(allowed(Durability::WithinSeconds(0.2), 4, 0.19));
         assert!(!allowed(Durability::WithinSeconds(0.2), 9, 0.9));
         assert!(!allowed(Durability::Always, 1, 0.01));
-        // Invalid, and not by a loss: something else is wrong.
+        // A run that is invalid without lost writes has some other problem.
         assert!(!allowed(Durability::WithinSeconds(0.2), 0, 0.0));
     }
 

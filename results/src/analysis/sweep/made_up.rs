@@ -1,5 +1,5 @@
-//! A made-up sweep whose truth is known: restarts take R + S/B + N/r with a little noise, throughput falls with the
-//! frequency of checkpoints, a loss of power takes what was not synced.
+//! A synthetic sweep with known parameters: a restart takes R + S/B + N/r plus noise, throughput falls with the
+//! checkpoint frequency, and a power loss drops unsynced writes.
 
 use crate::analysis::statistics::random::Random;
 use crate::records::sweep::*;
@@ -16,10 +16,10 @@ const INTERVALS: [u64; 6] = [100, 1_000, 10_000, 50_000, 100_000, 0];
 
 pub struct MadeUp {
     pub seed: u64,
-    /// Of a duration, as a share.
+    /// Relative standard deviation of a duration.
     pub noise: f64,
     pub recoveries: u32,
-    /// What replaying really takes, by what the calibration says.
+    /// Factor by which replay is slower than the calibration suggests.
     pub slower: f64,
 }
 
@@ -69,7 +69,7 @@ impl MadeUp {
             _ => 300_000.0,
         };
         let age = random.unit() * period;
-        // A checkpoint of all of the state costs more.
+        // A full checkpoint costs more.
         let full = cell
             .settings
             .get("checkpoint.mode")

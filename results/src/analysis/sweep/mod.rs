@@ -1,5 +1,5 @@
-//! What the curves of a sweep say: recovery times beside their [predictions](predicted), [losses](loss), [costs](cost)
-//! and a [recommendation](recommend), all in its [`Findings`].
+//! Analyzes a sweep. Its [`Findings`] hold recovery times with their [predictions](predicted), [losses](loss),
+//! [costs](cost) and a [recommendation](recommend).
 
 pub(crate) mod backups;
 mod calibrated;
@@ -29,5 +29,5 @@ pub use waiting::{Quantile, Summary};
 #[cfg(test)]
 pub(crate) mod made_up;
 
-#[deprecated(note = "it is called CurveCell")]
+#[deprecated(note = "renamed to CurveCell")]
 pub type Place = CurveCell;

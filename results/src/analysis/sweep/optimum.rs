@@ -19,7 +19,7 @@ use crate::records::sweep::{Calibration, Interval};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Mean times between failures that are shown: an hour, a day, thirty days. Seconds.
+/// The mean times between failures that are reported, in seconds: an hour, a day and thirty days.
 pub const FAILURES: [f64; 3] = [3_600.0, 86_400.0, 30.0 * 86_400.0];
 
 /// Optimum intervals between checkpoints, in seconds.
@@ -30,30 +30,30 @@ pub struct Optimum {
     pub young_s: f64,
     pub daly_s: f64,
     pub exact_s: f64,
-    /// For a log that is replayed, and the same in entries.
+    /// The optimum for a store that replays its log, in seconds and in entries.
     pub replay_s: Option<f64>,
     pub replay_entries: Option<f64>,
-    /// The settings besides the interval whose overhead it is for; empty: all.
+    /// The settings other than the interval that it applies to; empty if it applies to all.
     #[serde(default)]
     pub settings: String,
-    /// Only a bound of the overhead is known: the optimum is no longer than this.
+    /// Whether the overhead, and therefore the optimum, is only an upper bound.
     #[serde(default)]
     pub at_most: bool,
 }
 
-/// Time of work that a checkpoint costs.
+/// The working time that one checkpoint costs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Overhead {
-    /// The settings besides the interval; empty: all.
+    /// The settings other than the interval that it applies to; empty if it applies to all.
     pub settings: String,
     pub ms: f64,
-    /// It could not be told from nothing, or was not measured: it is no more than this.
+    /// Whether `ms` is only an upper bound, because the overhead was within the noise or not measured.
     pub at_most: bool,
 }
 
-/// By the throughput that controls keep beside those without checkpoints: the share that they lose, of the time from one
-/// checkpoint to the next. Of each kind of setting the control counts that tells it most finely. Where none tells, a
-/// checkpoint costs no more than the time that it takes to write.
+/// Estimates the overhead as the share of throughput that a control loses against one without checkpoints, times its
+/// interval. For each combination of the other settings, the control with the narrowest confidence interval is used. If
+/// there is none, the time to write a checkpoint is the upper bound.
 pub fn overheads(costs: &[Costs], calibration: &Calibration) -> Vec<Overhead> {
     let mut finest: BTreeMap<&str, Estimate> = BTreeMap::new();
     for (name, estimate) in costs
@@ -81,17 +81,17 @@ pub fn overheads(costs: &[Costs], calibration: &Calibration) -> Vec<Overhead> {
     writing.into_iter().collect()
 }
 
-/// What one control tells, in milliseconds.
+/// The overhead according to one control, in milliseconds.
 #[derive(Clone, Copy)]
 struct Estimate {
     mean: f64,
     low: f64,
     high: f64,
-    /// A checkpoint can't cost more than the time that it is written in.
+    /// The time to write a checkpoint, which bounds its overhead.
     writing: f64,
 }
 
-/// `None` where checkpoints come without a pause, or at intervals that tell no time.
+/// Returns `None` if checkpoints run back to back, or the interval cannot be converted to a time.
 fn estimate(cost: &Costs) -> Option<Estimate> {
     let kept = cost.kept?;
     let seconds = match cost.interval? {
@@ -127,7 +127,7 @@ impl Estimate {
     }
 }
 
-/// For each overhead and mean time between failures, as far as the figures were measured.
+/// Returns the optimum for each overhead and mean time between failures.
 pub fn optima(overheads: &[Overhead], calibration: &Calibration) -> Vec<Optimum> {
     let write = calibration.write_per_s.map(|one| one.mean);
     let replay = calibration.replay_per_s.map(|one| one.mean);
@@ -190,7 +190,7 @@ fn lambert_w0(x: f64) -> Option<f64> {
     if !(LEAST..f64::INFINITY).contains(&x) {
         return None;
     }
-    // Near its end the function has a square root; elsewhere the logarithm is near enough.
+    // Initial guess: a square-root expansion near the branch point, and the logarithm elsewhere.
     let mut w = match x < 0.0 {
         true => {
             let p = (2.0 * (std::f64::consts::E * x + 1.0)).max(0.0).sqrt();
@@ -242,7 +242,7 @@ mod tests {
         }
     }
 
-    /// By trying intervals: the expected time to get so much work done with failures at random.
+    /// Compares the formula with a brute-force search over the expected time per unit of work.
     #[test]
     fn the_exact_optimum_is_the_least_of_all_intervals() {
         let (cost, failures) = (5.0, 15.0);
@@ -294,7 +294,7 @@ mod tests {
         }
     }
 
-    /// A checkpoint is written for 4 s, and the store serves on meanwhile: of every 10 s, it loses a tenth.
+    /// A checkpoint takes 4 s to write, during which the store keeps serving. It loses a tenth of every 10 s.
     #[test]
     fn a_checkpoint_costs_the_work_that_is_lost_to_it_and_not_the_time_that_it_takes() {
         let calibration = Calibration {
@@ -303,9 +303,9 @@ mod tests {
         };
         let costs = [
             control(Interval::Entries(10_000), [0.9, 0.89, 0.91]),
-            // Coarser: it tells nothing that the other does not.
+            // Less precise than the first, so it is ignored.
             control(Interval::Seconds(60.0), [0.99, 0.95, 1.02]),
-            // Written without a pause, each begins late.
+            // Checkpoints run back to back, so this is ignored too.
             control(Interval::Seconds(1.0), [0.5, 0.5, 0.5]),
         ];
         let found = overheads(&costs, &calibration);
@@ -326,7 +326,7 @@ mod tests {
         let of = |kept| overheads(&[control(Interval::Seconds(10.0), kept)], &calibration);
         let within_noise = of([1.0, 0.98, 1.02]);
         assert!((within_noise[0].ms - 200.0).abs() < 1e-6 && within_noise[0].at_most);
-        // No more than all of the time that it is written in.
+        // The overhead is capped at the time to write a checkpoint.
         assert_eq!(of([0.7, 0.2, 1.1])[0].ms, 4_000.0);
         let unknown = overheads(&[], &calibration);
         assert!(unknown[0].ms == 4_000.0 && unknown[0].at_most);

@@ -1,8 +1,9 @@
-//! What a recovery should have taken, by figures that were measured apart from it.
+//! Predicts the duration of a recovery from independently calibrated parameters.
 //!
 //! A restart loads a checkpoint of S bytes, replays the N entries after it, starts and joins:
 //! restart = R + S/B + N/r₁. Where all servers restart, service waits for that and an election: service = E + S/B + N/r.
-//! Where a leader is lost, it waits for an election alone. A follower that an image brings back waits for its bytes.
+//! After the loss of a leader, service only waits for an election. A follower that needs a snapshot waits for its
+//! transfer.
 
 use crate::records::sweep::Measure;
 use crate::records::sweep::{Calibration, Cell, Interval, Measured, Recovered, Scenario};
@@ -11,11 +12,11 @@ use serde::{Deserialize, Serialize};
 /// A prediction by its parts, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Predicted {
-    /// Starting, joining, electing: what does not depend on the checkpoint.
+    /// The part that does not depend on the checkpoint: startup, joining and election.
     pub fixed_ms: f64,
     pub load_ms: f64,
     pub replay_ms: f64,
-    /// Of an image that travels.
+    /// Time to transfer a snapshot.
     pub install_ms: f64,
 }
 
@@ -24,13 +25,13 @@ impl Predicted {
         self.fixed_ms + self.load_ms + self.replay_ms + self.install_ms
     }
 
-    /// Whether replaying is at least half of it.
+    /// Returns whether replay is at least half of the total.
     pub fn is_mostly_replay(&self) -> bool {
         self.replay_ms * 2.0 >= self.total_ms()
     }
 }
 
-/// For one recovery, from what it had to load and to replay. `None` where a figure was not measured.
+/// Predicts one recovery from what it loaded and replayed. Returns `None` if a parameter was not measured.
 pub fn predict(
     calibration: &Calibration,
     scenario: Scenario,
@@ -65,7 +66,7 @@ pub fn predict(
             let fixed = mean(&calibration.cold_start_ms);
             restart(fixed, &calibration.replay_per_s)
         }
-        // How long the way from the archive takes was measured by no calibration.
+        // No calibration measures a restore from the archive.
         (_, Scenario::LoseEverything) => None,
         (Measure::Service, Scenario::KillFollower | Scenario::Lag) => None,
         (Measure::Restart, Scenario::Lag) => Some(Predicted {
@@ -80,9 +81,9 @@ pub fn predict(
     }
 }
 
-/// For a cell, if faults fall on all ages of a checkpoint alike. When a checkpoint is durable, it is as old already as
-/// it took to write; then its age grows by an interval, or by the time of writing the next one if that is longer.
-/// `None` where the interval tells no number of entries.
+/// Predicts a cell's mean for faults that hit all checkpoint ages uniformly. When a checkpoint becomes durable, its age
+/// is the time it took to write. The age then grows by one interval, or by the time to write the next checkpoint if
+/// that is longer. Returns `None` if the interval cannot be converted to entries.
 pub fn expected(calibration: &Calibration, cell: &Cell, measure: Measure) -> Option<Predicted> {
     if !cell.scenario.restarts() {
         return None;
@@ -185,7 +186,7 @@ mod tests {
             predict(&none, Scenario::KillAll, Measure::Service, &one),
             None
         );
-        // Nothing to load needs no rate of loading.
+        // The load rate is not needed if nothing is loaded.
         let mut some = calibration();
         some.load_per_s = None;
         let of = |one: &Recovered| predict(&some, Scenario::KillFollower, Measure::Restart, one);
@@ -209,7 +210,7 @@ mod tests {
         assert_eq!(of(Interval::Entries(20_000)), Some(80.0 + 50.0 + 100.0));
         assert_eq!(of(Interval::Seconds(4.0)), Some(80.0 + 50.0 + 100.0));
         assert_eq!(of(Interval::Never), None);
-        // What is loaded while it is served is not waited for.
+        // Lazy loading does not delay the recovery.
         let mut later = calibration();
         (later.load_per_s, later.loads_nothing) = (None, true);
         let one = expected(&later, &cell(Interval::Entries(20_000)), Measure::Restart);
@@ -220,7 +221,7 @@ mod tests {
             let cell = cell(Interval::Entries(entries));
             expected(&slow, &cell, Measure::Restart).map(|one| one.replay_ms.round())
         };
-        // 5,000 entries come while it is written, and as many more until the next one is.
+        // 5,000 entries arrive while a checkpoint is written, and as many again while the next one is.
         assert_eq!(of(20_000), Some(150.0));
         assert_eq!(of(100), Some(75.0));
     }

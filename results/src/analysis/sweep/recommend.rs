@@ -1,34 +1,36 @@
-//! The cheapest setting that meets a target, and why the next cheaper one does not.
+//! Checks each setting of a sweep against the target, and ranks the settings by cost.
 
 use super::backups::BackupCell;
 use super::cost::{Costs, Spread};
 use super::loss::{Loss, Verdict};
 use super::waiting::{Quantile, Summary};
+use crate::analysis::recommendation::{Candidate, Ranking};
+use crate::records::reading::Reading;
 use crate::records::sweep::{Cell, Durability, Measure, Scenario, Sweep, Target};
 use serde::{Deserialize, Serialize};
 
-/// One combination of settings, judged.
+/// One combination of settings, checked against the target.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Judged {
-    /// Of its control.
+    /// The number of its control cell.
     pub cell: u32,
     pub settings: String,
-    /// Share of the best throughput that is lost, in steps of [`STEP`]: less is within noise.
+    /// Share of the best throughput that it loses, rounded down to a multiple of [`STEP`].
     pub lost_share: Option<f64>,
     pub bytes_per_entry: Option<f64>,
     /// The slowest scenario and measure, with its 95th percentile.
     pub slowest: Option<Slowest>,
-    /// Recoveries of the scenario with the fewest.
+    /// The smallest number of recoveries in any of its scenarios.
     pub least_n: u64,
-    /// Scenarios of which no recovery was seen: nothing is known of them.
+    /// Scenarios without a measured recovery.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<Scenario>,
     pub durability: Option<Durability>,
-    /// Seconds of work that a loss of power took at the most; `None`: not measured.
+    /// Largest loss in a power failure, in seconds of writes; `None` if it was not measured.
     pub lost_s: Option<f64>,
-    /// The loss was measured with this durability and other settings.
+    /// Whether the loss was measured with the same durability but other settings.
     pub lost_elsewhere: bool,
-    /// Empty: it meets the target.
+    /// The ways in which it misses the target; empty if it meets it.
     pub misses: Vec<String>,
 }
 
@@ -44,37 +46,46 @@ pub struct Recommendation {
     pub target: Target,
     /// From the cheapest to the most expensive.
     pub judged: Vec<Judged>,
-    /// The place of the cheapest that meets the target.
+    /// Index of the cheapest setting that meets the target.
     pub chosen: Option<usize>,
 }
 
-/// Throughputs that differ by less count as the same: a few controls on a busy machine tell no more.
+/// Throughputs that differ by less than this share count as equal. A few controls on a busy machine are no more
+/// precise.
 pub const STEP: f64 = 0.1;
-/// A 95th percentile of fewer is the longest of them, and says little.
+/// With fewer recoveries than this, the 95th percentile is simply the maximum.
 pub const ENOUGH: u64 = 20;
 
+impl Candidate for Judged {
+    fn miss_count(&self) -> usize {
+        self.misses.len()
+    }
+
+    fn p95(&self) -> Option<Reading> {
+        Some(self.slowest?.p95.reading())
+    }
+}
+
 impl Recommendation {
+    pub(crate) fn ranking(&self) -> Ranking<'_, Judged> {
+        Ranking::new(&self.judged)
+    }
+
     pub fn chosen(&self) -> Option<&Judged> {
         self.judged.get(self.chosen?)
     }
 
-    /// The one that is cheaper by one step, and does not meet the target.
+    /// Returns the setting that is one step cheaper than the chosen one, and so misses the target.
     pub fn cheaper(&self) -> Option<&Judged> {
         self.judged.get(self.chosen?.checked_sub(1)?)
     }
 
-    /// If none meets it: the one that misses by least, in recovery time.
+    /// Returns the setting with the shortest recovery, for when none meets the target.
     pub fn closest(&self) -> Option<&Judged> {
-        let known = self
-            .judged
-            .iter()
-            .filter_map(|one| Some((one, one.slowest?.p95)));
-        // Nobody knows by how much one misses whose recoveries did not end.
-        let least = known.min_by(|(_, a), (_, b)| a.reading().order(b.reading()));
-        least.map(|(one, _)| one)
+        self.ranking().fastest()
     }
 
-    /// Target by what was measured: 2 is twice as fast as needed.
+    /// Returns the RTO divided by the measured recovery time: 2 is twice as fast as needed.
     pub fn margin(&self) -> Option<f64> {
         let slowest = self.chosen()?.slowest?;
         Some(self.target.rto_ms? / slowest.p95.ms)
@@ -105,7 +116,7 @@ pub fn recommend(
         let (a, b) = (key(a), key(b));
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
     });
-    // Backups are written by a schedule, so the rarest cost least.
+    // Backups follow a schedule, so the longest interval is the cheapest.
     let backup_interval = |one: &Judged| {
         sweep
             .cell(one.cell)
@@ -113,10 +124,9 @@ pub fn recommend(
             .unwrap_or(0.0)
     };
     judged.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
-    let chosen = match target.is_given() {
-        true => judged.iter().position(|one| one.misses.is_empty()),
-        false => None,
-    };
+    let chosen = Ranking::new(&judged)
+        .position()
+        .filter(|_| target.is_given());
     Recommendation {
         target,
         judged,
@@ -124,8 +134,8 @@ pub fn recommend(
     }
 }
 
-/// How much less than the best, in whole steps; nothing where their intervals meet. So noise does not order settings
-/// of the same cost.
+/// Returns the lost share of the best throughput in whole steps, or 0 if the confidence intervals overlap. This keeps
+/// noise from ordering settings of equal cost.
 fn lost_share((rate, best): (Spread, Spread)) -> f64 {
     let apart = rate.high.zip(best.low).is_none_or(|(high, low)| high < low);
     match apart {
@@ -169,7 +179,7 @@ fn judge(
             .filter(|loss| loss.verdict != Verdict::Unknown && counts(loss))
             .map(|loss| match (loss.lost, loss.worst_seconds) {
                 (0, _) => 0.0,
-                // One lost write is not nothing, whatever its time.
+                // A single lost write must miss an RPO of 0.
                 (_, seconds) => seconds.max(f64::MIN_POSITIVE),
             })
             .reduce(f64::max)

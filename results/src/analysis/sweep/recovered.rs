@@ -1,4 +1,4 @@
-//! From one judged run to what a sweep keeps of it.
+//! Extracts a sweep's record from a checked run.
 
 use super::backups::RESTORE_PHASES;
 use crate::analysis::measure::{FaultSummary, Recovery, Results, Rto};
@@ -7,11 +7,11 @@ use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, Waited};
 use checker::history::observed::Sample;
 use std::collections::BTreeMap;
 
-/// What can be told from the run alone; its cell, number, folder and command are the caller's to fill in.
+/// Returns the record of a run. The caller fills in its cell, number, directory and command.
 pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Repeat {
     let mut faults: Vec<&FaultSummary> = results.faults.iter().collect();
     faults.sort_by_key(|fault| fault.id);
-    // Of a ledger that was not all read nothing is known, unless a loss was found all the same.
+    // A ledger that was only partly read counts only if it shows a loss.
     let read = || {
         let ledgers = recorded.ledgers.iter();
         ledgers.filter(|one| one.lost > 0 || recorded.lists(one).1 == 0)
@@ -33,7 +33,7 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
     }
 }
 
-/// `None` of a fault that never took effect.
+/// Returns `None` if the fault never took effect.
 fn recovered(
     scenario: Scenario,
     recorded: &Recorded,
@@ -90,20 +90,20 @@ fn recovered(
     })
 }
 
-/// When the last fault before this moment was healed, or the load began.
+/// Returns when the last fault before `t0` was healed, or else when the load started.
 fn calm_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
     let healed = all.iter().filter_map(|fault| fault.heal_ms);
     let begun = recorded.marks.load_start as f64 / 1e6;
     healed.filter(|heal| *heal < t0).fold(begun, f64::max)
 }
 
-/// Where all were hit, nobody can serve before the restart begins: the time until then is the schedule's choice and
-/// not the system's.
+/// Returns the outage. If all servers were hit, their downtime is excluded, because the schedule chose it and not the
+/// system.
 fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> Option<Waited> {
     let before = if scenario.hits_all() { down_ms } else { 0.0 };
     let censored = rto.cut_off("first_success");
     match rto.first_success_ms {
-        // What it ends is the outage of the fault before.
+        // The outage belongs to the previous fault.
         _ if rto.carried_over => None,
         _ if rto.below_resolution => Some(Waited::ShorterThanMs(
             recorded.method.probe_interval as f64 / 1e6,
@@ -114,8 +114,8 @@ fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> 
     }
 }
 
-/// The age of the newest checkpoint of the node that the recovery waited for. Where all servers were hit, the greatest of all:
-/// whichever leads next may have that one.
+/// Returns the age of the newest checkpoint on the node that the recovery waited for. If all servers were hit, it is
+/// the greatest such age, because any of them may lead next.
 fn oldest(
     scenario: Scenario,
     recorded: &Recorded,
@@ -129,15 +129,15 @@ fn oldest(
         false => Vec::from_iter(one),
     };
     let ages = nodes.into_iter().map(|node| age(recorded, node, t0_ms));
-    // One that is not known may be any.
+    // If one age is unknown, so is the maximum.
     let greatest = |a: (Option<u64>, Option<f64>), b: (Option<u64>, Option<f64>)| {
         (a.0.max(b.0), a.1.zip(b.1).map(|(a, b)| a.max(b)))
     };
     ages.reduce(greatest).unwrap_or_default()
 }
 
-/// The restart that the recovery waited for: the slowest. Where all servers were hit, clients are served as soon as a majority
-/// has its state again, whatever the others still do.
+/// Returns the restart that the recovery waited for, which is the slowest. If all servers were hit, it is the one that
+/// completes a majority.
 fn decisive(scenario: Scenario, rto: &Rto) -> Option<(&String, &Recovery)> {
     let mut restarts: Vec<(&String, &Recovery)> = rto.recovery.iter().collect();
     let before_joining = |recovery: &Recovery| {
@@ -170,8 +170,8 @@ fn phases(rto: &Rto, own: Option<&Recovery>) -> BTreeMap<String, f64> {
     phases
 }
 
-/// How many entries the node had applied since its newest durable checkpoint, and how long ago that was seen to come,
-/// as of its last sample before `t0_ms`.
+/// Returns the age of the node's newest durable checkpoint, in entries and milliseconds, at its last sample before
+/// `t0_ms`.
 fn age(recorded: &Recorded, node: &str, t0_ms: f64) -> (Option<u64>, Option<f64>) {
     let t0 = (t0_ms * 1e6) as u64;
     let told = recorded.status_of(node);
@@ -179,22 +179,23 @@ fn age(recorded: &Recorded, node: &str, t0_ms: f64) -> (Option<u64>, Option<f64>
     let Some(last) = before.last() else {
         return (None, None);
     };
-    let entries = last
-        .applied
-        .zip(last.checkpoint_index.or_else(|| seen_to_come(&before)));
+    let entries = last.applied.zip(
+        last.checkpoint_index
+            .or_else(|| estimated_checkpoint_index(&before)),
+    );
     let entries = entries.map(|(applied, checkpoint)| applied.saturating_sub(checkpoint));
     let earlier = before
         .iter()
         .rposition(|sample| sample.checkpoint_index != last.checkpoint_index);
-    // It came between these two samples; what was there when the run began may be of any age.
+    // The checkpoint appeared between these two samples. One from before the run has an unknown age.
     let came = earlier.map(|at| before[at + 1].time);
     let ms = came.map(|came| (t0.saturating_sub(came) / 1_000) as f64 / 1e3);
     (entries, ms)
 }
 
-/// For servers that count their checkpoints and don't say where they are: what was applied when the count last grew. Each
-/// run begins with nothing, and a server counts anew when it starts.
-fn seen_to_come(samples: &[&Sample]) -> Option<u64> {
+/// Estimates the checkpoint index of a server that only counts its checkpoints: the applied index when the count last
+/// rose. Each run starts empty, and a restart resets the count.
+fn estimated_checkpoint_index(samples: &[&Sample]) -> Option<u64> {
     let mut index = None;
     let mut known = 0;
     for sample in samples {
@@ -237,8 +238,8 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     }
 }
 
-/// Commits, and those in a second, by what all servers together were seen to have committed. `before`: at the most by then; a server
-/// that has just been started does not know of it yet.
+/// Returns the number of commits and their rate, from the highest commit index of any server. `before` is the highest
+/// index before the samples, which a server that has just started does not know yet.
 fn rate<'a>(before: Option<u64>, samples: impl Iterator<Item = &'a Sample>) -> Option<(u64, f64)> {
     let mut most = before.unwrap_or_default();
     let mut seen = samples.filter_map(|sample| {
@@ -250,7 +251,7 @@ fn rate<'a>(before: Option<u64>, samples: impl Iterator<Item = &'a Sample>) -> O
     Some((most - least, (most - least) as f64 / seconds))
 }
 
-/// Of those that are more than 0, each counted once for as long as it stays the same.
+/// Returns the mean of the distinct positive values.
 fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
     let mut values: Vec<f64> = values.filter(|value| *value > 0.0).collect();
     values.sort_by(f64::total_cmp);

@@ -1,21 +1,21 @@
-//! Durations of which some were not seen to end: numbered, ordered and summed up without leaving those out.
+//! Summarizes durations, including censored ones, whose end was not observed.
 
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{bootstrap, by_rank, mean};
 use crate::records::sweep::Waited;
 use serde::{Deserialize, Serialize};
 
-/// Many durations in numbers.
+/// Summary statistics of durations.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     pub n: u64,
-    /// Not seen to end.
+    /// Number of durations whose end was not observed.
     pub censored: u64,
-    /// Shorter than the probes can tell; they count as their bound.
+    /// Number of durations below the resolution of the probes. They count as that resolution.
     pub below_resolution: u64,
-    /// `None` where one was censored: then there is no mean.
+    /// `None` if any duration is censored.
     pub mean_ms: Option<f64>,
-    /// 95 %, by bootstrap.
+    /// The 95 % bootstrap interval of the mean.
     pub mean_low_ms: Option<f64>,
     pub mean_high_ms: Option<f64>,
     pub p50: Option<Quantile>,
@@ -23,13 +23,13 @@ pub struct Summary {
     pub max: Option<Quantile>,
 }
 
-/// A duration that a share of all does not exceed; only a bound, "at least", where its rank is that of a censored one.
+/// A quantile of durations. It is only a lower bound (`longer`) if its rank falls on a censored duration.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Quantile {
     pub ms: f64,
     #[serde(default)]
     pub longer: bool,
-    /// The upper end of its 95 % interval, by bootstrap; `None` of fewer than two, and where it did not end.
+    /// Upper end of its 95 % bootstrap interval; `None` for fewer than two durations, or if that end is censored.
     pub high_ms: Option<f64>,
 }
 
@@ -38,19 +38,19 @@ impl Quantile {
         Reading::new(self.ms, self.longer)
     }
 
-    #[deprecated(note = "ask its reading")]
+    #[deprecated(note = "use `reading()`")]
     pub fn is_within(&self, limit_ms: f64) -> bool {
         self.reading().is_within(limit_ms)
     }
 }
 
-/// The same durations give the same intervals.
+/// A fixed seed makes the intervals reproducible.
 const SEED: u64 = 11;
 
 impl Summary {
     pub fn of(waited: &[Waited]) -> Self {
         let readings = waited.iter().map(|one| one.reading());
-        // Without those that did not end, the mean would be too short.
+        // A mean without the censored durations would be too low.
         let ended: Option<Vec<f64>> = readings.clone().map(Reading::exact).collect();
         let ended = ended.unwrap_or_default();
         let mut readings: Vec<Reading> = readings.collect();
@@ -71,11 +71,11 @@ impl Summary {
     }
 }
 
-/// By nearest rank, of readings in their order.
+/// Returns the nearest-rank quantile of sorted readings.
 fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
     let rank = |values: &[f64]| by_rank(values, q);
     let found = censored::quantile(sorted, rank)?;
-    // Places and not values are drawn: so one that was cut off stays the longest.
+    // Resample ranks instead of values, so that a censored duration stays the longest.
     let places: Vec<f64> = (0..sorted.len()).map(|place| place as f64).collect();
     let high = bootstrap::interval(&places, 0.95, SEED, rank);
     let high = high.and_then(|interval| sorted.get(interval.high.ceil() as usize));
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!((summary.censored, summary.mean_ms), (1, None));
         assert_eq!(summary.p50.unwrap().ms, 20.0);
         let worst = summary.p95.unwrap();
-        // Of the four, one took 30 ms: the longest took no less.
+        // One of the four took 30 ms, so the longest took at least that.
         assert!(worst.longer && worst.ms == 30.0 && !worst.reading().is_within(60.0));
     }
 

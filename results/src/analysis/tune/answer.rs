@@ -1,4 +1,4 @@
-//! The setting that follows from the runs: the rarest checkpoints with which recoveries still end in time.
+//! The result of a tuning: the longest checkpoint interval with which recoveries still finish in time.
 
 use super::beyond::Beyond;
 use super::controlled::Controlled;
@@ -16,19 +16,19 @@ pub struct Answer {
     pub outcome: Outcome,
     /// Every setting that was tried, from the most frequent checkpoints to the rarest.
     pub tried: Vec<Tried>,
-    /// The place of the one that is recommended.
+    /// Index of the recommended setting in `tried`.
     pub chosen: Option<usize>,
     pub model: Option<Model>,
-    /// By how much the runs were off what those before them had predicted, as a share, on average.
+    /// Mean relative error of predicting each run from the runs before it.
     pub off: Option<f64>,
     pub loss: Option<Loss>,
     /// Runs that proved a violation.
     pub violations: Vec<String>,
-    /// Larger states and rarer failures: computed.
+    /// Untested extrapolations to larger states and rarer failures.
     pub beyond: Option<Beyond>,
-    /// What other targets would come to, from the shortest to the longest: computed, not run.
+    /// The settings for other targets, from the shortest RTO to the longest.
     pub choices: Vec<Choice>,
-    /// Of a tuning with a design: what all of the above rests on.
+    /// The underlying comparison, if the tuning has a design.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub controlled: Option<Controlled>,
 }
@@ -37,36 +37,36 @@ pub struct Answer {
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Found,
-    /// No interval was seen to change a recovery, and today's setting meets the targets.
+    /// No interval was seen to change recovery, and the current setting meets the targets.
     Indifferent,
-    /// Not even the most frequent checkpoints make recoveries short enough.
+    /// No setting that was tried meets the targets.
     Impossible,
-    /// The time was over before there was an answer.
+    /// The time ran out before there was an answer.
     #[default]
     Unsure,
 }
 
-/// One setting, by its runs.
+/// The runs of one setting.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tried {
     pub number: u64,
     pub assignment: String,
     pub runs: u64,
-    /// Runs of which every recovery ended within the target.
+    /// Number of runs in which every recovery finished within the target.
     pub runs_within: u64,
-    /// Recoveries that did.
+    /// Number of recoveries that finished within the target.
     pub within: u64,
     pub waited: Summary,
-    /// The share of recoveries that end in time, by these and by the model.
+    /// Share of recoveries that finish in time, combining the measurements with the model.
     pub share: f64,
-    /// What 95 of 100 recoveries end within, by the model.
+    /// The 95th percentile according to the model.
     pub likely_ms: Option<f64>,
     pub per_hour: Option<f64>,
-    /// Of checkpoints, by all servers.
+    /// Checkpoint bytes of all servers per log entry.
     pub bytes_per_entry: Option<f64>,
 }
 
-/// What losses of power took.
+/// The writes lost in power failures.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Loss {
     pub runs: u64,
@@ -83,17 +83,17 @@ pub struct Choice {
     pub per_hour: f64,
 }
 
-/// What the model says counts as much as so many recoveries: a few that went well prove little.
-const WEIGHT: f64 = 10.0;
-/// A setting is recommended if about so many recoveries end in time: what was seen may be off by a few.
-const NEARLY: f64 = 0.92;
-/// Fewer recoveries promise nothing.
-const FEWEST: u64 = 5;
-/// Settings that are computed for other targets.
+/// The model has the weight of this many recoveries, because a few successes prove little.
+const MODEL_WEIGHT: f64 = 10.0;
+/// A setting is recommended if this share of recoveries finishes in time. It is below 95 % to allow for sampling error.
+const MIN_SHARE: f64 = 0.92;
+/// Minimum number of recoveries for a recommendation.
+const MIN_RECOVERIES: u64 = 5;
+/// Number of settings that are computed for other targets.
 const CHOICES: u32 = 60;
 
 impl Tried {
-    /// What the trials of a setting tell by themselves.
+    /// Summarizes the trials of a setting, without the model.
     fn of(tuning: &Tuning, number: u64, trials: &[&Trial]) -> Self {
         let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let runs = trials
@@ -116,12 +116,12 @@ impl Tried {
         }
     }
 
-    /// Whether it seems to meet the target, by its recoveries and by what all others say.
+    /// Returns whether it appears to meet the target, according to its recoveries and the model.
     pub fn seems_to_meet(&self) -> bool {
-        self.share >= NEARLY
+        self.share >= MIN_SHARE
     }
 
-    /// The share of recoveries that end in time, at the least, with 95 % confidence.
+    /// Returns the 95 % lower confidence bound for the share of recoveries that finish in time.
     pub fn surely(&self) -> f64 {
         proportion::lower_bound(self.within, self.waited.n, 0.95)
     }
@@ -130,11 +130,11 @@ impl Tried {
 impl Answer {
     pub fn of(tuning: &Tuning) -> Self {
         if let Some(design) = &tuning.design {
-            return Self::of_design(tuning, design);
+            return Self::from_controlled(tuning, design, Controlled::of(tuning, design));
         }
         let model = Model::of(tuning);
         let tried = tried(tuning, model.as_ref());
-        let meets = |one: &Tried| one.seems_to_meet() && one.waited.n >= FEWEST;
+        let meets = |one: &Tried| one.seems_to_meet() && one.waited.n >= MIN_RECOVERIES;
         let chosen = tried
             .iter()
             .rposition(|one| meets(one) && !contradicted(&tried, one));
@@ -154,8 +154,7 @@ impl Answer {
         }
     }
 
-    fn of_design(tuning: &Tuning, design: &Design) -> Self {
-        let found = Controlled::of(tuning, design);
+    pub(super) fn from_controlled(tuning: &Tuning, design: &Design, found: Controlled) -> Self {
         let levels = found.tuned_levels(design);
         let trials_of = |of: usize| {
             let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
@@ -174,7 +173,7 @@ impl Answer {
                 ..Tried::of(tuning, level.number.unwrap_or_default(), &trials)
             }
         }));
-        // A setting is worth choosing for a shorter target only if no rarer one is as quick.
+        // A setting is only worth choosing for a shorter target if no longer interval is as fast.
         let mut choices: Vec<Choice> = Vec::new();
         for ((_, one), tried) in levels.iter().zip(&tried).filter(|_| found.matters) {
             if let Some(per_hour) = tried
@@ -232,7 +231,7 @@ impl Answer {
         }
     }
 
-    /// With what a reader wants to know besides, and the next run does not depend on.
+    /// Like [`Self::of`], with the details that only the report needs.
     pub fn explained(tuning: &Tuning) -> Self {
         let answer = Self::of(tuning);
         if answer.controlled.is_some() {
@@ -257,13 +256,13 @@ impl Answer {
         self.tried.get(self.chosen?)
     }
 
-    /// Whether a setting with more checkpoints missed the target: then this one can't meet it, however well it did.
+    /// Returns whether a shorter interval missed the target, in which case this one met it only by chance.
     pub fn contradicts(&self, one: &Tried) -> bool {
         contradicted(&self.tried, one)
     }
 
-    /// The next setting with rarer checkpoints that misses the target more often than not. Where none does, the next whose
-    /// checkpoints are rarer by enough to matter, or else by anything.
+    /// Returns the next longer interval that mostly misses the target. If there is none, it returns the next that is
+    /// substantially longer, or else the next longer one.
     pub fn cheaper(&self) -> Option<&Tried> {
         let at = self.chosen?;
         let rarer = self.tried.get(at + 1..)?;
@@ -273,7 +272,7 @@ impl Answer {
         missing.or_else(mattering).or(rarer.first())
     }
 
-    /// Those between the two, which meet the target too seldom to be chosen.
+    /// Returns the settings between the chosen one and [`Self::cheaper`]. They meet the target too rarely to be chosen.
     pub fn unsure(&self) -> &[Tried] {
         let end = self.cheaper().map_or(0, |cheaper| cheaper.number);
         let rarer = self.chosen.map_or(&[][..], |at| &self.tried[at + 1..]);
@@ -298,7 +297,7 @@ fn bytes_per_entry<'a>(trials: impl Iterator<Item = &'a Trial>) -> Option<f64> {
 }
 
 fn contradicted(tried: &[Tried], one: &Tried) -> bool {
-    let misses = |other: &&Tried| other.waited.n >= FEWEST && !other.seems_to_meet();
+    let misses = |other: &&Tried| other.waited.n >= MIN_RECOVERIES && !other.seems_to_meet();
     let mut more = tried.iter().filter(misses);
     more.any(|other| other.number < one.number)
 }
@@ -315,8 +314,8 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
         if let Some(model) = model {
             let interval = tuning.interval(number);
             let log = model.log_of(interval);
-            let expected = WEIGHT * model.share_within(limit, log);
-            tried.share = (tried.within as f64 + expected) / (tried.waited.n as f64 + WEIGHT);
+            let expected = MODEL_WEIGHT * model.share_within(limit, log);
+            tried.share = (tried.within as f64 + expected) / (tried.waited.n as f64 + MODEL_WEIGHT);
             tried.likely_ms = Some(model.likely_ms(log));
             tried.per_hour = Some(per_hour(model, interval));
         }
@@ -329,7 +328,7 @@ fn per_hour(model: &Model, interval: Interval) -> f64 {
     3_600.0 / model.seconds_of(interval)
 }
 
-/// Held against the model of the runs before: a line that has seen a run already would flatter itself.
+/// Compares each run with the model of the runs before it. A fit that included the run would understate the error.
 fn off(tuning: &Tuning) -> Option<f64> {
     let measure = tuning.measure();
     let mut earlier = Tuning {
@@ -372,7 +371,7 @@ fn loss(tuning: &Tuning) -> Option<Loss> {
     })
 }
 
-/// From logs that make no difference to twice the longest that was seen.
+/// Covers logs from a negligible length to twice the longest that was measured.
 fn choices(tuning: &Tuning, model: &Model) -> Vec<Choice> {
     let from = model.longest / 100.0;
     let logs = (0..=CHOICES).map(|step| {
@@ -394,8 +393,8 @@ fn choices(tuning: &Tuning, model: &Model) -> Vec<Choice> {
 }
 
 impl Model {
-    /// The number of the setting with the rarest checkpoints whose logs are no longer than this, in two digits. A loss of
-    /// power that takes all since the last checkpoint bounds it, too.
+    /// Returns the longest interval, rounded to two digits, whose log is at most `longest`. If a power loss loses
+    /// everything since the last checkpoint, the RPO also bounds it.
     pub fn setting_for(&self, tuning: &Tuning, longest: f64) -> Option<u64> {
         let lost = match (tuning.target.rpo_s, tuning.durability) {
             (Some(seconds), Some(Durability::Checkpointed)) => seconds * self.write_per_s,
@@ -407,7 +406,7 @@ impl Model {
     }
 }
 
-/// Not more than a number, and easy to read.
+/// Rounds down to two significant digits.
 pub fn two_digits(number: f64) -> u64 {
     let whole = number.max(0.0) as u64;
     let digits = whole.checked_ilog10().unwrap_or_default();

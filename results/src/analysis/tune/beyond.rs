@@ -1,8 +1,9 @@
-//! What no laptop holds: recoveries of larger states and rarer failures, computed from the speeds that were measured.
+//! Extrapolates the measured speeds to larger states and rarer failures. Unlike `prediction`, it does not test the
+//! result.
 //!
-//! A recovery takes a fixed time, the loading of the checkpoint at its measured speed, and the replaying of the log. The
-//! optimum interval for failures that are so far apart is T* = sqrt(2 C M r/w), as in a sweep, with the whole time of
-//! writing a checkpoint for its cost C, so it is a bound.
+//! A recovery takes a fixed time, plus loading the checkpoint, plus replaying the log. The optimum interval for a mean
+//! time between failures M is T* = sqrt(2 C M r/w), as in a sweep. The cost C is taken to be the whole time of writing
+//! a checkpoint, so T* is an upper bound.
 
 use super::model::Model;
 use crate::records::sweep::Recovered;
@@ -11,14 +12,14 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Beyond {
-    /// Bytes of checkpoints that a restart loads in a second, all servers at once on the machine of the runs; 0: it serves
-    /// before it has loaded them, and `states` is empty.
+    /// Checkpoint bytes that a restart loads per second while all servers restart on one machine. It is 0 if the store
+    /// loads lazily, and `states` is then empty.
     pub load_per_s: f64,
     pub states: Vec<State>,
     pub failures: Vec<Failures>,
 }
 
-/// A state of so many bytes, with the setting that was chosen.
+/// The recovery of a state of this size with the chosen setting.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
     pub bytes: u64,
@@ -27,13 +28,13 @@ pub struct State {
     pub recovery_ms: f64,
 }
 
-/// Failures that are so far apart.
+/// The consequences of a mean time between failures.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Failures {
     pub apart_s: f64,
-    /// From one checkpoint to the next, at the most.
+    /// Upper bound for the optimum checkpoint interval.
     pub optimum_s: f64,
-    /// Time without service in a year, with the setting that was chosen.
+    /// Downtime per year with the chosen setting.
     pub away_in_a_year_s: f64,
 }
 
@@ -42,7 +43,7 @@ const APART: [f64; 3] = [86_400.0, 30.0 * 86_400.0, YEAR];
 const STATES: [u64; 4] = [1 << 28, 1 << 30, 100 << 30, 1 << 40];
 
 impl Beyond {
-    /// `None` where the system does not say what it loaded. `log`: the longest of the setting that was chosen.
+    /// Returns `None` if the system does not report what it loaded. `log` is the longest log of the chosen setting.
     pub fn of(tuning: &Tuning, model: &Model, log: f64) -> Option<Self> {
         let trials = tuning.trials_of_target();
         let recoveries: Vec<&Recovered> =

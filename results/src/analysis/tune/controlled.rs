@@ -1,8 +1,9 @@
-//! What the trials of a design come to: which factors change a recovery, and which variant to take.
+//! Compares the variants of a design: which factors change recovery time, and which variant to recommend.
 
 use super::answer::Outcome;
 use super::model::SHARE;
 use super::tested::{Miss, Tested};
+use crate::analysis::recommendation::Ranking;
 use crate::analysis::trials::Effect;
 use crate::records::sweep::Durability;
 use crate::records::tune::{Design, Factor, Level, Method, STATE_SIZE, TODAY, Tuning};
@@ -10,30 +11,35 @@ use checker::history::promises::Unit;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
-/// Recoveries are timed no finer than this.
+/// Resolution of the recovery times.
 const RESOLUTION_MS: f64 = 10.0;
-/// A log of this share of its interval is about as long as it gets.
-const NEARLY_FULL: f64 = 0.75;
+/// A log counts as full at this share of its interval.
+pub(super) const NEARLY_FULL: f64 = 0.75;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Controlled {
-    /// Today's variant first, then by factor.
+    /// The variant with the current settings comes first.
     pub tested: Vec<Tested>,
-    /// Of each level that was tried, against the first screened one of its factor.
+    /// The effect of each measured level against the first screened level of its factor.
     pub effects: Vec<Effect>,
-    /// The place of the factor that is tuned: the interval with the greatest effect.
+    /// Index of the tuned factor: the interval with the largest effect.
     pub tuned: Option<usize>,
-    /// Whether that was shown to change a recovery.
+    /// Whether the tuned factor was shown to change recovery time.
     pub matters: bool,
-    /// What one more entry in the log adds, where the interval matters.
+    /// Recovery time per log entry, if the interval has an effect.
     pub ms_per_entry: Option<f64>,
-    /// The variant to take.
+    /// The recommended variant.
     pub chosen: Option<usize>,
     pub outcome: Outcome,
 }
 
 impl Controlled {
     pub fn of(tuning: &Tuning, design: &Design) -> Self {
+        Self::adjusted(tuning, design, |_| {})
+    }
+
+    /// Like [`Self::of`], but lets `adjust` change each variant before it is checked against the targets.
+    pub(super) fn adjusted(tuning: &Tuning, design: &Design, adjust: impl Fn(&mut Tested)) -> Self {
         let tested = |variant| Tested::of(tuning, design.method, variant);
         let mut found = Self {
             tested: (0..design.variants.len()).filter_map(tested).collect(),
@@ -54,7 +60,10 @@ impl Controlled {
         if let Some(factor) = tuned.filter(|factor| factor.unit.is_some()) {
             found.allow_for_logs(tuning, design, factor);
         }
-        found.tested.iter_mut().for_each(|one| one.judge(tuning));
+        for one in &mut found.tested {
+            adjust(one);
+            one.judge(tuning);
+        }
         if let Some(factor) = tuned {
             found.choose(factor);
             if found.outcome == Outcome::Indifferent
@@ -66,7 +75,7 @@ impl Controlled {
         found
     }
 
-    /// The one that is tuned.
+    /// Returns the tuned factor.
     pub fn factor<'a>(&self, design: &'a Design) -> Option<&'a Factor> {
         design.factors.get(self.tuned?)
     }
@@ -75,7 +84,7 @@ impl Controlled {
         self.tested.iter().find(|one| one.variant == variant)
     }
 
-    /// The levels of a factor that were tried, in their order.
+    /// Returns the measured levels of a factor, in order.
     pub fn levels<'a>(&'a self, factor: &'a Factor) -> Vec<(&'a Level, &'a Tested)> {
         let levels = factor.levels.iter();
         levels
@@ -83,10 +92,18 @@ impl Controlled {
             .collect()
     }
 
-    /// Those of the factor that is tuned.
+    /// Returns the measured levels of the tuned factor.
     pub(crate) fn tuned_levels<'a>(&'a self, design: &'a Design) -> Vec<(&'a Level, &'a Tested)> {
         self.factor(design)
             .map_or(Vec::new(), |factor| self.levels(factor))
+    }
+
+    /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value is cheapest.
+    pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, Tested> {
+        let longest_first = self.levels(factor).into_iter().rev().map(|(_, one)| one);
+        Ranking::new(
+            longest_first.sorted_by_key(|one| factor.unit.is_some() || one.variant != TODAY),
+        )
     }
 
     pub fn effect_at(&self, factor: &Factor, level: &Level) -> Option<&Effect> {
@@ -95,7 +112,7 @@ impl Controlled {
             .find(|effect| effect.of == factor.name && effect.to == level.value)
     }
 
-    /// What the screening says of a factor: the greatest effect that was shown, or else the one with the widest interval.
+    /// Returns the largest significant effect among the screened levels, or else the one with the widest interval.
     pub fn effect(&self, factor: &Factor) -> Option<&Effect> {
         let effects = factor
             .screened()
@@ -132,15 +149,15 @@ impl Controlled {
             factor.unit.is_some() || design.only.as_ref() == Some(&factor.name)
         });
         let size = |factor| self.effect(factor).map_or(0.0, shown);
-        // Of equal ones the first.
+        // The first factor wins a tie.
         tunable
             .rev()
             .max_by(|(_, a), (_, b)| size(a).total_cmp(&size(b)))
             .map(|(at, _)| at)
     }
 
-    /// A state is planned to end just before a checkpoint. Where it did not, or nobody knows, its recoveries flatter the
-    /// setting: what the rest of the log would take is added.
+    /// Adds the replay time of the missing log to variants that were not killed just before a checkpoint. Their
+    /// recoveries would otherwise look too short.
     fn allow_for_logs(&mut self, tuning: &Tuning, design: &Design, factor: &Factor) {
         let line = self.line(design, factor);
         self.ms_per_entry = line.map(|(_, slope)| slope);
@@ -180,7 +197,7 @@ impl Controlled {
         }
     }
 
-    /// A recovery without a log, and what an entry adds, by the two states of the screening.
+    /// Returns the recovery time without a log, and the time per entry, from the two levels of the factor's effect.
     fn line(&self, design: &Design, factor: &Factor) -> Option<(f64, f64)> {
         let effect = self
             .effect(factor)
@@ -198,7 +215,8 @@ impl Controlled {
         (long > short && slope > 0.0).then_some((ms - slope * short, slope))
     }
 
-    /// Whether today's interval is so much longer than the writes that an effect too small to be seen could break the RTO.
+    /// Returns whether the current interval is so much longer than the writes that an undetected effect could break the
+    /// RTO.
     pub fn may_hide_a_miss(&self, tuning: &Tuning, design: &Design, factor: &Factor) -> bool {
         let at_worst = || {
             let untried = factor.level_of(TODAY)?.interval? / design.writes as f64 - 1.0;
@@ -216,19 +234,18 @@ impl Controlled {
         let Some(today) = self.variant(TODAY) else {
             return;
         };
-        // Recoveries that did not end give no pairs, and differ all the same.
+        // Recoveries that timed out yield no pairs, but they are a difference too.
         let differs = self.matters || levels.iter().any(|(_, one)| one.is_cut_off());
         if !differs && self.effect(factor).is_none() {
             return;
         }
-        let mut tested = levels.iter().map(|(_, one)| *one);
-        let keeps = |one: &&Tested| one.misses.is_empty();
-        let chosen = match (differs, factor.unit) {
-            (true, Some(_)) => tested.rfind(keeps),
-            _ if keeps(&today) => Some(today),
-            // Where the setting changes nothing, another value is in time by chance only.
-            (false, _) if today.misses.contains(&Miss::Rto) => None,
-            _ => tested.rfind(keeps),
+        let chosen = if !differs && today.misses.is_empty() {
+            Some(today)
+        } else if !differs && today.misses.contains(&Miss::Rto) {
+            // If the setting has no effect, another value meets the RTO only by chance.
+            None
+        } else {
+            self.ranking(factor).recommended()
         };
         let chosen = chosen.map(|one| one.variant);
         self.outcome = match chosen {
@@ -240,7 +257,7 @@ impl Controlled {
     }
 }
 
-/// The size of an effect that was shown; of any other 0.
+/// Returns the size of a significant effect, and 0 for any other.
 fn shown(effect: &Effect) -> f64 {
     match effect.differs() {
         true => effect.difference.abs(),
@@ -248,16 +265,16 @@ fn shown(effect: &Effect) -> f64 {
     }
 }
 
-/// What a variant changes, as `--set` takes it. Today's is named by the setting that is tuned.
+/// Formats the changes of a variant as `--set` takes them. The current variant is named after the tuned setting.
 fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
     let today = tuned.and_then(|factor| design.settings.get_key_value(&factor.name));
     let changes = design.variants[variant]
         .iter()
         .chain(today.filter(|_| variant == TODAY));
-    let mut said = changes.map(|(key, value)| match key.as_str() {
+    let mut assignments = changes.map(|(key, value)| match key.as_str() {
         STATE_SIZE => format!("--{key} {value}"),
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),
         _ => format!("{key}={value}"),
     });
-    crate::amounts::or_else(said.join(", "), "the present settings")
+    crate::amounts::or_else(assignments.join(", "), "the present settings")
 }

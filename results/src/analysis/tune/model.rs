@@ -1,7 +1,7 @@
-//! How long a recovery takes for the log that it replays: a straight line through all recoveries of all settings, since
-//! what a restart has to do depends on the log that it finds and not on the setting that made it so long.
+//! Fits recovery time to log length with one line through the recoveries of all settings. The work of a restart depends
+//! on the log that it finds, not on the setting that produced that log.
 //!
-//! A restart that had no checkpoint to load counts as if it had taken the mean time of loading one.
+//! A restart without a checkpoint is corrected by adding the mean load time.
 
 use crate::analysis::statistics::line::{self, Line};
 use crate::analysis::statistics::{bisect, mean, student, variance};
@@ -11,27 +11,27 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Model {
-    /// Milliseconds over entries of the log.
+    /// Milliseconds as a function of log entries.
     pub line: Line,
     /// Mean of the log lengths, and the sum of their squared distances from it.
     mean_entries: f64,
     spread: f64,
-    /// Entries committed in a second of load.
+    /// Entries committed per second of load.
     pub write_per_s: f64,
-    /// What comes while a checkpoint is written has to be replayed, too.
+    /// Time to write a checkpoint. The writes during that time must be replayed too.
     pub checkpoint_ms: f64,
     /// The longest log that was replayed.
     pub longest: f64,
     write_bytes: f64,
 }
 
-/// A target is met if this share of recoveries ends within it.
+/// A target is met if this share of recoveries finishes within it.
 pub const SHARE: f64 = 0.95;
-/// A line through fewer says nothing of how far it is off.
-const FEWEST: usize = 4;
+/// Minimum number of points for estimating the error of the line.
+const MIN_POINTS: usize = 4;
 
 impl Model {
-    /// `None` where too few recoveries ended, or all logs were of one length.
+    /// Returns `None` if there are too few recoveries, or all logs have the same length.
     pub fn of(tuning: &Tuning) -> Option<Self> {
         let measure = tuning.measure();
         let trials = || tuning.trials_of_target();
@@ -56,13 +56,13 @@ impl Model {
                 ))
             })
             .collect();
-        if points.len() < FEWEST {
+        if points.len() < MIN_POINTS {
             return None;
         }
         let fitted = line::fit(&points)?;
         let line = match fitted.slope > 0.0 {
             true => fitted,
-            // A log that makes nothing longer: what is left is their scatter.
+            // The log has no effect, so only the mean and the scatter remain.
             false => {
                 let times: Vec<f64> = points.iter().map(|(_, ms)| *ms).collect();
                 Line {
@@ -90,12 +90,13 @@ impl Model {
         })
     }
 
-    /// On average, with a log of so many entries.
+    /// Returns the mean recovery time for a log of this many entries.
     pub fn expected_ms(&self, entries: f64) -> f64 {
         self.line.at(entries)
     }
 
-    /// The share of recoveries that end within a time, where faults come at random and logs are up to so long.
+    /// Returns the share of recoveries that finish within `ms`, for logs that are uniformly distributed up to
+    /// `longest`.
     pub fn share_within(&self, ms: f64, longest: f64) -> f64 {
         const AGES: u32 = 24;
         let n = self.line.n as f64;
@@ -109,13 +110,14 @@ impl Model {
         ages.map(|age| at(age * longest)).sum::<f64>() / f64::from(AGES)
     }
 
-    /// 95 of 100 recoveries end within this.
+    /// Returns the 95th percentile of the recovery time.
     pub fn likely_ms(&self, longest: f64) -> f64 {
         let most = 10.0 * self.expected_ms(longest).max(1.0);
         bisect((0.0, most), 24, |ms| self.share_within(ms, longest) < SHARE).0
     }
 
-    /// The longest log with which a share of recoveries ends within a time; `None` where not even an empty one will do.
+    /// Returns the longest log with which `share` of the recoveries finish within `ms`, or `None` if even an empty log
+    /// is too slow.
     pub fn longest_within(&self, ms: f64, share: f64) -> Option<f64> {
         let does = |longest: f64| self.share_within(ms, longest) >= share;
         if !does(0.0) {
@@ -124,7 +126,7 @@ impl Model {
         let mut most = self.longest.max(1.0);
         while does(most) {
             most *= 2.0;
-            // It does not matter how long it is, as far as anybody could tell.
+            // The log length has no measurable effect.
             if most > 100.0 * self.longest.max(1.0) {
                 return Some(most);
             }
@@ -132,7 +134,7 @@ impl Model {
         Some(bisect((0.0, most), 24, does).0)
     }
 
-    /// The log that a restart may find at the most: that of an interval, and what comes while the next checkpoint is
+    /// Returns the longest log that a restart can find: one interval, plus the writes while the next checkpoint is
     /// written.
     pub fn log_of(&self, interval: Interval) -> f64 {
         entries_in(interval, self.write_per_s, self.write_bytes) + self.while_written()
@@ -142,7 +144,7 @@ impl Model {
         self.checkpoint_ms / 1e3 * self.write_per_s
     }
 
-    /// The number of a setting whose log is at most so long, as a fraction.
+    /// Returns the unrounded value of the setting whose log is at most this long.
     pub fn number_of(&self, tuning: &Tuning, entries: f64) -> f64 {
         let entries = entries - self.while_written();
         match tuning.interval(1) {
@@ -152,7 +154,7 @@ impl Model {
         }
     }
 
-    /// From one checkpoint to the next, at the load of the runs.
+    /// Returns the seconds between two checkpoints at the measured write rate.
     pub fn seconds_of(&self, interval: Interval) -> f64 {
         match interval {
             Interval::Seconds(seconds) => seconds,
@@ -162,8 +164,8 @@ impl Model {
     }
 }
 
-/// What the restart had to replay, as the system says it, as its checkpoints were seen to come, or else as long as it had
-/// run: systems that tell neither mostly write a checkpoint when they start.
+/// Returns the number of entries that a restart replayed, as the system reports it or from its observed checkpoints.
+/// Failing that, it is estimated from the uptime, because such systems usually write a checkpoint when they start.
 pub fn log_length(tuning: &Tuning, trial: &Trial, one: &Recovered) -> Option<f64> {
     if let Some(entries) = one.replayed_entries.or(one.age_entries) {
         return Some(entries as f64);
@@ -183,7 +185,7 @@ fn entries_in(interval: Interval, write_per_s: f64, write_bytes: f64) -> f64 {
     }
 }
 
-/// Entries committed in a second, as seen; of a system that does not tell, as the load aims at.
+/// Returns the measured entries per second, or the rate of the load if the system does not report them.
 fn write_per_s(tuning: &Tuning) -> f64 {
     let rates = tuning
         .trials

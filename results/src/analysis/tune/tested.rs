@@ -1,8 +1,10 @@
 //! One variant of a tuning: its recoveries, its cost, and the targets that it misses.
 
 use super::model::SHARE;
+use crate::analysis::recommendation::Candidate;
 use crate::analysis::statistics::{mean, median, quantile, student, variance};
 use crate::analysis::trials::FEWEST;
+use crate::records::reading::Reading;
 use crate::records::sweep::{Cost, Waited};
 use crate::records::tune::{Method, Purpose, Tuning};
 use serde::{Deserialize, Serialize};
@@ -11,14 +13,14 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tested {
     pub variant: usize,
-    /// `snapshot.count=5000`.
+    /// Its changed settings, such as `snapshot.count=5000`.
     pub name: String,
     pub recoveries: Vec<Waited>,
     pub median_ms: f64,
-    /// What 95 of 100 recoveries end within: the one figure that is held against the target. And its standard error.
+    /// The 95th percentile, which is checked against the RTO, and its standard error.
     pub p95_ms: f64,
     pub p95_error_ms: f64,
-    /// The part of it that is computed, for a log that can get longer than it was.
+    /// The part of `p95_ms` that is extrapolated to a longer log or a larger state.
     pub computed_ms: f64,
     /// Entries since the last checkpoint, where that is known.
     pub log: Option<u64>,
@@ -28,17 +30,17 @@ pub struct Tested {
     pub disk_bytes: Option<f64>,
     pub written_bytes: Option<f64>,
     pub misses: Vec<Miss>,
-    /// The mean recovery of each round in which all ended.
+    /// The mean recovery time of each round in which all recoveries finished.
     #[serde(skip)]
     pub(super) rounds: BTreeMap<u32, f64>,
 }
 
-/// A target that is not shown to be kept.
+/// A target that a variant is not shown to meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Miss {
     Rto,
-    /// The log can get so much longer than it was that nothing can be promised.
+    /// The log can grow so far beyond what was measured that the recovery time is unknown.
     Unbounded,
     Rpo,
     Memory,
@@ -46,16 +48,30 @@ pub enum Miss {
     Disk,
 }
 
+impl Candidate for Tested {
+    fn miss_count(&self) -> usize {
+        self.misses.len()
+    }
+
+    fn p95(&self) -> Option<Reading> {
+        Some(if self.is_cut_off() {
+            Reading::AtLeast(self.p95_ms)
+        } else {
+            Reading::Exactly(self.p95_ms)
+        })
+    }
+}
+
 impl Tested {
-    /// `None` before it has had a few recoveries.
+    /// Returns `None` if the variant has too few recoveries.
     pub(super) fn of(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
-        let (mut recoveries, mut rounds, mut costs, mut told) =
+        let (mut recoveries, mut rounds, mut costs, mut log_entries) =
             (Vec::new(), BTreeMap::new(), Vec::new(), None);
         for trial in &tuning.trials {
             match trial.purpose {
                 Some(Purpose::State { variant, log }) if variant == of => {
                     costs.push(&trial.repeat.cost);
-                    told = log;
+                    log_entries = log;
                 }
                 Some(Purpose::Recovery { variant, round }) if variant == of => {
                     let mean = trial.repeat.mean_ms(tuning.measure());
@@ -83,7 +99,7 @@ impl Tested {
             p95_ms,
             p95_error_ms,
             computed_ms: 0.0,
-            log: told,
+            log: log_entries,
             writes_per_s: cost(|cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0)),
             p99_ms: cost(|cost| cost.p99_ms),
             memory_bytes: cost(|cost| Some(cost.resident_bytes? as f64)),
@@ -95,7 +111,7 @@ impl Tested {
         })
     }
 
-    /// Whether so many recoveries were not seen to end that `p95_ms` is only a lower bound.
+    /// Returns whether so many recoveries timed out that `p95_ms` is only a lower bound.
     pub fn is_cut_off(&self) -> bool {
         let ended = self
             .recoveries
@@ -104,7 +120,7 @@ impl Tested {
         (ended.count() as f64) < SHARE * self.recoveries.len() as f64
     }
 
-    /// Holds it against the targets. What was not measured is not kept.
+    /// Checks it against the targets. A limit on something that was not measured counts as missed.
     pub(super) fn judge(&mut self, tuning: &Tuning) {
         let limits = tuning.limits;
         let bytes = |limit: Option<u64>| limit.map(|bytes| bytes as f64);
@@ -121,14 +137,14 @@ impl Tested {
         }
     }
 
-    /// Whether it misses something that more frequent checkpoints may mend.
+    /// Returns whether it misses a target that more frequent checkpoints may help with.
     pub fn is_too_rare(&self) -> bool {
         self.misses.iter().any(|miss| *miss != Miss::P99)
     }
 }
 
-/// The bound for one more recovery that the spread of these predicts, or their 95th percentile if that is more: a few dozen
-/// say little of their own tail. With its standard error.
+/// Returns the 95 % prediction bound for one more recovery, or the sample's 95th percentile if that is larger, and the
+/// standard error. A few dozen samples say little about their own tail.
 fn p95(times: &[f64]) -> Option<(f64, f64)> {
     let (n, spread) = (times.len() as f64, variance(times)?.sqrt());
     let t = student::quantile(SHARE, n - 1.0);

@@ -1,4 +1,4 @@
-//! What is kept of the runs of a sweep.
+//! The stored records of a sweep.
 
 mod record;
 mod store;

@@ -1,7 +1,7 @@
-//! What a sweep records: its cells before anything runs, then one line per run.
+//! The records of a sweep: its cells, and one line per run.
 //!
-//! `sweep.json` (the grid and what is known before anything runs) and `calibration.json` are written once,
-//! `repeats.jsonl` grows by a line as each run ends. All of a sweep's pages and figures come from these.
+//! `sweep.json` holds the grid and is written before anything runs. `repeats.jsonl` grows by a line as each run ends.
+//! All reports are derived from these files.
 
 use super::Measure;
 use crate::records::reading::Reading;
@@ -17,15 +17,15 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scenario {
-    /// No fault: what the setting costs.
+    /// No fault; measures the cost of the settings.
     Control,
     KillLeader,
     KillFollower,
     /// All servers are killed and started again.
     KillAll,
-    /// As before, and what was not synced is lost.
+    /// Like `KillAll`, and unsynced data is lost.
     PowerLoss,
-    /// A follower is held away until the log no longer reaches back to it.
+    /// A follower is isolated until the log no longer has the entries that it needs.
     Lag,
     /// The leader can't reach the others.
     Partition,
@@ -45,12 +45,12 @@ impl Scenario {
         Scenario::LoseEverything,
     ];
 
-    /// Whether clients are to miss the service until others have taken over or the servers are back.
+    /// Returns whether clients lose service until a failover or a restart.
     pub fn takes_service(self) -> bool {
         self.hits_all() || matches!(self, Scenario::KillLeader | Scenario::Partition)
     }
 
-    /// The duration that targets are about.
+    /// Returns the duration that the RTO applies to.
     pub fn measure(self) -> Measure {
         match self.takes_service() {
             true => Measure::Service,
@@ -58,12 +58,12 @@ impl Scenario {
         }
     }
 
-    /// Whether servers end and start again, so that they recover from what they stored.
+    /// Returns whether servers restart and recover from their stored data.
     pub fn restarts(self) -> bool {
         self.hits_all() || matches!(self, Scenario::KillLeader | Scenario::KillFollower)
     }
 
-    /// Whether all servers are hit, so that nobody can take over and service waits for their restart.
+    /// Returns whether all servers are hit, so that service waits for their restart.
     pub fn hits_all(self) -> bool {
         matches!(
             self,
@@ -71,7 +71,7 @@ impl Scenario {
         )
     }
 
-    /// Whether what was acknowledged may be gone afterwards, so that each run has one such fault at the most.
+    /// Returns whether acknowledged writes may be lost. A run has at most one such fault.
     pub fn may_lose(self) -> bool {
         matches!(self, Scenario::PowerLoss | Scenario::LoseEverything)
     }
@@ -102,30 +102,30 @@ pub struct Cell {
     /// Counts from 1.
     pub number: u32,
     pub scenario: Scenario,
-    /// What is varied, as written: settings of the system and fields of the spec.
+    /// The varied settings and spec fields, as written.
     pub settings: BTreeMap<String, String>,
-    /// What they come to, if the system's adapter can tell.
+    /// The resulting interval and durability, if the system's adapter knows them.
     #[serde(default)]
     pub interval: Option<Interval>,
     #[serde(default)]
     pub durability: Option<Durability>,
-    /// Recoveries, or runs of a control.
+    /// Requested number of recoveries, or of runs for a control.
     #[serde(default)]
     pub wanted: u32,
 }
 
-/// One run of a cell: one fault or several of the cell's scenario, none for a control, just one for a power
-/// loss, so that what it lost is its own.
+/// One run of a cell. It has one or more faults of the cell's scenario, none for a control, and exactly one for a power
+/// loss.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Repeat {
     pub cell: u32,
-    /// Counts from 1 in its cell.
+    /// The number of the run within its cell, from 1.
     pub number: u32,
     pub seed: u64,
-    /// The run's folder, relative to the sweep's; empty if there was no run to keep.
+    /// The run's directory, relative to the sweep's; empty if the run failed to start.
     pub run: String,
-    /// The part of the run that was made for this cell, where it served others too.
+    /// The interval of a shared run that belongs to this cell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stretch: Option<Stretch>,
     /// The command that runs this again.
@@ -135,56 +135,57 @@ pub struct Repeat {
     /// The faults that took effect.
     pub recoveries: Vec<Recovered>,
     pub cost: Cost,
-    /// Acknowledged writes of the durability ledger, and those of them that were gone in the end.
+    /// Number of acknowledged writes in the durability ledger, and how many of them were lost.
     pub acknowledged: u64,
     pub lost: u64,
-    /// From the last write that survived to the last that was acknowledged; 0 if none was lost.
+    /// Time from the last surviving write to the last acknowledged one; 0 if none was lost.
     pub lost_seconds: f64,
-    /// From the first write that was gone to the last: what was lost at least, since the ledger's writes are some time
+    /// Time from the first lost write to the last. It is a lower bound, because the ledger's writes are some time
     /// apart.
     pub lost_span_seconds: f64,
 }
 
-/// How the cluster came back from one fault.
+/// The recovery from one fault.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Recovered {
-    /// Its number in the run.
+    /// The number of the fault in its run.
     pub fault: u32,
-    /// Until clients were served again, from the fault's effect; where all servers were hit, from the beginning of
-    /// their restart; after the restore of a backup, from the loss until the first write. `None` if the scenario takes no service away, or it could not be seen.
+    /// Time until clients were served again. It runs from the fault's effect, or from the restart if all servers were
+    /// hit. After a restore from a backup, it runs from the loss to the first write. `None` if the scenario causes no
+    /// outage, or it could not be observed.
     pub service: Option<Waited>,
-    /// From the beginning of the restart (or the end of the isolation) until the node, or the slowest of them, had
-    /// applied all that was committed when it came back.
+    /// Time from the restart, or the end of the isolation, until the slowest affected node had applied everything that
+    /// was committed when it returned.
     pub restart: Option<Waited>,
-    /// Of the slowest of the nodes that were hit, or where all were, of the one that made a majority ready, by its own account:
-    /// open, load (full and deltas are parts of it), replay, join. Besides, as far as seen from outside: detect and elect, of the
-    /// service.
+    /// The phases that the decisive node reported: open, load (which includes full and deltas), replay and join. That
+    /// node is the slowest, or the one that completed a majority if all were hit. The phases detect and elect are
+    /// observed from outside.
     pub phases_ms: BTreeMap<String, f64>,
-    /// Since its last durable checkpoint, when the fault took effect; where all were hit, since the oldest of theirs.
+    /// Age of the last durable checkpoint when the fault took effect; the oldest one if all servers were hit.
     pub age_entries: Option<u64>,
     pub age_ms: Option<f64>,
-    /// Since the fault before it was healed, or the load began.
+    /// Time since the previous fault was healed, or since the load started.
     pub calm_ms: Option<f64>,
     pub replayed_entries: Option<u64>,
     pub loaded_bytes: Option<u64>,
-    /// Of an installed image: what travelled.
+    /// Bytes of snapshots that were transferred.
     pub received_bytes: Option<u64>,
 }
 
-/// A duration in milliseconds, as far as it could be seen.
+/// A duration in milliseconds, or a bound on it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Waited {
     Ms(f64),
-    /// Nobody missed anything: it was over within the resolution of the probes.
+    /// It was shorter than the resolution of the probes.
     ShorterThanMs(f64),
-    /// It had not come when the observation ended (censored).
+    /// It had not ended when the observation did (censored).
     LongerThanMs(f64),
 }
 
 impl Waited {
-    /// What was too short to see counts as its bound.
+    /// Converts it to a reading. A duration below the resolution counts as the resolution.
     pub fn reading(self) -> Reading {
         match self {
             Waited::Ms(ms) | Waited::ShorterThanMs(ms) => Reading::Exactly(ms),
@@ -192,75 +193,75 @@ impl Waited {
         }
     }
 
-    #[deprecated(note = "ask its reading")]
+    #[deprecated(note = "use `reading()`")]
     pub fn known_ms(self) -> f64 {
         self.reading().known()
     }
 
-    #[deprecated(note = "ask its reading")]
+    #[deprecated(note = "use `reading()`")]
     pub fn is_censored(self) -> bool {
         !self.reading().is_exact()
     }
 
-    #[deprecated(note = "ask its reading")]
+    #[deprecated(note = "use `reading()`")]
     pub fn is_within(self, limit_ms: f64) -> bool {
         self.reading().is_within(limit_ms)
     }
 }
 
-/// What a run cost, over its time of load.
+/// The cost of a run during its load.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Cost {
-    /// Entries committed in a second of load, by all writers.
+    /// Entries committed per second, by all writers.
     pub entries_per_s: f64,
-    /// And in all of it.
+    /// Total number of entries committed.
     pub entries: u64,
-    /// Of the history clients' operations.
+    /// Latency of the operations in the history.
     pub p50_ms: Option<f64>,
     pub p99_ms: Option<f64>,
-    /// By all servers. In a sweep over the backup interval, these two and `checkpoint_ms` count backups.
+    /// Totals over all servers. In a sweep over the backup interval, these two and `checkpoint_ms` count backups.
     pub checkpoints: u64,
     pub checkpoint_bytes: u64,
-    /// Bytes of checkpoints for a byte of the pages that had changed between them.
+    /// Checkpoint bytes per byte of changed pages.
     pub write_amplification: Option<f64>,
     /// Longest time that taking a checkpoint stopped a server.
     pub longest_pause_ms: Option<f64>,
     /// How long a checkpoint took to write, on average.
     pub checkpoint_ms: Option<f64>,
-    /// Of the checkpoint files that a restart would read, at the most.
+    /// Peak size of the checkpoint files that a restart would read.
     pub state_bytes: Option<u64>,
-    /// Of the largest server: data folder at the end, resident memory at the most.
+    /// The final size of the data directory and the peak resident memory, each of the largest server.
     pub disk_bytes: Option<u64>,
     pub resident_bytes: Option<u64>,
-    /// To their disks, by all servers, as the kernel counts it.
+    /// Bytes that all servers wrote to disk, according to the kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_bytes: Option<u64>,
 }
 
-/// What predictions are made of, measured in runs of their own before the cells. What could not be measured is
-/// absent.
+/// The parameters of the predictions, measured in separate runs before the cells. One that could not be measured is
+/// `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Calibration {
     /// Entries that a restart reads and replays in a second (r).
     pub replay_per_s: Option<Measured>,
-    /// The same where one server restarts and the others go on (r₁): the longer its log takes, the more of what they
-    /// write meanwhile it has to catch up with.
+    /// The replay rate if one server restarts while the others keep writing (r₁). It includes catching up with those
+    /// writes.
     pub replay_of_one_per_s: Option<Measured>,
     /// Bytes of checkpoints that a restart loads in a second (B).
     pub load_per_s: Option<Measured>,
-    /// Restarts serve before they have loaded anything but what their log asks for.
+    /// Whether servers load lazily, and serve after loading only what their log touches.
     pub loads_nothing: bool,
     /// Entries committed in a second under the sweep's load (w).
     pub write_per_s: Option<Measured>,
-    /// A restart of one server without what loading and replay took: starting, joining.
+    /// Restart time of one server without loading and replay: startup and joining.
     pub restart_ms: Option<Measured>,
-    /// From the restart of all servers to the first success, without what loading and replay took.
+    /// Time from the restart of all servers to the first success, without loading and replay.
     pub cold_start_ms: Option<Measured>,
     /// From the kill of a leader to the first success.
     pub failover_ms: Option<Measured>,
-    /// Bytes in a second that an image brings to a follower.
+    /// Bytes per second at which a follower installs a snapshot.
     pub install_per_s: Option<Measured>,
     /// Bytes of the state, as a full checkpoint holds it.
     pub state_bytes: Option<Measured>,
@@ -268,7 +269,7 @@ pub struct Calibration {
     pub checkpoint_ms: Option<Measured>,
 }
 
-/// A mean with its spread.
+/// A mean with the minimum and the maximum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Measured {
     pub n: u64,
@@ -277,7 +278,7 @@ pub struct Measured {
     pub most: f64,
 }
 
-/// All that is known of a sweep.
+/// All records of a sweep.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sweep {
@@ -286,32 +287,32 @@ pub struct Sweep {
     pub system: String,
     pub started: String,
     pub version: String,
-    /// The command that goes on with it.
+    /// The command that resumes it.
     pub resume: String,
-    /// What the servers run; all of a sweep's runs have the same.
+    /// The server program, which is the same in all runs.
     pub program: Option<Program>,
     pub machine: Vec<(String, String)>,
-    /// What is varied, in the order of the spec.
+    /// The names of the varied settings, in the order of the spec.
     pub varied: Vec<String>,
     /// Recoveries wanted in each cell with faults, and runs in each control.
     pub recoveries_wanted: u32,
     pub controls_wanted: u32,
-    /// A cell is known well enough with fewer, once the interval of its mean reaches no further than this share of it.
+    /// A cell stops early once the half-width of the interval of its mean is at most this share of the mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub precision: Option<f64>,
     /// Resolution of [`Recovered::service`] (between two probes) and of [`Recovered::restart`] (between two samples).
     pub probe_ms: f64,
     pub sample_ms: f64,
     pub cells: Vec<Cell>,
-    /// Points of the grid that make no sense, each with the reason, one sentence.
+    /// Combinations that were skipped, each as a sentence with the reason.
     pub left_out: Vec<String>,
     pub calibration: Calibration,
     pub repeats: Vec<Repeat>,
 }
 
 impl Cell {
-    /// Whether its runs were made with the settings of a control: those that both name are the same, and what they come
-    /// to is.
+    /// Returns whether it has the settings of `control`: the same values for those that both set, and the same interval
+    /// and durability.
     pub fn belongs_to(&self, control: &Cell) -> bool {
         let same = |(name, value): (&String, &String)| {
             let other = control.settings.get(name);
@@ -324,14 +325,14 @@ impl Cell {
 }
 
 impl Repeat {
-    /// How long its recoveries took.
+    /// Returns the durations of its recoveries.
     pub fn waited(&self, measure: Measure) -> impl Iterator<Item = Waited> + Clone {
         self.recoveries
             .iter()
             .filter_map(move |one| measure.of(one))
     }
 
-    /// Their mean, if all were seen to end.
+    /// Returns their mean, unless one is censored.
     pub(crate) fn mean_ms(&self, measure: Measure) -> Option<f64> {
         let ended = self.waited(measure).map(|one| one.reading().exact());
         Some(Measured::of(&ended.collect::<Option<Vec<_>>>()?)?.mean)
@@ -339,7 +340,7 @@ impl Repeat {
 }
 
 impl Sweep {
-    /// The cell of this number.
+    /// Returns the cell with this number.
     pub fn cell(&self, number: u32) -> Option<&Cell> {
         self.cells.iter().find(|cell| cell.number == number)
     }
@@ -349,7 +350,7 @@ impl Sweep {
         self.repeats_of(cell).flat_map(|repeat| &repeat.recoveries)
     }
 
-    /// How long these took.
+    /// Returns the durations of a cell's recoveries.
     pub(crate) fn waited(&self, cell: u32, measure: Measure) -> Vec<Waited> {
         Vec::from_iter(self.recoveries_of(cell).filter_map(|one| measure.of(one)))
     }
@@ -363,7 +364,7 @@ impl Sweep {
 }
 
 impl Measured {
-    /// `None` of nothing.
+    /// Returns `None` if `values` is empty.
     pub fn of(values: &[f64]) -> Option<Self> {
         (!values.is_empty()).then(|| Self {
             n: values.len() as u64,

@@ -1,5 +1,5 @@
-//! The [folder](Campaign) of a sweep has one file more: `calibration.jsonl`, a line for each run that was made to learn what
-//! predictions are made of.
+//! The [directory](Campaign) of a sweep. It has one additional file, `calibration.jsonl`, with a line for each
+//! calibration run.
 
 use super::record::{Repeat, Scenario, Sweep};
 use crate::records::campaign::{Campaign, Header};
@@ -17,11 +17,11 @@ impl Header for Sweep {
 
 const CALIBRATION: &str = "calibration.jsonl";
 
-/// A run that was made to learn what predictions are made of.
+/// A calibration run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Calibrated {
     pub scenario: Scenario,
-    /// Its place in the spec's list, from 1.
+    /// Its position in the spec's list, from 1.
     pub case: u32,
     pub repeat: Repeat,
 }

@@ -1,14 +1,14 @@
-//! What is asked of the recoveries of many runs.
+//! Recovery targets, and the durations that they apply to.
 
 use super::record::{Recovered, Scenario, Waited};
 use serde::{Deserialize, Serialize};
 
-/// What is to be met.
+/// The recovery time objective and the recovery point objective.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Target {
-    /// By 95 % of the recoveries of every scenario that was run.
+    /// The time within which 95 % of the recoveries of every scenario must finish.
     pub rto_ms: Option<f64>,
-    /// At the most, in seconds of work; 0: not one write.
+    /// Maximum loss, in seconds of writes; 0 allows no lost write.
     pub rpo_s: Option<f64>,
 }
 
@@ -18,7 +18,7 @@ impl Target {
     }
 }
 
-/// Which of the two durations of a recovery.
+/// One of the two durations of a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Measure {
@@ -38,8 +38,8 @@ impl Measure {
         }
     }
 
-    /// Whether it says something of a scenario. Where all servers are hit, nobody knows what there is to catch up with
-    /// until there is a leader again: service says it all.
+    /// Returns whether the measure is meaningful for a scenario. If all servers are hit, there is nothing to catch up
+    /// with until a leader exists, so only service applies.
     pub fn applies_to(self, scenario: Scenario) -> bool {
         match self {
             Measure::Service => scenario.takes_service(),

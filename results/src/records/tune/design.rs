@@ -1,15 +1,15 @@
-//! The design of a tuning: what is varied, and what is held.
+//! The design of a tuning: what is varied, and what is held constant.
 
 use checker::history::promises::Unit;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The variant in which nothing is changed.
+/// The variant with the current settings.
 pub const TODAY: usize = 0;
-/// The name of the factor that is no setting.
+/// The name of the factor that varies the state size instead of a setting.
 pub const STATE_SIZE: &str = "prefill";
 
-/// What a setting may cost.
+/// Limits on the costs of a setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Limits {
     pub memory_bytes: Option<u64>,
@@ -21,47 +21,49 @@ pub struct Limits {
 #[serde(default)]
 pub struct Design {
     pub method: Method,
-    /// What the user has fixed: the one setting to vary, its values, the number of writes, the size of the state.
+    /// The user's choices: the only setting to vary, its values, the number of writes, and whether the state size was
+    /// given.
     pub only: Option<String>,
     pub values: Vec<String>,
     pub fixed_writes: Option<u64>,
     pub fixed_prefill: bool,
-    /// What all trials share, by name: today's settings, and nodes, load and upkeep.
+    /// The current settings. `conditions` has the other things that all trials share, such as nodes and upkeep.
     pub settings: BTreeMap<String, String>,
     pub conditions: Vec<(String, String)>,
-    /// The beginning of the command that repeats a control.
+    /// The start of the command that repeats a comparison.
     pub control: String,
-    // The rest is laid out once the speed of the store is known.
-    /// Of a state or a run, those of the prefill among them.
+    // The remaining fields are set once the speed of the store is known.
+    /// Number of writes in a state or a run, including the prefill. With a [`Sizing`](super::Sizing), it is the longest
+    /// log.
     pub writes: u64,
     pub writes_per_s: f64,
     pub prefill_bytes: u64,
-    /// What deploying with the prefill, and what the load after it, are expected to take.
+    /// Expected seconds for the deployment with its prefill, and for the load after it.
     pub setup_s: f64,
     pub load_s: f64,
-    /// What each variant changes; not all are tried.
+    /// The changes of each variant. Not all variants are tried.
     pub variants: Vec<BTreeMap<String, String>>,
     pub factors: Vec<Factor>,
-    /// Intervals of which even the shortest is longer than the writes that there is time for.
+    /// Interval settings whose shortest value is longer than the writes that fit into the time.
     pub out_of_reach: Vec<String>,
 }
 
-/// How a recovery comes about.
+/// How recoveries are produced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Method {
-    /// Servers are started from copies of the folders that they left when they were killed.
+    /// Servers are restarted from copies of the directories that they left when they were killed.
     #[default]
     Restarts,
     /// Faults hit a cluster under load.
     Runs,
 }
 
-/// Something that may change how long a recovery takes. The variants of its levels differ in nothing else.
+/// Something that may change recovery time. The variants of its levels differ in nothing else.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Factor {
     pub name: String,
-    /// Of a checkpoint interval; its levels go from the shortest to the longest.
+    /// The unit, if the factor is a checkpoint interval. Its levels are then ordered from the shortest to the longest.
     pub unit: Option<Unit>,
     pub levels: Vec<Level>,
 }
@@ -70,22 +72,22 @@ pub struct Factor {
 pub struct Level {
     pub value: String,
     pub variant: usize,
-    /// It is tried in any case. The first such level is the one that all others are held against.
+    /// Whether it is always tried. The first screened level is the baseline for all others.
     pub screened: bool,
-    /// Of an interval with which checkpoints come: its number, and the writes from one to the next.
+    /// For an interval that does not disable checkpoints: its value, and the number of writes between two checkpoints.
     pub number: Option<u64>,
     pub interval: Option<f64>,
-    /// Of any interval: the writes since the last checkpoint when the servers are killed, as planned.
+    /// For any interval: the planned number of writes since the last checkpoint when the servers are killed.
     pub log: Option<f64>,
 }
 
-/// What a trial was for.
+/// The purpose of a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
 pub enum Purpose {
-    /// To see how fast the store takes writes.
+    /// Preparation: measuring the speed of the store, or loading base states.
     Pilot,
-    /// To write the state of a variant. `log`: entries since the last checkpoint, if the servers said it.
+    /// Writing the state of a variant. `log` is the number of entries since the last checkpoint, if it is known.
     State {
         variant: usize,
         log: Option<u64>,
@@ -96,7 +98,7 @@ pub enum Purpose {
         variant: usize,
         round: u32,
     },
-    /// A run with clients whose history is judged.
+    /// A run with clients whose history is checked for consistency.
     Check {
         variant: usize,
     },

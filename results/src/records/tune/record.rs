@@ -1,4 +1,4 @@
-//! What a tuning is asked, and what its runs brought.
+//! The parameters of a tuning, and the record of each trial.
 
 use super::design::{Design, Limits, Purpose};
 use crate::records::recorded::Program;
@@ -6,7 +6,7 @@ use crate::records::sweep::{Cell, Durability, Interval, Measure, Repeat, Scenari
 use checker::history::promises::Unit;
 use serde::{Deserialize, Serialize};
 
-/// What is settled before anything runs.
+/// The parameters of a tuning, which are fixed before anything runs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tuning {
     pub name: String,
@@ -14,33 +14,33 @@ pub struct Tuning {
     pub system: String,
     pub started: String,
     pub version: String,
-    /// The command that goes on with it.
+    /// The command that resumes it.
     pub resume: String,
     pub program: Option<Program>,
     pub machine: Vec<(String, String)>,
-    /// The setting that is looked for, what its number counts, and the least and the most that it may be.
+    /// The interval setting, its unit, and its minimum and maximum value.
     pub setting: String,
     pub unit: Unit,
     pub from: u64,
     pub to: u64,
     pub target: Target,
-    /// The target is about recoveries from this.
+    /// The fault whose recoveries the target applies to.
     pub after: Scenario,
-    /// What the other settings promise of a loss of power, if the system tells.
+    /// The durability that the other settings promise, if the system declares it.
     pub durability: Option<Durability>,
-    /// What all runs together may take.
+    /// Time limit for all trials together.
     pub budget_s: f64,
-    /// Writes in a second that the load aims at.
+    /// Requested writes per second.
     pub aimed_per_s: f64,
-    /// Bytes of a write of the load: turns bytes of log into entries.
+    /// Size of a written value, used to convert log bytes to entries.
     pub write_bytes: u64,
-    /// Targets besides those of recovery.
+    /// Limits on the costs.
     #[serde(default)]
     pub limits: Limits,
-    /// Absent in tunings of earlier versions, whose runs differed in more than the setting.
+    /// `None` in tunings of earlier versions, whose runs differed in more than the setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub design: Option<Design>,
-    /// Kept in a file of its own.
+    /// Stored in a file of their own.
     #[serde(skip)]
     pub trials: Vec<Trial>,
 }
@@ -48,25 +48,25 @@ pub struct Tuning {
 /// One run, one restart, or the writing of one state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Trial {
-    /// Its scenario and its setting; counts from 1 over all runs.
+    /// Its scenario and settings. Cells are numbered from 1 across all trials.
     pub cell: Cell,
-    /// The number that the setting had; absent where no checkpoint was to come.
+    /// The value of the interval; `None` if checkpoints were disabled.
     pub number: Option<u64>,
-    /// How long it took, with all that belongs to a run.
+    /// Its duration, including all overhead.
     pub seconds: f64,
     pub repeat: Repeat,
-    /// Its place in the design, where there is one.
+    /// Its role in the design, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<Purpose>,
 }
 
 impl Tuning {
-    /// What the target is about.
+    /// Returns the duration that the RTO applies to.
     pub fn measure(&self) -> Measure {
         self.after.measure()
     }
 
-    /// Those of the fault that the target is for.
+    /// Returns the trials with the fault that the target applies to.
     pub fn trials_of_target(&self) -> impl Iterator<Item = &Trial> {
         let trials = self.trials.iter();
         trials.filter(|trial| trial.cell.scenario == self.after)
@@ -76,12 +76,12 @@ impl Tuning {
         self.unit.interval(number)
     }
 
-    /// `checkpoint.every=20000`.
+    /// Formats a value of the setting, as in `checkpoint.every=20000`.
     pub fn assignment(&self, number: u64) -> String {
         format!("{}={}", self.setting, self.unit.text(number))
     }
 
-    /// What is left of the budget.
+    /// Returns the remaining time, in seconds.
     pub fn left_s(&self) -> f64 {
         self.budget_s - self.trials.iter().map(|trial| trial.seconds).sum::<f64>()
     }

@@ -1,4 +1,4 @@
-//! The folder of a tuning.
+//! The directory of a tuning.
 
 use super::record::{Trial, Tuning};
 use crate::records::campaign::{Campaign, Header};
@@ -14,7 +14,7 @@ impl Header for Tuning {
 }
 
 impl Store {
-    /// Everything that is known by now. Reads only, so that it can be done while runs go on.
+    /// Reads all records so far. It writes nothing, so the tuning may still be running.
     pub fn read(path: &Path) -> Result<Tuning> {
         let store = Self::at(path);
         Ok(Tuning {

@@ -1,4 +1,4 @@
-//! All that is said of a sweep: the answer first.
+//! The report of a sweep, which starts with the recommendation.
 
 use super::words::{self, percent};
 use crate::amounts::{assigned, count, duration, optional, rate};
@@ -116,7 +116,7 @@ fn recommendation(findings: &Findings) -> Section {
         })
         .group("")
         .number("n", |(_, one)| one.least_n)
-        .meaning("Recoveries of the scenario with the fewest")
+        .meaning("The smallest number of recoveries in any scenario")
         .text("lost", |(_, one)| match one.lost_s {
             None => "not measured".to_owned(),
             Some(0.0) => "nothing".to_owned(),
@@ -150,7 +150,9 @@ fn recoveries(findings: &Findings) -> Section {
         .text("settings", |one| code(&one.settings));
     section
         .say(heading("By setting"))
-        .explain("These settings don't say how often checkpoints come, so that nothing is predicted for them.")
+        .explain(
+            "The checkpoint interval of these settings is unknown, so they have no prediction.",
+        )
         .say(
             rows.number("n", |one| one.summary.n)
                 .number("not ended", |one| one.summary.censored)
@@ -160,7 +162,7 @@ fn recoveries(findings: &Findings) -> Section {
         )
 }
 
-/// The blocks of a chart, and whether a terminal has room for each.
+/// Returns the blocks of a chart, each with whether it is shown in a terminal.
 fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
     let title = format!("{} after {}", capital(chart.measure.name()), chart.scenario);
     let restarts = chart.scenario.restarts()
@@ -203,14 +205,14 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
         .collect()
 }
 
-/// Optimum intervals, where a restart replays and intervals are entries.
+/// Returns marks for the optimum intervals, if the scenario replays a log and the intervals count entries.
 fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
     let mut intervals = chart.curves.iter().flat_map(|curve| &curve.places);
     let in_entries = intervals.any(|place| matches!(place.interval, Interval::Entries(_)));
     if !in_entries || !chart.scenario.restarts() {
         return Vec::new();
     }
-    // Lines for every kind of setting would hide the curves: the first is that of the table.
+    // Marks for every setting would hide the curves, so only the first in the table gets them.
     let first = findings.optima.first();
     let of_first = |optimum: &&Optimum| first.is_some_and(|one| one.settings == optimum.settings);
     let optima = findings.optima.iter().filter(of_first);
@@ -230,8 +232,7 @@ fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
 fn losses(sweep: &Sweep, findings: &Findings) -> Section {
     let section = Section::new("rpo", "Loss of acknowledged writes");
     if findings.losses.is_empty() {
-        return section
-            .more("No scenario hit all servers, so none could lose what a majority had.");
+        return section.more("No scenario hit all servers, so no replicated write could be lost.");
     }
     let rows = Rows::of(&findings.losses)
         .text("scenario", |loss| loss.scenario.name())

@@ -1,4 +1,4 @@
-//! How a sweep is said.
+//! Reports of sweeps.
 
 mod backups;
 mod document;

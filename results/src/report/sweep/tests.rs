@@ -1,4 +1,4 @@
-//! What is said of made-up sweeps whose truth is known.
+//! Tests the reports of synthetic sweeps with known parameters.
 
 use super::*;
 use crate::analysis::sweep::made_up::MadeUp;

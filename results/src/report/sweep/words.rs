@@ -1,63 +1,40 @@
-//! Findings in words: what page, terminal and Markdown share.
+//! Formats the findings of a sweep for the page, the terminal and Markdown.
 
 use crate::amounts;
 use crate::amounts::{or_else, ranged, rate};
 use crate::analysis::metrics::{Unit, reading};
+use crate::report::recommendation::{self, Wording};
 use crate::sweep::{
     Durability, ENOUGH, Findings, Fit, Judged, Loss, Measured, Quantile, Recommendation, Scenario,
     Spread, Summary, Target, Verdict,
 };
 use itertools::Itertools;
 
-/// The answer in a few sentences.
+/// Returns the recommendation in a few sentences.
 pub fn answer(findings: &Findings) -> Vec<String> {
     let recommendation = &findings.recommendation;
-    let mut lines = Vec::new();
-    if !findings.violations.is_empty() {
-        lines.push(format!(
-            "{} runs proved a violation: see them before anything else.",
-            findings.violations.len()
-        ));
-    }
-    if !recommendation.target.is_given() {
-        lines.push(
-            "No target was given: --rto 2s --rpo 0 names the cheapest setting that meets it."
-                .to_owned(),
-        );
-        return lines;
-    }
-    let target = target(recommendation.target);
-    match recommendation.chosen() {
-        Some(chosen) => {
-            lines.push(format!(
-                "Cheapest setting that meets {target}: {}.",
-                named(chosen)
-            ));
-            lines.extend(evidence(recommendation, chosen));
-        }
-        None => {
-            lines.push(format!("No setting meets {target}."));
-            if let Some(closest) = recommendation.closest() {
-                lines.push(format!(
-                    "The fastest is {}: {}.",
-                    named(closest),
-                    closest.misses.join("; ")
-                ));
-            }
-        }
-    }
-    match recommendation.cheaper() {
-        Some(cheaper) => lines.push(format!(
-            "The next cheaper, {}, does not: {}.",
-            named(cheaper),
-            cheaper.misses.join("; ")
-        )),
-        None if recommendation.chosen.is_some() => {
-            lines.push("It is the cheapest of all that were measured.".to_owned());
-        }
-        None => {}
+    let mut lines = Vec::from_iter(recommendation::violations(findings.violations.len()));
+    if recommendation.target.is_given() {
+        let (ranking, target) = (recommendation.ranking(), target(recommendation.target));
+        lines.extend(recommendation::sentences(&ranking, &target, recommendation));
+    } else {
+        lines.push("No target was given. Pass one, such as --rto 2s --rpo 0, to get the cheapest setting that meets it.".to_owned());
     }
     lines
+}
+
+impl Wording<Judged> for Recommendation {
+    fn name(&self, candidate: &Judged) -> String {
+        named(candidate)
+    }
+
+    fn misses(&self, candidate: &Judged) -> String {
+        candidate.misses.join("; ")
+    }
+
+    fn evidence(&self, candidate: &Judged) -> Vec<String> {
+        evidence(self, candidate)
+    }
 }
 
 fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
@@ -76,7 +53,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
     }
     if chosen.least_n < ENOUGH && recommendation.target.rto_ms.is_some() {
         lines.push(format!(
-            "That rests on {} recoveries in a cell: the 95th percentile of fewer than {ENOUGH} is the longest of them.",
+            "That is based on {} recoveries in a cell. With fewer than {ENOUGH}, the 95th percentile is the maximum.",
             chosen.least_n
         ));
     }
@@ -105,7 +82,7 @@ pub fn quantile(quantile: Option<Quantile>) -> String {
     quantile.map_or("-".to_owned(), |one| reading(one.reading(), Unit::Time))
 }
 
-/// Seconds, minutes, hours, days or years: whichever is short, in three digits.
+/// Formats a duration with three digits, in seconds, minutes, hours, days or years.
 pub fn long(seconds: f64) -> String {
     const UNITS: [(f64, &str); 4] = [
         (365.25 * 86_400.0, "years"),
@@ -132,7 +109,7 @@ pub fn long(seconds: f64) -> String {
     }
 }
 
-/// `312 ms (298 ms to 330 ms)`.
+/// Formats the mean with its interval, as in `312 ms (298 ms to 330 ms)`.
 pub fn mean(summary: &Summary) -> String {
     let range = summary.mean_low_ms.zip(summary.mean_high_ms);
     match summary.mean_ms {
@@ -146,7 +123,7 @@ pub fn spread(spread: Option<Spread>, text: impl Fn(f64) -> String) -> Option<St
     spread.map(|spread| ranged(spread.mean, spread.low.zip(spread.high), text))
 }
 
-/// Whole ones: what a few runs tell is no finer.
+/// Formats a share as a whole percentage. A few runs are no more precise.
 pub fn percent(share: f64) -> String {
     format!("{:.0} %", share * 100.0)
 }
@@ -155,7 +132,7 @@ pub fn bytes(value: Option<f64>) -> String {
     value.map_or("-".to_owned(), |bytes| amounts::size(bytes.round() as u64))
 }
 
-/// `0 of 12,000 acknowledged in 20 runs`.
+/// Formats a loss, as in `0 of 12,000 acknowledged in 20 runs`.
 pub fn lost(loss: &Loss) -> String {
     if loss.runs == 0 {
         return "not measured".to_owned();
@@ -170,7 +147,7 @@ pub fn lost(loss: &Loss) -> String {
 
 pub fn allowed(loss: &Loss) -> String {
     match (loss.scenario, loss.durability) {
-        (Scenario::KillAll, _) => "nothing: a kill takes no power".to_owned(),
+        (Scenario::KillAll, _) => "nothing: a kill keeps the page cache".to_owned(),
         (_, Some(Durability::Always)) => "nothing".to_owned(),
         (_, Some(Durability::WithinSeconds(seconds))) => {
             format!("the last {}", amounts::duration(seconds * 1e3))
@@ -207,7 +184,7 @@ pub fn fit(fit: &Fit) -> String {
     )
 }
 
-/// The figures that predictions are made of, with what they are.
+/// Returns each calibrated parameter with its description, value and sample size.
 pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     let calibration = &findings.calibration;
     let duration: fn(f64) -> String = amounts::duration;
@@ -221,22 +198,22 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     };
     vec![
         row(
-            "r: entries read and replayed in a second",
+            "r: entries read and replayed per second",
             calibration.replay_per_s,
             &rate,
         ),
         row(
-            "r₁: the same of one server, while the others write on",
+            "r₁: the same for one server, while the others keep writing",
             calibration.replay_of_one_per_s,
             &rate,
         ),
         row(
-            "B: bytes of checkpoints loaded in a second",
+            "B: bytes of checkpoints loaded per second",
             calibration.load_per_s,
             &speed,
         ),
         row(
-            "w: entries written in a second, without faults",
+            "w: entries written per second, without faults",
             calibration.write_per_s,
             &rate,
         ),
@@ -256,7 +233,7 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
             &duration,
         ),
         row(
-            "I: bytes of an image in a second, until caught up",
+            "I: snapshot bytes installed per second, until caught up",
             calibration.install_per_s,
             &speed,
         ),
@@ -273,7 +250,7 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     ]
 }
 
-/// What checkpoints cost in time of work, for each kind of setting.
+/// Formats the overhead of a checkpoint for each combination of settings.
 pub fn overheads(findings: &Findings) -> String {
     let mut words = findings.overheads.iter().map(|one| {
         let bound = if one.at_most { "at most " } else { "" };
@@ -286,7 +263,7 @@ pub fn overheads(findings: &Findings) -> String {
     words.join(", ")
 }
 
-/// An interval that a bound of the overhead only bounds.
+/// Formats an optimum interval, which is an upper bound if `at_most` is set.
 pub fn interval(seconds: f64, at_most: bool) -> String {
     let bound = if at_most { "≤ " } else { "" };
     format!("{bound}{}", long(seconds))

@@ -1,9 +1,11 @@
-//! What is said of a tuning with a design: what to do, what each variant came to, and what all of them shared.
+//! The report of a tuning with a design: the recommendation, the measurements of each variant, and their shared conditions.
 
-use super::words::after;
+use super::tradeoff::TradeoffReport;
+use super::words::{SizedFindings, fault_name};
 use crate::amounts::{count, duration, optional, size};
 use crate::report::document::{Facts, Rows, Section, Text, Tone, bad, badged, code};
 use crate::report::effects::{self, value};
+use crate::report::recommendation::{self, Wording};
 use crate::report::sweep::words;
 use crate::trials::Finding;
 use crate::tune::{
@@ -14,13 +16,14 @@ use checker::Validity;
 use itertools::Itertools;
 use text::shell;
 
-pub(super) struct Said<'a> {
-    tuning: &'a Tuning,
-    design: &'a Design,
-    found: &'a Controlled,
+pub(super) struct DesignReport<'a> {
+    pub tuning: &'a Tuning,
+    pub design: &'a Design,
+    pub found: &'a Controlled,
+    sized: Option<SizedFindings<'a>>,
 }
 
-/// `RTO 2.00 s and memory 2.0 GiB`.
+/// Formats all targets, as in `RTO 2.00 s and memory 2.0 GiB`.
 pub(super) fn targets(tuning: &Tuning) -> String {
     let limits = tuning.limits;
     let all = [
@@ -39,19 +42,58 @@ pub(super) fn targets(tuning: &Tuning) -> String {
     all.into_iter().flatten().join(" and ")
 }
 
-impl<'a> Said<'a> {
-    pub fn of(tuning: &'a Tuning, answer: &'a Answer) -> Option<Self> {
+impl Wording<Tested> for DesignReport<'_> {
+    fn name(&self, one: &Tested) -> String {
+        one.name.clone()
+    }
+
+    fn misses(&self, one: &Tested) -> String {
+        let mut misses = one.misses.iter().map(|miss| match miss {
+            Miss::Rto => format!("recovery takes {}", estimate(one)),
+            Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
+            Miss::Rpo => "the writes between two checkpoints exceed the RPO".to_owned(),
+            Miss::Memory => format!("memory is {}", bytes(one.memory_bytes)),
+            Miss::P99 => format!("p99 is {}", optional(one.p99_ms)),
+            Miss::Disk => format!("disk usage is {}", bytes(one.disk_bytes)),
+        });
+        misses.join("; ")
+    }
+
+    fn evidence(&self, one: &Tested) -> Vec<String> {
+        let fault = fault_name(self.tuning.after);
+        vec![format!(
+            "95 of 100 recoveries from {fault} end within {}.",
+            estimate(one)
+        )]
+    }
+}
+
+impl<'a> DesignReport<'a> {
+    pub fn new(
+        tuning: &'a Tuning,
+        answer: &'a Answer,
+        sized: Option<SizedFindings<'a>>,
+    ) -> Option<Self> {
         Some(Self {
             tuning,
             design: tuning.design.as_ref()?,
             found: answer.controlled.as_ref()?,
+            sized,
+        })
+    }
+
+    fn tradeoff(&self) -> Option<TradeoffReport<'_>> {
+        self.sized.map(|(sizing, tradeoff)| TradeoffReport {
+            base: self,
+            sizing,
+            tradeoff,
         })
     }
 
     pub fn sentences(&self) -> Vec<String> {
         let mut lines = self.advice().unwrap_or_else(|| {
             vec![format!(
-                "The time was over before there was an answer. Give it more: {} --for 10m",
+                "The time ran out before there was an answer. To continue: {} --for 10m",
                 self.tuning.resume
             )]
         });
@@ -66,113 +108,78 @@ impl<'a> Said<'a> {
         );
         lines.extend(self.design.out_of_reach.iter().map(|name| {
             format!(
-                "{name} was not tested: its shortest interval is too long for {} writes. A new tuning with a longer --for makes more.",
+                "{name} was not tested: its shortest interval is too long for {} writes. Start a new tuning with a longer --for.",
                 count(self.design.writes)
             )
         }));
+        lines.extend(self.tradeoff().iter().flat_map(TradeoffReport::sentences));
         lines.extend(self.unchecked());
         lines
     }
 
     fn advice(&self) -> Option<Vec<String>> {
-        let factor = self.found.factor(self.design)?;
-        let writes = count(self.design.writes);
-        if self.found.outcome == Outcome::Unsure {
-            let why = format!(
-                "{writes} writes were too few to judge today's {}. Begin anew with more --writes or a longer --for.",
-                factor.name
-            );
-            return self
-                .found
-                .may_hide_a_miss(self.tuning, self.design, factor)
-                .then(|| vec![why]);
+        if let Some(line) = self
+            .tradeoff()
+            .and_then(|report| report.no_recommendation())
+        {
+            return Some(vec![line]);
         }
-        let (levels, targets) = (self.found.levels(factor), targets(self.tuning));
-        let today = self.found.variant(TODAY)?;
-        let Some(chosen) = self
-            .found
-            .chosen
-            .and_then(|variant| self.found.variant(variant))
-        else {
-            let nearer = |a: &&Tested, b: &&Tested| {
-                a.misses
-                    .len()
-                    .cmp(&b.misses.len())
-                    .then(a.p95_ms.total_cmp(&b.p95_ms))
-            };
-            let nearest = levels
-                .iter()
-                .map(|(_, one)| *one)
-                .min_by(nearer)
-                .filter(|_| self.found.matters);
-            let one = nearest.unwrap_or(today);
-            let mut lines = vec![format!(
-                "No {} that was tried meets {targets}: {} {}, with {}.",
-                factor.name,
-                if nearest.is_some() {
-                    "the nearest is"
-                } else {
-                    "none was seen to recover sooner than today's"
-                },
-                one.name,
-                missed(one)
-            )];
-            lines.extend(self.close_call(one));
-            return Some(lines);
+        let (found, factor) = (self.found, self.found.factor(self.design)?);
+        let (writes, targets) = (count(self.design.writes), targets(self.tuning));
+        let (current, ranking) = (found.variant(TODAY)?, found.ranking(factor));
+        let chosen = found.chosen.and_then(|variant| found.variant(variant));
+        let mut lines = match found.outcome {
+            Outcome::Unsure if found.may_hide_a_miss(self.tuning, self.design, factor) => {
+                return Some(vec![format!(
+                    "{writes} writes were too few to assess the current {}. Start a new tuning with a longer --for.",
+                    factor.name
+                )]);
+            }
+            Outcome::Unsure => return None,
+            Outcome::Indifferent => vec![
+                format!(
+                    "Keep {}: it meets {targets}, and other values were not seen to change recovery. {}",
+                    current.name,
+                    self.evidence(current).join(" ")
+                ),
+                format!("Logs of more than {writes} writes were not measured."),
+            ],
+            Outcome::Impossible if !found.matters => vec![
+                recommendation::no_setting(&targets),
+                format!(
+                    "No value was seen to recover faster than the current {}: {}.",
+                    current.name,
+                    self.misses(current)
+                ),
+            ],
+            Outcome::Found | Outcome::Impossible => {
+                recommendation::sentences(&ranking, &targets, self)
+            }
         };
-        let mut lines = vec![format!(
-            "{} {}: it meets {targets}{}. 95 of 100 recoveries from {} end within {}.",
-            if chosen.variant == TODAY {
-                "Keep"
+        let next = ranking
+            .next_cheaper()
+            .filter(|_| found.outcome == Outcome::Found);
+        let fastest = ranking.fastest().filter(|_| found.matters);
+        let named = [chosen.or(fastest).or(Some(current)), next];
+        lines.extend(
+            named
+                .iter()
+                .flatten()
+                .filter_map(|one| self.close_call(one)),
+        );
+        if !named.iter().flatten().any(|one| one.variant == TODAY) {
+            lines.push(if current.misses.is_empty() {
+                format!(
+                    "The current {} also meets the target, at {}.",
+                    current.name,
+                    p95(current)
+                )
             } else {
-                "Set"
-            },
-            chosen.name,
-            match (self.found.outcome, factor.unit) {
-                (Outcome::Indifferent, _) => ", and other values were not seen to change recovery",
-                (_, Some(_)) => " with the fewest checkpoints",
-                _ => "",
-            },
-            after(self.tuning.after),
-            estimate(chosen)
-        )];
-        lines.extend(self.close_call(chosen));
-        let mut rarer = levels
-            .iter()
-            .skip_while(|(_, one)| one.variant != chosen.variant)
-            .skip(1);
-        let next = rarer.next().map(|(_, one)| *one);
-        if self.found.outcome == Outcome::Found && factor.unit.is_some() {
-            lines.push(match next {
-                Some(next) => format!(
-                    "The next longer interval, {}, does not: {}.",
-                    next.name,
-                    missed(next)
-                ),
-                None => format!(
-                    "Longer intervals were not tried: the trials had {} writes each.",
-                    count(self.design.writes)
-                ),
-            });
-            lines.extend(next.and_then(|next| self.close_call(next)));
-        }
-        if self.found.outcome == Outcome::Indifferent {
-            lines.push(format!(
-                "The trials had {writes} writes each, and say nothing of longer logs."
-            ));
-        }
-        if chosen.variant != TODAY && next.is_none_or(|next| next.variant != TODAY) {
-            lines.push(match today.misses.is_empty() {
-                true => format!(
-                    "Today's {} meets the target too, at {}.",
-                    today.name,
-                    p95(today)
-                ),
-                false => format!(
-                    "Today's {} misses the target: {}.",
-                    today.name,
-                    missed(today)
-                ),
+                format!(
+                    "The current {} misses the target: {}.",
+                    current.name,
+                    self.misses(current)
+                )
             });
         }
         Some(lines)
@@ -182,7 +189,7 @@ impl<'a> Said<'a> {
         let is_close = (one.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * one.p95_error_ms;
         is_close.then(|| {
             format!(
-                "{} is so near the RTO that another tuning may judge it otherwise.",
+                "{} is so close to the RTO that another tuning may decide differently.",
                 one.name
             )
         })
@@ -196,23 +203,23 @@ impl<'a> Said<'a> {
             name => format!("{name}={to} instead of {from}"),
         };
         let finding = effects::finding(effect);
-        let tested = |value: &str| {
+        // Whether the log length of a level was measured, and its planned length.
+        let log = |value: &str| {
             let levels = self.found.levels(factor);
-            let found = levels.iter().find(|(level, _)| level.value == value)?;
-            Some((found.1.log.is_some(), found.0.log?))
+            let (level, tested) = levels.iter().find(|(level, _)| level.value == value)?;
+            Some((tested.log.is_some(), level.log?))
         };
-        let is_tuned = self.found.factor(self.design) == Some(factor);
-        let per = match (
-            self.found.ms_per_entry.filter(|_| is_tuned),
-            tested(&effect.from),
-            tested(&effect.to),
-        ) {
+        // The log of a follower that was away says little about its catch-up time.
+        let is_replay = self.found.factor(self.design) == Some(factor)
+            && self.tuning.after != crate::sweep::Scenario::Lag;
+        let slope = self.found.ms_per_entry.filter(|_| is_replay);
+        let rate = match (slope, log(&effect.from), log(&effect.to)) {
             (Some(ms), Some((true, _)), Some((true, _))) => {
-                format!(": {} for a thousand entries in the log", duration(ms * 1e3))
+                format!(": {} per thousand log entries", duration(ms * 1e3))
             }
             (Some(_), Some((_, short)), Some((_, long))) => {
                 format!(
-                    ", for about {} more of log",
+                    ", for about {} more log",
                     size((long - short) as u64 * self.tuning.write_bytes)
                 )
             }
@@ -220,28 +227,27 @@ impl<'a> Said<'a> {
         };
         Some(match effect.finding {
             Finding::Differs => {
-                format!("{change} makes a recovery {finding} in {pairs} pairs{per}.")
+                format!("{change} makes a recovery {finding} in {pairs} pairs{rate}.")
             }
             Finding::Negligible => format!("{change} makes {finding} in {pairs} pairs."),
             Finding::NotShown => format!("{change}, in {pairs} pairs: {finding}."),
         })
     }
 
-    /// Restarts have no history that could be judged.
+    /// Returns a warning if no run has checked the recommended setting for consistency. Restarts record no history.
     fn unchecked(&self) -> Option<String> {
-        let chosen = self
+        let variant = self
             .found
             .chosen
             .filter(|_| self.design.method == Method::Restarts)?;
-        let check = self
-            .tuning
-            .trials
-            .iter()
-            .rfind(|trial| trial.purpose == Some(Purpose::Check { variant: chosen }));
+        let mut trials = self.tuning.trials.iter();
+        let check = trials.rfind(|trial| trial.purpose == Some(Purpose::Check { variant }));
         match check.map(|trial| &trial.repeat) {
-            None => Some("No run has checked the store's answers with this setting yet.".into()),
+            None => {
+                Some("No run has checked the store for consistency with this setting yet.".into())
+            }
             Some(run) if run.valid == Validity::Unknown => Some(format!(
-                "The run that was to check the store's answers proved nothing: {}",
+                "The consistency check was inconclusive: {}",
                 run.reason
             )),
             Some(_) => None,
@@ -249,15 +255,37 @@ impl<'a> Said<'a> {
     }
 
     pub fn results(&self) -> Vec<Section> {
+        if self.found.tested.is_empty() {
+            return Vec::new();
+        }
+        let mut sections = self
+            .tradeoff()
+            .map_or_else(|| vec![self.variants()], |report| report.sections());
+        sections.push(
+            Section::new("effects", "What changes a recovery")
+                .more(effects::columns(Rows::of(&self.found.effects), |effect| {
+                    *effect
+                }))
+                .explain(effects::HOW_TO_READ),
+        );
+        sections
+    }
+
+    fn variants(&self) -> Section {
         let tested = &self.found.tested;
         let rows = Rows::of(tested)
             .stacked()
             .text("setting", |one| {
-                code(&one.name) + if one.variant == TODAY { " (today)" } else { "" }
+                code(&one.name)
+                    + if one.variant == TODAY {
+                        " (current)"
+                    } else {
+                        ""
+                    }
             })
             .text("target", |one| self.verdict(one))
             .group("recovery")
-            .number("95 of 100", |one| p95(one))
+            .number("p95", |one| p95(one))
             .number("median", |one| duration(one.median_ms))
             .number("n", |one| one.recoveries.len())
             .group("")
@@ -270,38 +298,23 @@ impl<'a> Said<'a> {
             .number("written", |one| bytes(one.written_bytes))
             .wide(true)
             .number("log entries", |one| one.log.map(count));
-        let computed = tested
-            .iter()
-            .filter(|one| one.computed_ms >= 0.02 * one.p95_ms)
-            .map(|one| {
-                Text::from(format!(
-                    "{}: {} of its {} are computed, since its log can get longer than it was.",
-                    one.name,
-                    duration(one.computed_ms),
-                    p95(one)
-                ))
-            });
-        if tested.is_empty() {
-            return Vec::new();
-        }
         let source = match self.design.method {
             Method::Restarts => {
                 "These costs were measured once, while the state was written: small differences may be chance."
             }
             Method::Runs => "These costs are medians over the runs, faults included.",
         };
-        vec![
-            Section::new("tried", "Settings that were tried").say(rows).say_all(computed).explain(format!(
-                "Memory and disk are those of the largest server; p99 is the time within which 99 of 100 requests were \
-                 answered; written is what all servers wrote to their disks. {source}"
-            )),
-            Section::new("effects", "What changes a recovery")
-                .more(effects::columns(Rows::of(&self.found.effects), |effect| *effect))
-                .explain(effects::HOW_TO_READ),
-        ]
+        let extrapolated = tested.iter().filter(|one| one.is_extrapolated());
+        Section::new("tried", "Settings that were tried")
+            .say(rows)
+            .say_all(extrapolated.map(extrapolation_note))
+            .explain(format!(
+                "Memory and disk are those of the largest server, p99 is the request latency, and written is what all servers \
+                 wrote to disk. {source}"
+            ))
     }
 
-    fn verdict(&self, one: &Tested) -> Text {
+    pub fn verdict(&self, one: &Tested) -> Text {
         let names = one.misses.iter().map(|miss| match miss {
             Miss::Rto => "RTO",
             Miss::Unbounded => "a bound on the log",
@@ -310,8 +323,13 @@ impl<'a> Said<'a> {
             Miss::P99 => "p99",
             Miss::Disk => "disk",
         });
+        let is_open = self
+            .sized
+            .is_some_and(|(_, tradeoff)| tradeoff.is_unpredictable);
         match Vec::from_iter(names) {
             _ if self.found.chosen == Some(one.variant) => badged(Tone::Good, "recommended"),
+            _ if one.misses == [Miss::Unbounded] => "unknown".into(),
+            names if names.is_empty() && is_open => "unknown".into(),
             names if names.is_empty() => "met".into(),
             names => bad(format!("misses {}", names.join(", "))),
         }
@@ -320,57 +338,57 @@ impl<'a> Said<'a> {
     pub fn conditions(&self) -> Section {
         let design = self.design;
         let load = design.is_laid_out().then(|| {
-            format!(
-                "{} writes: first a state of {}, then values of {} at {} a second",
-                count(design.writes),
+            let load = format!(
+                "a state of {}, then values of {} at {} per second",
                 size(design.prefill_bytes),
                 size(self.tuning.write_bytes),
                 count(design.writes_per_s as u64)
-            )
+            );
+            match self.sized {
+                Some(_) => load,
+                None => format!("{} writes: {load}", count(design.writes)),
+            }
         });
-        let settings = design
+        let mut settings = design
             .settings
             .iter()
             .map(|(key, set)| format!("{key}={}", value(set)));
         let facts = Facts::default()
             .with_all(&design.conditions)
-            .with_any("load", load);
-        Section::new("conditions", "What the cluster ran with")
-            .say(facts.with("settings", Vec::from_iter(settings).join(", ")))
+            .with_any("load", load)
+            .with_any("disk", self.tradeoff().and_then(|report| report.disk()));
+        Section::new("conditions", "Conditions").say(facts.with("settings", settings.join(", ")))
     }
 
     pub fn method(&self) -> &'static str {
-        match self.design.method {
-            Method::Restarts => {
-                "For each setting a new cluster took the same writes, and was killed when its log was about as long as it gets. \
-                 Its folders were kept. In each round every cluster was started once from a copy of them, in random order, and \
-                 timed until the first write succeeded. The files were in the page cache, as after a crash of the processes, and \
-                 only probes asked for service. In the end one run with clients checked the store's answers."
+        match (self.tradeoff(), self.design.method) {
+            (Some(report), _) => report.method(),
+            (None, Method::Restarts) => {
+                "For each setting, a new cluster took the same writes and was killed when its log was about as long as it gets. In \
+                 each round, every cluster was restarted from a copy of its files, in random order, and timed until the first write \
+                 succeeded. The files were in the page cache, as after a process crash, and there was no load but probes. A final \
+                 run with clients checked the store for consistency."
             }
-            Method::Runs => {
-                "In each round every setting had one run, in random order. The runs of a round have the same seed, load and \
-                 length, and their faults come at the same moments."
+            (None, Method::Runs) => {
+                "In each round, every setting had one run, in random order. The runs of a round have the same seed, load, length \
+                 and fault times."
             }
         }
     }
 
-    /// The command that holds the two values of the main effect against each other once more.
+    /// Returns the command that compares the two values of the main effect again.
     pub fn control(&self) -> Option<String> {
         let effect = self.found.effect(self.found.factor(self.design)?)?;
-        let (writes, prefill) = (
+        let state = format!("{}KiB", self.design.prefill_bytes.div_ceil(1_024));
+        let (values, writes) = (
+            format!("--values={},{}", effect.from, effect.to),
             self.design.writes.to_string(),
-            format!("{}KiB", self.design.prefill_bytes.div_ceil(1_024)),
         );
-        let values = format!("--values={},{}", effect.from, effect.to);
-        let flags = shell::command([
-            "--vary",
-            &effect.of,
-            &values,
-            "--writes",
-            &writes,
-            "--prefill",
-            &prefill,
-        ]);
+        let size = match self.sized {
+            Some(_) => vec!["--state", &state],
+            None => vec!["--writes", &writes, "--prefill", &state],
+        };
+        let flags = shell::command(["--vary", &effect.of, &values].into_iter().chain(size));
         Some(format!("{} {flags}", self.design.control))
     }
 }
@@ -379,12 +397,22 @@ fn bytes(bytes: Option<f64>) -> String {
     bytes.map_or("-".to_owned(), |bytes| size(bytes as u64))
 }
 
-fn p95(one: &Tested) -> String {
-    let bound = if one.is_cut_off() { "≥ " } else { "" };
+pub(super) fn p95(one: &Tested) -> String {
+    let is_lower_bound = one.is_cut_off() || one.misses.contains(&Miss::Unbounded);
+    let bound = if is_lower_bound { "≥ " } else { "" };
     format!("{bound}{}", duration(one.p95_ms))
 }
 
-/// With what it rests on.
+pub(super) fn extrapolation_note(one: &Tested) -> Text {
+    Text::from(format!(
+        "{}: {} of its {} are extrapolated, because its log can grow longer than it was.",
+        one.name,
+        duration(one.computed_ms),
+        p95(one)
+    ))
+}
+
+/// Formats the 95th percentile with its uncertainty and the sample size.
 fn estimate(one: &Tested) -> String {
     format!(
         "{} (± {}, from {} recoveries)",
@@ -392,17 +420,4 @@ fn estimate(one: &Tested) -> String {
         duration(2.0 * one.p95_error_ms),
         one.recoveries.len()
     )
-}
-
-/// The figures by which it misses its targets.
-fn missed(one: &Tested) -> String {
-    let figures = one.misses.iter().map(|miss| match miss {
-        Miss::Rto => format!("a recovery time of {}", estimate(one)),
-        Miss::Unbounded => "a log that grows beyond what was tried".to_owned(),
-        Miss::Rpo => "more work between two checkpoints than may be lost".to_owned(),
-        Miss::Memory => format!("memory {}", bytes(one.memory_bytes)),
-        Miss::P99 => format!("p99 {}", optional(one.p99_ms)),
-        Miss::Disk => format!("disk {}", bytes(one.disk_bytes)),
-    });
-    Vec::from_iter(figures).join(" and ")
 }

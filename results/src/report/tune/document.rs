@@ -1,8 +1,8 @@
-//! All that is said of a tuning. The one script of the page moves the target.
+//! The report of a tuning. Without a sizing, the page has a slider for trying other targets.
 
-use super::controlled::{Said, targets};
+use super::controlled::{DesignReport, targets};
 use super::picture::{Scale, entry, picture};
-use super::words::{after, rate, sentences};
+use super::words::{SizedFindings, fault_name, rate, sentences};
 use crate::amounts::{duration, optional, size};
 use crate::records::tune::Trial;
 use crate::report::document::{
@@ -15,6 +15,14 @@ use maud::{Markup, PreEscaped, html};
 const SCRIPT: &str = include_str!("slider.js");
 
 pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
+    build(tuning, answer, None)
+}
+
+pub(super) fn build(
+    tuning: &Tuning,
+    answer: &Answer,
+    sized: Option<SizedFindings<'_>>,
+) -> Document {
     let verdict = match answer.outcome {
         _ if !answer.violations.is_empty() => (Tone::Bad, "violation"),
         Outcome::Found => (Tone::Good, "found"),
@@ -26,25 +34,25 @@ pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
         .with("seed", tuning.seed)
         .with_any("program", tuning.program.as_ref())
         .with_all(&tuning.machine);
-    let said = Said::of(tuning, answer);
+    let said = DesignReport::new(tuning, answer, sized);
     let mut sections = said
         .as_ref()
-        .map_or_else(|| vec![tried(answer)], Said::results);
-    sections.push(curve(tuning, answer));
-    sections.extend(said.as_ref().map(Said::conditions));
+        .map_or_else(|| vec![tried(answer)], DesignReport::results);
+    sections.extend(sized.is_none().then(|| curve(tuning, answer)));
+    sections.extend(said.as_ref().map(DesignReport::conditions));
     sections.extend(answer.beyond.as_ref().map(further));
     sections.push(runs(tuning));
     let method = said.as_ref().map_or(
-        "First a run in which the log grows and no checkpoint comes. Then runs at the setting that follows from it, and at one \
+        "The first run had no checkpoints, so that its log grew. It was followed by runs with the resulting setting, and with one \
          with rarer checkpoints. Faults come at random moments, so that they meet checkpoints of all ages.",
-        Said::method,
+        DesignReport::method,
     );
     sections.push(
         Section::new("method", "How this was found")
             .more(method)
             .more(facts),
     );
-    let control = said.as_ref().and_then(Said::control);
+    let control = said.as_ref().and_then(DesignReport::control);
     let mut commands = Vec::from_iter(control.map(|command| ("repeat the control with", command)));
     commands.push(("go on with", format!("{} --for 10m", tuning.resume)));
     Document {
@@ -56,14 +64,14 @@ pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
             targets(tuning)
         )
         .into(),
-        said: texts(sentences(tuning, answer)),
+        said: texts(sentences(tuning, answer, sized)),
         commands,
         sections,
         footer: footer(
             &format!("{}, begun {}", tuning.version, tuning.started),
             &["results.json"],
         ),
-        script: Some(SCRIPT),
+        script: sized.is_none().then_some(SCRIPT),
         ..Document::default()
     }
 }
@@ -73,7 +81,7 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
         "curve",
         format!(
             "Recovery from {}, by the number of checkpoints",
-            after(tuning.after)
+            fault_name(tuning.after)
         ),
     );
     let Some(scale) = Scale::of(tuning, answer) else {
@@ -84,7 +92,7 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
             PreEscaped(picture(tuning, answer, &scale).within(400, 1.6)),
             Vec::new(),
         ))
-        .explain("Each point is a recovery. The line is what 95 of 100 recoveries end within.")
+        .explain("Each point is a recovery. The line is the 95th percentile.")
         .more(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
 }
 
@@ -133,7 +141,7 @@ fn tried(answer: &Answer) -> Section {
 
 fn further(beyond: &Beyond) -> Section {
     let speed = match beyond.states.is_empty() {
-        true => "The store serves before it has loaded its state: of a larger one it waits for those parts alone that its log \
+        true => "The store loads lazily, so with a larger state it waits only for the parts that its log \
                  touches."
             .to_owned(),
         false => format!(
@@ -153,7 +161,7 @@ fn further(beyond: &Beyond) -> Section {
         .number("optimum interval, at most", |one| {
             words::long(one.optimum_s)
         });
-    Section::new("beyond", "Beyond this machine: computed, not run")
+    Section::new("beyond", "Larger states: extrapolated and untested")
         .explain(format!("From the speeds of the runs, with the recommended setting and faults at random moments. {speed}"))
         .more(states)
         .more(failures)
@@ -166,7 +174,7 @@ fn runs(tuning: &Tuning) -> Section {
         .text("fault", |trial| trial.cell.scenario.name())
         .text("setting", |trial: &&Trial| {
             match trial.cell.settings.is_empty() {
-                true => "today's".into(),
+                true => "current".into(),
                 false => code(crate::amounts::assigned(&trial.cell.settings, " ")),
             }
         })

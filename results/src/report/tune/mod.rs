@@ -1,16 +1,18 @@
-//! How a tuning is said.
+//! Reports of tunings.
 
 mod controlled;
+mod curve;
 mod document;
 mod picture;
+mod tradeoff;
 mod words;
 
 use crate::tune::{Answer, Tuning};
 pub use document::document;
 
-/// The sentence at the top of the page.
+/// Returns the first sentence of the report.
 pub fn sentence(tuning: &Tuning, answer: &Answer) -> String {
-    words::sentences(tuning, answer).swap_remove(0)
+    words::sentences(tuning, answer, None).swap_remove(0)
 }
 
 pub fn page(tuning: &Tuning, answer: &Answer) -> String {

@@ -1,4 +1,5 @@
-//! Recovery time against cost, small enough to be read on a phone.
+//! Plots recovery time against checkpoint frequency, for a tuning without a sizing. The plot is small enough for a
+//! phone.
 
 use super::words::rate;
 use crate::amounts::duration;
@@ -14,14 +15,14 @@ const FRAME: Frame = Frame {
     bottom: 224,
 };
 
-/// Where times and rates lie.
+/// The axes of the plot.
 pub(super) struct Scale {
     per_hour: Axis,
     ms: Axis,
 }
 
 impl Scale {
-    /// `None` where nothing was computed.
+    /// Returns `None` if there is nothing to plot.
     pub fn of(tuning: &Tuning, answer: &Answer) -> Option<Self> {
         let tried = answer.tried.iter().filter_map(|one| one.per_hour);
         let computed = answer.choices.iter().map(|one| one.per_hour);
@@ -41,7 +42,7 @@ impl Scale {
     }
 }
 
-/// Every recovery at a setting that was tried: checkpoints in an hour, and its time.
+/// Returns the checkpoints per hour and the duration of every recovery.
 fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
     if let (Some(found), Some(design)) = (&answer.controlled, &tuning.design) {
         let levels = found.tuned_levels(design);
@@ -86,7 +87,7 @@ pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Pictur
                 .filter_map(|one| one.per_hour.zip(one.likely_ms))
                 .collect(),
             None => {
-                // At every place its curve would have steps.
+                // Using every choice would show the rounding of the settings as steps.
                 let choices = answer
                     .choices
                     .iter()
@@ -123,7 +124,7 @@ pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Pictur
     })
 }
 
-/// What the slider shows of a choice, with its place in the picture.
+/// Returns the slider's data for a choice, including its position in the plot.
 pub(super) fn entry(scale: &Scale, one: &Choice) -> serde_json::Value {
     serde_json::json!({
         "target": duration(one.target_ms),

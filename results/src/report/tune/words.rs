@@ -1,34 +1,41 @@
 //! The answer of a tuning in sentences.
 
+use super::controlled::DesignReport;
 use crate::amounts::{count, duration};
+use crate::report::recommendation;
 use crate::report::sweep::words;
 use crate::sweep::{Durability, Scenario};
-use crate::tune::{Answer, Outcome, Tried, Tuning};
+use crate::tune::{Answer, Outcome, Sizing, Tradeoff, Tried, Tuning};
 
-/// What a scenario does, as the end of "recovery from".
-pub(super) fn after(scenario: Scenario) -> &'static str {
+/// The additional records and findings of a tuning that starts from the user's state size.
+pub(super) type SizedFindings<'a> = (&'a Sizing, &'a Tradeoff);
+
+/// Returns the words that complete "recovery from".
+pub(super) fn fault_name(scenario: Scenario) -> &'static str {
     match scenario {
         Scenario::KillAll => "the loss of all servers",
-        Scenario::PowerLoss => "a loss of all power",
+        Scenario::PowerLoss => "a power loss",
         Scenario::KillLeader => "the loss of the leader",
         Scenario::KillFollower => "the restart of a follower",
-        Scenario::Partition => "a leader that is cut off",
-        Scenario::Lag | Scenario::LoseEverything | Scenario::Control => "a fault",
+        Scenario::Partition => "a partitioned leader",
+        Scenario::Lag => "a follower's absence",
+        Scenario::LoseEverything | Scenario::Control => "a fault",
     }
 }
 
-pub(super) fn sentences(tuning: &Tuning, answer: &Answer) -> Vec<String> {
+pub(super) fn sentences(
+    tuning: &Tuning,
+    answer: &Answer,
+    sized: Option<SizedFindings<'_>>,
+) -> Vec<String> {
     let target = words::target(tuning.target);
-    let after = after(tuning.after);
-    let mut lines = Vec::new();
-    if let Some(run) = answer.violations.first() {
-        lines.push(format!(
-            "{} of the runs proved a violation: see {run} before anything else.",
-            answer.violations.len()
-        ));
-    }
-    if let Some(said) = super::controlled::Said::of(tuning, answer) {
-        return [lines, said.sentences(), loss(tuning, answer)].concat();
+    let after = fault_name(tuning.after);
+    let warning = recommendation::violations(answer.violations.len());
+    let mut lines = Vec::from_iter(
+        warning.map(|warning| format!("{warning} See {}.", answer.violations.join(", "))),
+    );
+    if let Some(report) = DesignReport::new(tuning, answer, sized) {
+        return [lines, report.sentences(), loss(tuning, answer)].concat();
     }
     match (answer.outcome, answer.chosen()) {
         (Outcome::Found, Some(chosen)) => {
@@ -116,24 +123,26 @@ fn loss(tuning: &Tuning, answer: &Answer) -> Vec<String> {
         return Vec::new();
     }
     let promised = match tuning.durability {
-        Some(Durability::Always) => "The settings promise that a loss of power takes nothing.",
+        Some(Durability::Always) => {
+            "The settings promise that a power loss loses no acknowledged write."
+        }
         Some(Durability::WithinSeconds(_)) => {
-            "The settings promise that a loss of power takes no more than that."
+            "The settings promise that a power loss stays within the RPO."
         }
         Some(Durability::Checkpointed) => {
-            "A loss of power takes all since the last checkpoint, which bounds the setting, too."
+            "A power loss loses all writes since the last checkpoint, so the RPO also bounds the interval."
         }
-        None => "What a loss of power may take does not follow from the settings of this system.",
+        None => "The settings of this system do not declare what a power loss may lose.",
     };
     let seen = match answer.loss {
-        None => "None was tried.".to_owned(),
+        None => "No power loss was tested.".to_owned(),
         Some(loss) if loss.lost == 0 => format!(
-            "One was tried {}: none of {} acknowledged writes was gone.",
+            "A power loss was tested {}: none of {} acknowledged writes was lost.",
             times(loss.runs),
             count(loss.acknowledged)
         ),
         Some(loss) => format!(
-            "One was tried {}: {} of {} acknowledged writes were gone, {} of work.",
+            "A power loss was tested {}: {} of {} acknowledged writes were lost, spanning {}.",
             times(loss.runs),
             count(loss.lost),
             count(loss.acknowledged),

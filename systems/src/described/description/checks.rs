@@ -149,6 +149,11 @@ impl Description {
             snapshots.check().map_err(of)?;
             texts("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
         }
+        if let Some(tuning) = &extensions.tuning {
+            tuning
+                .check(&self.settings, &self.node_names(&[]))
+                .map_err(of)?;
+        }
         if let Some(members) = &extensions.members {
             members.check().map_err(of)?;
         } else if extensions.wipe.as_ref().is_some_and(|wipe| wipe.replace) {

@@ -5,7 +5,7 @@
 
 use super::Description;
 use crate::described::ask::Ask;
-use crate::described::{backups, members, nodes, snapshots};
+use crate::described::{backups, members, nodes, snapshots, tuning};
 use crate::{Error, Result};
 use serde::Deserialize;
 use serde::de::value::StringDeserializer;
@@ -15,7 +15,15 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 6] = ["logs", "snapshots", "members", "wipe", "backup", "nodes"];
+const SECTIONS: [&str; 7] = [
+    "logs",
+    "snapshots",
+    "members",
+    "wipe",
+    "backup",
+    "nodes",
+    "tuning",
+];
 
 /// The sections of a description that were added after [`Description`] was released.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -28,6 +36,7 @@ pub struct Extensions {
     pub(crate) wipe: Option<members::Wipe>,
     pub(crate) backup: Option<backups::Section>,
     pub(crate) nodes: nodes::Section,
+    pub(crate) tuning: Option<tuning::Section>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.

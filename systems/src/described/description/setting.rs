@@ -104,7 +104,7 @@ impl Setting {
         }
     }
 
-    pub(super) fn accept(&self, value: &str) -> Result<(), String> {
+    pub(in crate::described) fn accept(&self, value: &str) -> Result<(), String> {
         let choices = self.choices();
         let is_allowed = match (choices.is_empty(), self.from, self.to) {
             (false, ..) => choices.iter().any(|choice| choice == value),

@@ -18,7 +18,7 @@ control_time: 5s
 
 fn made(text: &str) -> (SweepSpec, Grid) {
     let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
-    // Any file that can be run stands for the server's program.
+    // Any executable can stand in for the server.
     let grid = grid(&sweep, &Some("/bin/true".into())).unwrap();
     (sweep, grid)
 }
@@ -27,7 +27,7 @@ fn tasks(grid: &Grid) -> Vec<(&Point, Task)> {
     let tasks = queue::planned(&grid.points, &[], 7).into_iter();
     let point = |task: &Task| &grid.points[task.cell as usize - 1];
     let mut tasks: Vec<_> = tasks.map(|task| (point(&task), task)).collect();
-    // The first can be one of many.
+    // Start with a task that can share its run.
     tasks.sort_by_key(|(point, _)| point.common.is_none());
     tasks
 }
@@ -42,7 +42,7 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_bring() {
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
     let never = |piece: &Piece| piece.point.cell.interval == Some(Interval::Never);
-    // Of two settings without checkpoints the second would find the log of the first.
+    // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 2 * 5);
     assert!(run.pieces[..2].iter().all(never) && !run.pieces[2..].iter().any(never));
     let power_loss = |piece: &Piece| piece.point.cell.scenario == Scenario::PowerLoss;
@@ -107,7 +107,7 @@ fn each_loss_of_power_that_may_take_nothing_is_a_task_of_a_shared_run() {
     let (sweep, grid) = made(SPEC);
     let most = Duration::from_secs(600);
     let run = choose(&sweep, &losses(&grid), most);
-    // Of two settings without checkpoints the second would find the log of the first.
+    // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 5 * 4);
     assert!(run.pieces.iter().all(|piece| piece.first == piece.last));
 }
@@ -187,7 +187,7 @@ fn faults_of_a_task_take_an_interval_together() {
         };
         spread(&sweep, &point, &task, Some(1_000.0)).as_secs_f64()
     };
-    // Each takes 1.9 s by itself: ten of them meet all ages of an interval of 19 s.
+    // Each fault takes 1.9 s, so ten of them span an interval of 19 s without any pause.
     assert_eq!(spread(100, 10), 0.1);
     assert_eq!(spread(19_000, 10), 0.5);
     assert!((spread(39_000, 10) - 4.0).abs() < 1e-9);

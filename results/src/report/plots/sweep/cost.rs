@@ -1,4 +1,4 @@
-//! What a setting costs, against the checkpoint interval.
+//! Plots the costs of each setting against the checkpoint interval.
 
 use super::scale::Scale;
 use super::{FRAME, color, key, up_to};
@@ -8,7 +8,7 @@ use crate::report::plots::rate;
 use crate::sweep::{Costs, Spread};
 use itertools::Itertools;
 
-/// One number against the interval.
+/// One metric, plotted against the interval.
 struct Panel {
     name: &'static str,
     title: &'static str,
@@ -20,7 +20,7 @@ struct Panel {
 const PANELS: [Panel; 4] = [
     Panel {
         name: "cost-throughput",
-        title: "Entries committed in a second, without faults: means of the controls with 95 % intervals",
+        title: "Entries committed per second, without faults: means of the controls with 95 % intervals",
         value: |cost| cost.entries_per_s,
         text: rate,
         bytes: false,
@@ -41,7 +41,7 @@ const PANELS: [Panel; 4] = [
     },
     Panel {
         name: "cost-disk",
-        title: "Data folder of the largest server at the end",
+        title: "Data directory of the largest server at the end",
         value: |cost| alone(cost.disk_bytes),
         text: bytes,
         bytes: true,
@@ -56,7 +56,7 @@ fn alone(value: Option<f64>) -> Option<Spread> {
     value.map(|mean| Spread::new(mean, None))
 }
 
-/// The pictures that there are numbers for.
+/// Returns a plot for each metric that has data.
 pub fn costs(costs: &[Costs]) -> Vec<Picture> {
     let pictures = PANELS.iter().filter_map(|panel| draw(panel, costs));
     pictures.collect()

@@ -1,5 +1,5 @@
-//! Recovery time against the checkpoint interval: every point, means with their intervals, the predicted line; and what
-//! the time went to.
+//! Plots recovery time against the checkpoint interval: each recovery, the means with their confidence intervals, the
+//! prediction, and the breakdown into phases.
 
 use super::scale::{Mark, Scale};
 use super::{FRAME, color, key, up_to};
@@ -40,7 +40,7 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
     })
 }
 
-/// Curves stand beside each other at the same interval.
+/// Returns the horizontal offset that separates curves at the same interval.
 fn aside(chart: &Chart, curve: usize) -> i32 {
     8 * (2 * curve as i32 - (chart.curves.len() as i32 - 1))
 }
@@ -49,7 +49,7 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
     for place in &curve.places {
         let x = scale.x(place.interval) + aside;
         for (at, point) in place.points.iter().enumerate() {
-            // Spread a little, always alike: points of the same duration are seen as many.
+            // A deterministic jitter keeps points with the same duration apart.
             let x = x - 5 + (at as i32 * 7) % 11;
             match point.waited.reading() {
                 Reading::AtLeast(ms) => canvas.at_least((x, y.at(ms)), color),
@@ -71,7 +71,7 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
     canvas.path(predicted, color, Line::Dashed(1));
 }
 
-/// What the restarts were made of, on average; `None` where the servers say nothing of it.
+/// Plots the mean duration of each restart phase. Returns `None` if the servers report no phases.
 pub fn phases(chart: &Chart) -> Option<Picture> {
     const COLORS: [Color; 6] = [
         Color::Muted,
@@ -96,7 +96,7 @@ pub fn phases(chart: &Chart) -> Option<Picture> {
     let y = up_to(places().map(total));
     let several = chart.curves.len() > 1;
     let title = format!(
-        "What a restart after {} goes to, on average, by the servers' own account{}",
+        "Mean phases of a restart after {}, as the servers report them{}",
         chart.scenario,
         if several {
             curve_names(chart)
@@ -131,7 +131,7 @@ pub fn phases(chart: &Chart) -> Option<Picture> {
     }))
 }
 
-/// The phases of the servers' own work, without parts of others.
+/// Returns the top-level phases that the servers report.
 fn own(place: &CurveCell) -> Vec<(String, f64)> {
     let account = Recovery {
         phases_ms: place.phases_ms.clone(),

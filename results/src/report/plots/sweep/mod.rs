@@ -1,4 +1,4 @@
-//! Pictures of a sweep: everything against the checkpoint interval, on one scale.
+//! The plots of a sweep. All have the checkpoint interval on the same horizontal scale.
 
 mod backups;
 mod cost;
@@ -14,7 +14,7 @@ use crate::report::draw::{Axis, Color, Frame};
 
 const FRAME: Frame = Frame::new(46, 248, 46);
 
-/// Curves in the order of the settings; a sixth one has the colour of the first, and its name beside it as well.
+/// Returns the colour of a curve. Colours repeat after five curves.
 fn color(curve: usize) -> Color {
     const COLORS: [Color; 5] = [
         Color::Blue,
@@ -26,7 +26,7 @@ fn color(curve: usize) -> Color {
     COLORS[curve % COLORS.len()]
 }
 
-/// The names of curves: one that has none is what was measured.
+/// Returns the legend. A curve without a name is labelled as the measurement.
 fn key<'a>(curves: impl Iterator<Item = &'a str>) -> Vec<(&'a str, Color)> {
     let named = |(at, name): (usize, &'a str)| match name {
         "" => ("measured", color(at)),
@@ -35,7 +35,7 @@ fn key<'a>(curves: impl Iterator<Item = &'a str>) -> Vec<(&'a str, Color)> {
     curves.enumerate().map(named).collect()
 }
 
-/// A vertical scale for these values; room is left above the highest.
+/// Returns a vertical axis for these values, with a margin above the highest.
 fn up_to(values: impl Iterator<Item = f64>) -> Axis {
     let most = values.filter(|value| value.is_finite()).fold(0.0, f64::max);
     FRAME.y(0.0, if most > 0.0 { most * 1.12 } else { 1.0 })

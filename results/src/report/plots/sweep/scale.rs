@@ -1,15 +1,15 @@
-//! The horizontal scale: intervals by their logarithm, and never at a place of its own.
+//! The horizontal scale: intervals are logarithmic, and "never" has a separate position.
 
 use super::FRAME;
 use crate::report::draw::{Axis, Canvas, Color, Font, Side, width};
 use crate::sweep::Interval;
 
-/// Between the longest interval and never.
+/// Pixels between the longest interval and "never".
 const BREAK: i32 = 90;
-/// Beside the first and the last place.
+/// Pixels before the first position and after the last.
 const MARGIN: i32 = 44;
 
-/// A vertical line that means something.
+/// A labelled vertical line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mark {
     /// In the unit of the intervals.
@@ -18,7 +18,7 @@ pub struct Mark {
 }
 
 pub struct Scale {
-    /// From the shortest, without never.
+    /// The finite intervals, from the shortest.
     intervals: Vec<(f64, String)>,
     never: bool,
 }
@@ -47,7 +47,7 @@ impl Scale {
         }
     }
 
-    /// The place of an amount; at the edge if it is outside.
+    /// Returns the position of an interval, clamped to the scale.
     fn at(&self, amount: f64) -> i32 {
         let never = if self.never { BREAK } else { 0 };
         let (left, right) = (FRAME.left + MARGIN, FRAME.right - MARGIN - never);
@@ -55,7 +55,7 @@ impl Scale {
             Some((low, high)) if high > low => {
                 Axis::new((low, high), (left, right)).by(f64::ln).at(amount)
             }
-            // A single one stands in the middle.
+            // A single interval is centred.
             _ => (left + right) / 2,
         }
     }
@@ -73,14 +73,14 @@ impl Scale {
         for (x, text) in places.chain(never) {
             canvas.line((x, bottom), (x, bottom + 4), Color::Muted);
             let half = width(text) / 2;
-            // Where two are too near, the second goes a line down.
+            // A label that would overlap the previous one moves down a line.
             let below = if x - half < free { 28 } else { 14 };
             free = x + half + 6;
             canvas.label(text, (x, bottom + below), Font::SMALL, Side::Center);
         }
     }
 
-    /// Vertical lines with their names; those outside are left out, since the scale can't show them.
+    /// Draws the marks that lie within the scale.
     pub fn marks(&self, canvas: &mut Canvas, marks: &[Mark]) {
         let shown = |mark: &&Mark| {
             let ends = self.ends();
@@ -103,7 +103,7 @@ fn amount(interval: Interval) -> Option<f64> {
     (interval != Interval::Never).then(|| crate::analysis::sweep::rank(interval))
 }
 
-/// As it stands below the scale and in tables.
+/// Formats an interval for the scale and for tables.
 pub fn words(interval: Interval) -> String {
     match interval {
         Interval::Entries(entries) => crate::amounts::count(entries),

@@ -1,0 +1,474 @@
+//! Plans a tuning that starts from the user's state size and write rate.
+//!
+//! The intervals depend only on the arguments, so that tunings with different seeds compare the same values. The speed of the
+//! store decides how much is measured. If the time is short, the plan first limits the longest log, then leaves out the other
+//! settings, and then halves the state. What is not measured is extrapolated.
+
+use super::{Candidates, Changes, ENTRY_BYTES, HEADROOM, Layout, Speed, number_of};
+use crate::run::prefill::VALUE;
+use crate::spec::{Size, Span};
+use itertools::Itertools;
+use results::amounts::{count, size};
+use results::sweep::Scenario;
+use results::tune::{Design, Factor, Level, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits};
+use std::time::Duration;
+use systems::{IntervalSetting, Unit};
+
+/// Share of its interval to which a log is filled before the crash.
+pub const LOG_FILL: f64 = 0.97;
+/// Maximum state of the final consistency check, which is an ordinary run and loads its own.
+pub const MAX_CHECK_STATE_BYTES: u64 = 4 << 20;
+/// A state is not reduced below this size.
+const MIN_STATE_BYTES: u64 = 4 << 20;
+/// Number of intervals besides the current one and the store's default. Five steps of 1, 3, 10 span two orders of magnitude.
+const INTERVALS: usize = 5;
+/// Shares of the time budget: one cycle of the longest interval at the write rate, and filling all logs at full speed.
+const LONGEST_CYCLE_SHARE: f64 = 0.1;
+const FILLING_SHARE: f64 = 0.35;
+/// Shares of the time budget for each variant's load at full speed and at the write rate.
+const UNPACED_SHARE: f64 = 0.005;
+const PACED_SHARE: f64 = 0.01;
+/// A plan fits if this many rounds of recoveries end within this share of the time. One round stands for the warm restarts.
+const MIN_ROUNDS: f64 = 5.0;
+const PLANNED_SHARE: f64 = 0.9;
+/// Assumed cost of copying the files of a cluster and restarting it.
+const RESTART_S: f64 = 1.0;
+const RESTART_BYTES_PER_S: f64 = (300 << 20) as f64;
+/// Assumed time that a variant spends waiting for checkpoints to finish.
+const SETTLING_S: f64 = 3.0;
+/// Assumed memory of a server for each byte of its state.
+const MEMORY_PER_BYTE: u64 = 2;
+
+/// What the store and the machine can do.
+#[derive(Clone, Copy)]
+pub struct Capacity {
+    pub speed: Speed,
+    /// Speed of loading the base state.
+    pub load_bytes_per_s: f64,
+    /// Size of a new data directory, and its growth for each byte of state.
+    pub empty_bytes: u64,
+    pub amplification: f64,
+    pub nodes: u64,
+    pub is_clonable: bool,
+    pub free_disk_bytes: u64,
+    pub free_memory_bytes: u64,
+}
+
+pub struct Plan {
+    pub design: Design,
+    pub sizing: Sizing,
+    /// Estimated time until there is a first answer.
+    min_s: f64,
+}
+
+/// The optional parts of a plan, from the most complete to the least.
+#[derive(Clone, Copy, PartialEq)]
+enum Scope {
+    Everything,
+    NoOtherSettings,
+    NoPrediction,
+}
+
+pub struct Planner<'a> {
+    pub tuning: &'a Tuning,
+    /// The design and the sizing with only what the user asked for.
+    pub design: &'a Design,
+    pub sizing: &'a Sizing,
+    pub setting: IntervalSetting,
+    pub candidates: &'a Candidates,
+    pub capacity: Capacity,
+}
+
+/// Returns the number of writes in one unit of an interval. A percentage refers to `checkpoint_bytes`.
+pub fn writes_per_unit(unit: Unit, write_bytes: u64, checkpoint_bytes: u64) -> f64 {
+    match unit {
+        Unit::Bytes => writes_in(1, write_bytes),
+        Unit::Percent => writes_in(checkpoint_bytes, write_bytes) / 100.0,
+        _ => 1.0,
+    }
+}
+
+/// Returns the approximate number of writes in a log of `log_bytes`.
+pub fn writes_in(log_bytes: u64, write_bytes: u64) -> f64 {
+    log_bytes as f64 / (write_bytes + ENTRY_BYTES) as f64
+}
+
+/// Returns the log length, in writes, at which a variant with this interval and state is killed.
+pub fn target_log(design: &Design, unit: Unit, interval: Option<f64>, state_bytes: u64) -> f64 {
+    let mut max = design.writes as f64;
+    if unit == Unit::Percent {
+        max *= state_bytes as f64 / design.prefill_bytes as f64;
+    }
+    interval.map_or(max, |writes| max.min(LOG_FILL * writes))
+}
+
+impl Planner<'_> {
+    /// Returns the most complete plan that fits into the time, or why there is not enough disk space for it.
+    pub fn plan(&self) -> Result<Plan, String> {
+        let (capacity, is_fixed) = (self.capacity, self.design.fixed_prefill);
+        let halved =
+            |bytes: &u64| Some(bytes / 2 / VALUE * VALUE).filter(|half| *half >= MIN_STATE_BYTES);
+        let sizes = Vec::from_iter(std::iter::successors(Some(self.sizing.state_bytes), halved));
+        let fits = |plan: &Plan| {
+            plan.min_s <= PLANNED_SHARE * self.tuning.left_s()
+                && MEMORY_PER_BYTE * capacity.nodes * plan.design.prefill_bytes
+                    <= capacity.free_memory_bytes
+                && (is_fixed || plan.sizing.disk_bytes <= capacity.free_disk_bytes)
+        };
+        let smallest = sizes[sizes.len() - 1];
+        let scopes = sizes
+            .iter()
+            .cartesian_product([Scope::Everything, Scope::NoOtherSettings]);
+        let mut plans = scopes.map(|(bytes, scope)| self.with(*bytes, scope));
+        // Without the smaller states, a reduced state says nothing about the requested one.
+        let needs_prediction = is_fixed && smallest < self.sizing.state_bytes;
+        let last_resort = if needs_prediction {
+            Scope::NoOtherSettings
+        } else {
+            Scope::NoPrediction
+        };
+        let plan = plans
+            .find(fits)
+            .unwrap_or_else(|| self.with(smallest, last_resort));
+        if plan.sizing.disk_bytes > capacity.free_disk_bytes {
+            return Err(format!(
+                "tuning a state of {} needs about {} of disk space, but only {} is free. Free some space, pass --runs with a \
+                 directory on a larger disk, or reduce --state",
+                size(plan.design.prefill_bytes),
+                size(plan.sizing.disk_bytes),
+                size(capacity.free_disk_bytes)
+            ));
+        }
+        Ok(plan)
+    }
+
+    fn with(&self, state_bytes: u64, scope: Scope) -> Plan {
+        let (tuning, max_per_s) = (self.tuning, self.capacity.speed.most_per_s);
+        let rate = tuning
+            .aimed_per_s
+            .min(two_digits(HEADROOM * max_per_s).max(2) as f64);
+        let mut sizing = self.sizing.clone();
+        if !self.design.fixed_prefill {
+            sizing.state_bytes = state_bytes;
+        }
+        sizing.unpaced_writes = two_digits(UNPACED_SHARE * tuning.budget_s * max_per_s).max(100);
+        sizing.paced_writes = two_digits(PACED_SHARE * tuning.budget_s * rate).max(100);
+        let design = Design {
+            prefill_bytes: state_bytes,
+            writes_per_s: rate,
+            variants: vec![Changes::new()],
+            ..self.design.clone()
+        };
+        let mut layout = Layout { tuning, design };
+        self.add_tuned_factor(&mut layout);
+        let is_predicted = self.design.values.is_empty() && tuning.after != Scenario::Lag;
+        if state_bytes < sizing.state_bytes || is_predicted && scope != Scope::NoPrediction {
+            sizing.smaller = add_smaller_states(&mut layout);
+        }
+        if scope == Scope::Everything && self.design.only.is_none() {
+            for (key, values) in &self.candidates.others {
+                if !self.candidates.intervals.iter().any(|one| one.key == *key) {
+                    layout.choice(key, values, &Changes::new());
+                }
+            }
+        }
+        let mut plan = Plan {
+            design: layout.design,
+            sizing,
+            min_s: 0.0,
+        };
+        self.limit_logs(&mut plan);
+        self.estimate(&mut plan);
+        plan
+    }
+
+    fn add_tuned_factor(&self, layout: &mut Layout<'_>) {
+        let (setting, given) = (&self.setting, &self.design.values);
+        if let Some(key) = self
+            .design
+            .only
+            .as_deref()
+            .filter(|key| *key != setting.key)
+        {
+            let suggested = self
+                .candidates
+                .others
+                .iter()
+                .find(|(other, _)| *other == key);
+            let values = suggested
+                .filter(|_| given.is_empty())
+                .map_or(given, |(_, values)| values);
+            return layout.choice(key, values, &Changes::new());
+        }
+        let per_unit = writes_per_unit(
+            setting.unit,
+            self.tuning.write_bytes,
+            layout.design.prefill_bytes,
+        );
+        let mut values = given.clone();
+        if values.is_empty() {
+            let ladder = self.ladder(per_unit).into_iter();
+            values.extend(ladder.map(|number| setting.unit.text(number)));
+            values.extend(self.sizing.store_default.clone());
+        }
+        // The current value comes first, so that it survives if another value has the same number.
+        values.splice(0..0, layout.today(setting.key));
+        values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
+        values.dedup_by_key(|value| number_of(setting, value));
+        // States are written in the order of their variants, and the two extremes matter most.
+        for value in values.first().into_iter().chain(values.last()) {
+            layout.variant(&Changes::new(), setting.key, Some(value));
+        }
+        let levels = Vec::from_iter(values.into_iter().map(|value| {
+            let number = number_of(setting, &value);
+            Level {
+                variant: layout.variant(&Changes::new(), setting.key, Some(&value)),
+                screened: true,
+                interval: number.map(|number| number as f64 * per_unit),
+                log: None,
+                number,
+                value,
+            }
+        }));
+        layout.design.factors.push(Factor {
+            name: setting.key.to_owned(),
+            unit: Some(setting.unit),
+            levels,
+        });
+    }
+
+    /// Returns consecutive numbers of the series 1, 3, 10, 30, ... that the setting accepts.
+    fn ladder(&self, writes_per_unit: f64) -> Vec<u64> {
+        let (tuning, setting) = (self.tuning, &self.setting);
+        let default = self
+            .sizing
+            .store_default
+            .as_ref()
+            .and_then(|value| number_of(setting, value));
+        let nominal = LONGEST_CYCLE_SHARE * tuning.budget_s * tuning.aimed_per_s / writes_per_unit;
+        // A slow store gets shorter intervals. Otherwise most of them would be extrapolated.
+        let reachable =
+            FILLING_SHARE * tuning.budget_s * self.capacity.speed.most_per_s / writes_per_unit;
+        let longest = nominal.max(default.unwrap_or(0) as f64).min(reachable);
+        let series = (0..18).flat_map(|power| [1, 3].map(|digit| digit * 10u64.pow(power)));
+        let series =
+            Vec::from_iter(series.filter(|number| (setting.from..=setting.to).contains(number)));
+        let end = series.partition_point(|number| *number as f64 <= longest);
+        series
+            .into_iter()
+            .skip(end.saturating_sub(INTERVALS))
+            .take(INTERVALS)
+            .collect()
+    }
+
+    /// Returns the state size and the interval, in writes, of each variant.
+    fn variants(&self, plan: &Plan) -> Vec<(u64, Option<f64>)> {
+        let (design, setting) = (&plan.design, &self.setting);
+        let variants = design
+            .variants
+            .iter()
+            .enumerate()
+            .map(|(variant, changes)| {
+                let smaller = plan
+                    .sizing
+                    .smaller
+                    .iter()
+                    .find(|state| state.variant == variant);
+                let bytes = smaller.map_or(design.prefill_bytes, |state| state.bytes);
+                let value = changes
+                    .get(setting.key)
+                    .or(design.settings.get(setting.key));
+                let per_unit = writes_per_unit(setting.unit, self.tuning.write_bytes, bytes);
+                let number = value.and_then(|value| number_of(setting, value));
+                (bytes, number.map(|number| number as f64 * per_unit))
+            });
+        variants.collect()
+    }
+
+    /// Returns the state size and the planned log length of each variant.
+    fn logs(&self, plan: &Plan) -> Vec<(u64, f64)> {
+        let log = |(bytes, interval)| {
+            (
+                bytes,
+                target_log(&plan.design, self.setting.unit, interval, bytes),
+            )
+        };
+        self.variants(plan).into_iter().map(log).collect()
+    }
+
+    /// Sets `design.writes`, the longest log, so that all logs can be written in their share of the time.
+    fn limit_logs(&self, plan: &mut Plan) {
+        let affordable = FILLING_SHARE * self.tuning.budget_s * self.capacity.speed.most_per_s;
+        let min = plan.sizing.unpaced_writes + plan.sizing.paced_writes;
+        let intervals = self
+            .variants(plan)
+            .into_iter()
+            .filter_map(|(_, interval)| interval);
+        plan.design.writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
+        while plan.design.writes / 2 >= min
+            && self.logs(plan).iter().map(|(_, log)| log).sum::<f64>() > affordable
+        {
+            plan.design.writes /= 2;
+        }
+        let logs = self.logs(plan);
+        for factor in plan
+            .design
+            .factors
+            .iter_mut()
+            .filter(|factor| factor.unit.is_some())
+        {
+            for level in &mut factor.levels {
+                level.log = Some(logs[level.variant].1);
+            }
+        }
+    }
+
+    /// Estimates the time and the disk space that the plan needs.
+    fn estimate(&self, plan: &mut Plan) {
+        let (capacity, logs) = (self.capacity, self.logs(plan));
+        let Speed {
+            deploy_s,
+            most_per_s,
+        } = capacity.speed;
+        let Plan {
+            design,
+            sizing,
+            min_s,
+        } = plan;
+        let cluster_bytes = |state_bytes: u64, log: f64| {
+            let written = state_bytes as f64 + log * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
+            capacity.nodes as f64 * (capacity.empty_bytes as f64 + capacity.amplification * written)
+        };
+        let load_s = |bytes: u64| bytes as f64 / capacity.load_bytes_per_s;
+        let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
+        let common_s = sizing.unpaced_writes as f64 / most_per_s
+            + sizing.paced_writes as f64 / design.writes_per_s;
+        let absence_s = sizing.away_s * design.writes_per_s / most_per_s;
+        let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
+        for (bytes, log) in &logs {
+            let files = cluster_bytes(*bytes, *log);
+            // A new data directory is mostly preallocated space, which is fast to copy.
+            let data = files - (capacity.nodes * capacity.empty_bytes) as f64;
+            let restart_s = RESTART_S + data / RESTART_BYTES_PER_S;
+            let throttled_s = sizing
+                .disk_bytes_per_s
+                .map_or(0.0, |rate| data / (capacity.nodes * rate) as f64);
+            let base_s = if capacity.is_clonable {
+                RESTART_S + restart_s
+            } else {
+                deploy_s + load_s(*bytes)
+            };
+            let filling_s = (log - common_writes).max(0.0) / most_per_s;
+            states_s += base_s + common_s + SETTLING_S + filling_s;
+            round_s += restart_s + throttled_s + absence_s;
+            disk_bytes += files;
+            largest_bytes = files.max(largest_bytes);
+        }
+        let mut bases_s = 0.0;
+        if capacity.is_clonable {
+            let sizes = Vec::from_iter(logs.iter().map(|(bytes, _)| *bytes).unique());
+            bases_s =
+                deploy_s + load_s(design.prefill_bytes) + sizes.len() as f64 * 2.0 * SETTLING_S;
+            disk_bytes += sizes
+                .iter()
+                .map(|bytes| cluster_bytes(*bytes, 0.0))
+                .sum::<f64>();
+        }
+        design.setup_s = deploy_s
+            + (design.prefill_bytes.min(MAX_CHECK_STATE_BYTES) / VALUE) as f64 / most_per_s;
+        design.load_s = (states_s / logs.len() as f64 - design.setup_s).max(0.0);
+        sizing.trial_s = round_s / logs.len() as f64;
+        // The cluster that is running has a copy of its own.
+        sizing.disk_bytes = (disk_bytes + largest_bytes) as u64;
+        *min_s = bases_s + states_s + MIN_ROUNDS * round_s;
+    }
+}
+
+/// Adds variants with a half and a quarter of the state, for the first and the last level of the tuned factor.
+fn add_smaller_states(layout: &mut Layout<'_>) -> Vec<SmallerState> {
+    let levels = layout
+        .design
+        .factors
+        .first()
+        .map_or(&[][..], |factor| &factor.levels);
+    let ends = levels.first().into_iter().chain(levels.last());
+    let ends = Vec::from_iter(ends.map(|level| level.variant).dedup());
+    let states = [4, 2]
+        .into_iter()
+        .cartesian_product(ends)
+        .map(|(divisor, full)| {
+            let bytes = layout.design.prefill_bytes / divisor / VALUE * VALUE;
+            let settings = layout.design.variants[full].clone();
+            let variant = layout.variant(&settings, STATE_SIZE, Some(&Size(bytes).to_string()));
+            SmallerState::new(variant, full, bytes)
+        });
+    states.collect()
+}
+
+impl Plan {
+    /// Describes what will be measured and what will be extrapolated.
+    pub fn lines(&self, tuning: &Tuning) -> Vec<String> {
+        let Self { design, sizing, .. } = self;
+        let measured = size(design.prefill_bytes);
+        let mut lines = vec![format!(
+            "plan: a state of {measured} at {} writes per second",
+            count(design.writes_per_s as u64)
+        )];
+        if design.writes_per_s < tuning.aimed_per_s {
+            let requested = count(tuning.aimed_per_s as u64);
+            lines.push(format!(
+                "  the store cannot sustain {requested} writes per second on this machine"
+            ));
+        }
+        for factor in &design.factors {
+            let mut values = factor.levels.iter().map(|level| &level.value);
+            lines.push(format!(
+                "  measured: {} = {}",
+                factor.name,
+                values.join(", ")
+            ));
+        }
+        if !sizing.smaller.is_empty() {
+            let mut sizes = sizing.smaller.iter().map(|state| size(state.bytes)).dedup();
+            lines.push(format!(
+                "  measured: states of {}, to predict larger ones",
+                sizes.join(" and ")
+            ));
+        }
+        for factor in &design.factors {
+            let is_cut = |level: &&Level| {
+                let full = level
+                    .interval
+                    .map_or(f64::INFINITY, |writes| LOG_FILL * writes);
+                level.log.is_some_and(|log| log < full)
+            };
+            let cut = factor
+                .levels
+                .iter()
+                .filter(is_cut)
+                .map(|level| &level.value)
+                .join(", ");
+            if !cut.is_empty() {
+                let (name, writes) = (&factor.name, count(design.writes));
+                lines.push(format!(
+                    "  extrapolated: {name} = {cut}, from a log of {writes} writes"
+                ));
+            }
+        }
+        if design.prefill_bytes < sizing.state_bytes {
+            lines.push(format!(
+                "  extrapolated: your state of {}, which does not fit into the time (--for) or the memory",
+                size(sizing.state_bytes)
+            ));
+        }
+        lines.push(format!(
+            "  needs about {} of disk space, and about {} for a first answer",
+            size(sizing.disk_bytes),
+            Span(Duration::from_secs((self.min_s / 60.0).ceil() as u64 * 60))
+        ));
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,276 @@
+//! Plans and plays tunings of a store that is only a formula.
+
+use super::*;
+use crate::campaigns::tune::steps::{self, TuningStep};
+use results::statistics::random::Random;
+use results::sweep::{Cell, Recovered, Repeat, Waited};
+use results::tune::{Dimension, Outcome, Purpose, Tradeoff, Trial};
+use std::collections::BTreeSet;
+
+const MIB: u64 = 1 << 20;
+const SETTING: IntervalSetting = IntervalSetting {
+    key: "every",
+    unit: Unit::Entries,
+    from: 1,
+    to: 1_000_000,
+    never: None,
+};
+
+struct Case {
+    seed: u64,
+    state_bytes: u64,
+    rto_ms: f64,
+    store_default: u64,
+    setting: IntervalSetting,
+    max_per_s: f64,
+    free_disk_bytes: u64,
+    /// Recovery time for a state in MiB and a log in entries.
+    recovery_ms: fn(f64, f64) -> f64,
+}
+
+const CASE: Case = Case {
+    seed: 1,
+    state_bytes: 64 * MIB,
+    rto_ms: 2_000.0,
+    store_default: 100_000,
+    setting: SETTING,
+    max_per_s: 4_000.0,
+    free_disk_bytes: u64::MAX,
+    recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.02 * log,
+};
+
+impl Case {
+    fn plan(&self) -> Result<(Tuning, Plan), String> {
+        let tuning: Tuning = serde_json::from_value(serde_json::json!({
+            "name": "planted", "seed": self.seed, "system": "planted", "started": "", "version": "", "resume": "", "machine": [],
+            "setting": "every", "unit": self.setting.unit, "from": 1, "to": 1_000_000, "target": {"rto_ms": self.rto_ms},
+            "after": "kill-all", "budget_s": 600.0, "aimed_per_s": 2_000.0, "write_bytes": 1_024,
+            "design": {"settings": {"every": self.store_default.min(1_000).to_string()}, "fixed_prefill": true},
+        }))
+        .unwrap();
+        let mut sizing = Sizing::default();
+        sizing.state_bytes = self.state_bytes;
+        sizing.store_default = Some(self.store_default.to_string());
+        let planner = Planner {
+            tuning: &tuning,
+            design: tuning.design.as_ref().unwrap(),
+            sizing: &sizing,
+            setting: self.setting,
+            candidates: &Candidates {
+                intervals: vec![self.setting],
+                others: Vec::new(),
+            },
+            capacity: Capacity {
+                speed: Speed {
+                    deploy_s: 1.0,
+                    most_per_s: self.max_per_s,
+                },
+                load_bytes_per_s: (50 * MIB) as f64,
+                empty_bytes: 0,
+                amplification: 1.1,
+                nodes: 3,
+                is_clonable: true,
+                free_disk_bytes: self.free_disk_bytes,
+                free_memory_bytes: u64::MAX,
+            },
+        };
+        let plan = planner.plan()?;
+        Ok((tuning, plan))
+    }
+
+    /// Returns the findings and the text of the report.
+    fn play(&self) -> (Tradeoff, String) {
+        let (mut tuning, Plan { design, sizing, .. }) = self.plan().unwrap();
+        tuning.design = Some(design.clone());
+        let state = |variant: usize| {
+            let smaller = sizing.smaller.iter().find(|one| one.variant == variant);
+            let level = design.factors[0].level_of(smaller.map_or(variant, |one| one.full));
+            let bytes = smaller.map_or(design.prefill_bytes, |one| one.bytes);
+            ((bytes / MIB) as f64, level.unwrap().log.unwrap())
+        };
+        let (mut random, mut states) = (Random::new(self.seed), BTreeSet::new());
+        while let Some(step) = steps::next_step(&tuning, &design, Some(&sizing), |variant| {
+            states.contains(&variant)
+        }) {
+            let purposes = match step {
+                TuningStep::Check(variant) => vec![Purpose::Check { variant }],
+                TuningStep::State(variant) => {
+                    states.insert(variant);
+                    let log = Some(state(variant).1 as u64);
+                    vec![Purpose::State { variant, log }]
+                }
+                TuningStep::Rounds(rounds, variants) => (rounds.cartesian_product(variants))
+                    .map(|(round, variant)| Purpose::Recovery { variant, round })
+                    .collect(),
+            };
+            for purpose in purposes {
+                let (mut repeat, mut seconds) = (Repeat::default(), design.setup_s + design.load_s);
+                if let Purpose::Recovery { variant, .. } = purpose {
+                    let (mib, log) = state(variant);
+                    let ms = (self.recovery_ms)(mib, log) + 30.0 * random.normal();
+                    repeat.recoveries.push(Recovered {
+                        service: Some(Waited::Ms(ms)),
+                        ..Recovered::default()
+                    });
+                    seconds = sizing.trial_s;
+                }
+                tuning.trials.push(Trial {
+                    cell: Cell {
+                        number: 0,
+                        scenario: Scenario::KillAll,
+                        settings: Default::default(),
+                        interval: None,
+                        durability: None,
+                        wanted: 1,
+                    },
+                    number: None,
+                    seconds,
+                    repeat,
+                    purpose: Some(purpose),
+                });
+            }
+        }
+        let tradeoff = Tradeoff::new(&tuning, &sizing);
+        let document = tradeoff.document(&tuning, &sizing);
+        assert!(document.html().contains("Cold recovery time (RTO)"));
+        (
+            tradeoff,
+            document.terminal(false).split_whitespace().join(" "),
+        )
+    }
+}
+
+fn intervals(case: Case) -> Vec<u64> {
+    let (_, plan) = case.plan().unwrap();
+    let levels = plan.design.factors[0].levels.iter();
+    levels.filter_map(|level| level.number).collect()
+}
+
+fn recommended(tradeoff: &Tradeoff) -> Option<u64> {
+    tradeoff.answer.chosen().map(|one| one.number)
+}
+
+#[test]
+fn the_intervals_span_two_orders_of_magnitude_whatever_the_pilot_measured() {
+    for max_per_s in [600.0, 2_500.0, 50_000.0] {
+        let found = intervals(Case { max_per_s, ..CASE });
+        assert_eq!(
+            found,
+            [1_000, 3_000, 10_000, 30_000, 100_000],
+            "{max_per_s}"
+        );
+    }
+}
+
+#[test]
+fn the_default_of_the_store_is_always_among_the_intervals() {
+    let slow = intervals(Case {
+        max_per_s: 50.0,
+        ..CASE
+    });
+    assert_eq!(slow, [100, 300, 1_000, 3_000, 10_000, 100_000]);
+    assert!(
+        intervals(Case {
+            store_default: 8_192,
+            ..CASE
+        })
+        .contains(&8_192)
+    );
+    let percent = Case {
+        setting: IntervalSetting {
+            unit: Unit::Percent,
+            ..SETTING
+        },
+        store_default: 100,
+        state_bytes: 256 * MIB,
+        max_per_s: 30_000.0,
+        ..CASE
+    };
+    assert_eq!(intervals(percent), [1, 3, 10, 30, 100]);
+}
+
+#[test]
+fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
+    let case = Case {
+        free_disk_bytes: 1 << 30,
+        ..CASE
+    };
+    let refusal = case.plan().err().unwrap();
+    assert!(refusal.contains("only 1.0 GiB is free"), "{refusal}");
+}
+
+#[test]
+fn seeds_agree_and_predict_four_times_the_state() {
+    for seed in 1..=3 {
+        let (tradeoff, report) = Case { seed, ..CASE }.play();
+        assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
+        assert_eq!(tradeoff.prediction.recoveries.len(), 5, "{report}");
+        for (predicted, point) in tradeoff.prediction.recoveries.iter().zip(&tradeoff.points) {
+            let truth = (CASE.recovery_ms)(256.0, LOG_FILL * point.interval_writes.unwrap());
+            assert_eq!(predicted.state_bytes, 256 * MIB);
+            assert!(
+                (predicted.median_ms / truth - 1.0).abs() < 0.1,
+                "{predicted:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_state_that_is_too_large_to_measure_is_predicted() {
+    // With 4 GiB, the two longest intervals take about 43 s and 47 s. All take less than 10 s with the measured state.
+    let case = Case {
+        state_bytes: 4_096 * MIB,
+        rto_ms: 45_000.0,
+        recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.06 * log,
+        ..CASE
+    };
+    let (tuning, plan) = case.plan().unwrap();
+    let announced = plan.lines(&tuning).join("\n");
+    assert!(
+        announced.contains("extrapolated: your state of 4.0 GiB"),
+        "{announced}"
+    );
+    let (tradeoff, report) = case.play();
+    assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
+}
+
+#[test]
+fn a_fit_that_fails_its_test_gives_no_prediction_and_no_recommendation_that_needs_one() {
+    let quadratic = |state_bytes| Case {
+        state_bytes,
+        rto_ms: 1e6,
+        recovery_ms: |mib, log| 300.0 + mib * mib + 0.02 * log,
+        ..CASE
+    };
+    let (measured, report) = quadratic(64 * MIB).play();
+    assert!(measured.prediction.recoveries.is_empty() && recommended(&measured).is_some());
+    assert!(report.contains("No prediction can be made"), "{report}");
+
+    let (reduced, report) = quadratic(4_096 * MIB).play();
+    assert_eq!(reduced.answer.outcome, Outcome::Unsure);
+    assert!(
+        report.contains("No recommendation for a state of 4.0 GiB"),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_log_that_is_too_long_to_write_is_extrapolated_only_if_the_fit_holds() {
+    let slow = |recovery_ms| Case {
+        max_per_s: 600.0,
+        rto_ms: 60_000.0,
+        recovery_ms,
+        ..CASE
+    };
+    let (linear, report) = slow(CASE.recovery_ms).play();
+    assert_eq!(recommended(&linear), Some(100_000), "{report}");
+    assert!(report.contains("are extrapolated"), "{report}");
+
+    let (quadratic, report) = slow(|_, log| 300.0 + log * log / 1e5).play();
+    assert!(
+        !quadratic.prediction.passed(Dimension::LogLength),
+        "{report}"
+    );
+    assert!(recommended(&quadratic) < Some(100_000), "{report}");
+}

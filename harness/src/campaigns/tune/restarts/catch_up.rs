@@ -1,0 +1,117 @@
+//! Measures how long a follower takes to catch up after it was down (`--after lag`).
+//!
+//! Unlike a restart, this trial continues on the files that the previous one left. Successive absences therefore fall on
+//! different parts of the checkpoint cycle, as they do in production. The first one always includes a checkpoint.
+
+use super::{KILL_TIMEOUT, Restarts, applied, nominal_time, overwrites, rename, status};
+use crate::campaigns::tune::page_cache::PageCache;
+use crate::exit::{At as _, Failure, Result};
+use crate::progress::Progress;
+use crate::run::prepare::Checked;
+use crate::run::servers;
+use crate::run::upkeep::Upkeep;
+use results::sweep::Waited;
+use results::tune::Design;
+use std::time::Duration;
+use systems::System;
+use testbed::{NodeId, files};
+use tokio::time::{Instant, sleep, timeout};
+
+/// Counters in a status may be this old.
+const COUNTER_DELAY: Duration = Duration::from_secs(1);
+/// Maximum number of bytes of a server's log that are searched for a snapshot transfer.
+const MAX_LOG_BYTES: u64 = 4 << 20;
+
+/// The absence of a follower.
+pub struct Absence<'a> {
+    pub design: &'a Design,
+    pub seconds: f64,
+    pub seed: u64,
+    /// Maximum time to catch up.
+    pub limit: Duration,
+}
+
+impl Restarts {
+    /// Returns the time from the follower's start until it has caught up, and whether it needed a snapshot, if that is known.
+    pub async fn catch_up(
+        &mut self,
+        variant: usize,
+        checked: &mut Checked,
+        absence: &Absence<'_>,
+        progress: &Progress,
+    ) -> Result<(Waited, Option<bool>)> {
+        checked.system = self.prepared(variant, checked).await?;
+        let (system, environment) = (checked.system.as_ref(), self.environment.clone());
+        let (nodes, marker) = (
+            self.directory.join("nodes"),
+            self.path(variant, "nodes.txt"),
+        );
+        std::fs::remove_file(&marker).harness_at(&marker)?;
+        files::remove_folder(&nodes)?;
+        rename(&self.path(variant, "kept"), &nodes)?;
+        self.resume(checked).await?;
+
+        let (leader, _) = self.leader_index(system).await?;
+        let follower = environment
+            .nodes()
+            .iter()
+            .rfind(|node| *node.id() != leader);
+        let follower = follower.ok_or_else(|| Failure::usage("--after lag needs a follower"))?;
+        servers::kill(system, follower.as_ref(), KILL_TIMEOUT).await?;
+        // Checkpoints depend on the number of writes, so the absence is replayed at full speed.
+        let count = (absence.seconds * absence.design.writes_per_s) as u64;
+        let writes = overwrites(&checked.spec, count, absence.seed);
+        let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
+        let upkeep = Upkeep::new(system, &checked.spec, progress)
+            .with_max_period(super::tail::MAX_UPKEEP_PERIOD);
+        upkeep
+            .beside(|| nominal_time(&writes, absence.design), load)
+            .await?;
+        self.await_idle(checked).await;
+        let (_, index) = self.leader_index(system).await?;
+
+        self.prepare_disk(follower.as_ref(), PageCache::Cold)?;
+        let logs = servers::of(system)?.processes().logs(follower.id());
+        let logs = Vec::from_iter(
+            logs.into_iter()
+                .map(|log| (files::bytes(&log).unwrap_or(0), log)),
+        );
+        let start = Instant::now();
+        servers::of(system)?.start(follower.id()).await?;
+        let caught_up = timeout(absence.limit, applied(system, follower.id(), index)).await;
+        let ms = start.elapsed().as_secs_f64() * 1e3;
+        let waited = caught_up.map_or(Waited::LongerThanMs(ms), |()| Waited::Ms(ms));
+
+        sleep(COUNTER_DELAY).await;
+        let installed = status(system, follower.id())
+            .await
+            .and_then(|status| status.snapshots_installed);
+        let patterns = system
+            .snapshots()
+            .map(|snapshots| snapshots.rules().installed);
+        let logged = patterns
+            .filter(|patterns| !patterns.is_empty())
+            .map(|patterns| {
+                logs.iter().any(|(offset, log)| {
+                    let text = files::read(log, Some(*offset), MAX_LOG_BYTES).unwrap_or_default();
+                    let text = String::from_utf8_lossy(&text);
+                    patterns.iter().any(|pattern| text.contains(pattern))
+                })
+            });
+        self.keep(variant, checked).await?;
+        self.seal(variant)?;
+        Ok((waited, installed.map(|count| count > 0).or(logged)))
+    }
+
+    /// Returns the leader and the index that it has applied.
+    async fn leader_index(&self, system: &dyn System) -> Result<(NodeId, u64)> {
+        let leader = self.leader(system).await;
+        leader.and_then(|(node, status)| Some((node, status.applied?))).ok_or_else(|| {
+            Failure::usage(format!(
+                "--after lag cannot tell when a follower of {} has caught up: its status has no `applied`. Add it under \
+                 `server.status.tells` (docs/your-store.md)",
+                system.name()
+            ))
+        })
+    }
+}

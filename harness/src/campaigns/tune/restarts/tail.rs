@@ -1,0 +1,232 @@
+//! Writes what a variant adds to the base state: two loads that measure its costs, and then the writes that fill its log.
+//!
+//! The two loads are the same for all variants. The last part is a feedback loop on the measured log length, so the crash comes
+//! just before a checkpoint no matter when the earlier ones happened.
+
+use super::{Log, POLL_INTERVAL, Restarts, nominal_time, overwrites};
+use crate::campaigns::tune::design::number_of;
+use crate::campaigns::tune::design::sized::{target_log, writes_per_unit};
+use crate::exit::Result;
+use crate::progress::Progress;
+use crate::run::READY_TIMEOUT;
+use crate::run::prefill::Writes;
+use crate::run::prepare::Checked;
+use crate::run::upkeep::Upkeep;
+use results::amounts::count;
+use results::statistics::{median, quantile};
+use results::sweep::{Cost, Scenario};
+use results::tune::{Design, LoadCosts, Sizing, Tuning};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use systems::IntervalSetting;
+use testbed::files;
+use tokio::time::{Instant, sleep};
+use workloads::seed::derive;
+
+/// Number of windows into which a load is divided. The range of six covers the true median with 97 % confidence.
+const WINDOWS: u64 = 6;
+/// A log is long enough at this share of its target.
+const MIN_FILL: f64 = 0.9;
+/// An unexpected checkpoint empties the log, which is then filled again, up to this many times.
+const MAX_FILL_ATTEMPTS: u32 = 3;
+/// Rarer upkeep is left out of a tail, because it would only hit the variants with long intervals.
+pub const MAX_UPKEEP_PERIOD: Duration = Duration::from_secs(30);
+
+/// What the tails of all variants have in common.
+pub struct Tail<'a> {
+    pub tuning: &'a Tuning,
+    pub design: &'a Design,
+    pub sizing: &'a Sizing,
+    pub setting: IntervalSetting,
+    pub progress: &'a Progress,
+}
+
+/// The progress of a load at the boundary of a window.
+struct Mark {
+    at: Instant,
+    writes: u64,
+    disk_bytes: Option<u64>,
+}
+
+/// Writes the tail of one variant.
+struct Writer<'a> {
+    restarts: &'a Restarts,
+    tail: &'a Tail<'a>,
+    checked: &'a Checked,
+    upkeep: Upkeep<'a>,
+}
+
+impl Restarts {
+    /// Builds the state of a variant on its base state, and keeps it. Returns the costs, and the log length if it is known.
+    pub async fn write_tail(
+        &mut self,
+        variant: usize,
+        checked: &Checked,
+        tail: &Tail<'_>,
+    ) -> Result<(Cost, LoadCosts, Option<u64>)> {
+        let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);
+        files::remove_folder(&self.path(variant, ""))?;
+        let is_clonable = system.tunable().is_some();
+        if is_clonable {
+            self.clone_base(checked, bytes).await?;
+        } else {
+            self.deploy(system).await?;
+            system.ready(READY_TIMEOUT).await?;
+            self.fill(checked, 0, 0, tail.progress).await?;
+        }
+        let writer = Writer {
+            restarts: self,
+            tail,
+            checked,
+            upkeep: Upkeep::new(system, &checked.spec, tail.progress)
+                .with_max_period(MAX_UPKEEP_PERIOD),
+        };
+        let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
+        let (((cost, mut costs), log), peaks) = self.with_peaks(system, load).await?;
+        let cost = self.complete(system, cost, &peaks).await;
+        let floats = |peaks: &[u64]| peaks.iter().map(|bytes| *bytes as f64).collect();
+        (costs.memory_bytes, costs.disk_bytes) = (floats(&peaks.memory), floats(&peaks.disk));
+        costs.log_bytes = log.and_then(|log| log.bytes);
+        self.keep(variant, checked).await?;
+        // Catch-up trials run on the kept files themselves, which therefore must not be shared.
+        if is_clonable && tail.tuning.after != Scenario::Lag {
+            self.share_with_base(variant, bytes)?;
+        }
+        self.seal(variant)?;
+        Ok((cost, costs, log.map(|log| log.writes)))
+    }
+}
+
+impl Writer<'_> {
+    async fn measure_costs(&self) -> Result<(Cost, LoadCosts)> {
+        let (sizing, rate) = (self.tail.sizing, self.tail.design.writes_per_s);
+        let (_, unpaced) = self
+            .write("full speed", sizing.unpaced_writes, None)
+            .await?;
+        self.restarts.settle(self.checked).await;
+        let (latencies, paced) = self
+            .write("write rate", sizing.paced_writes, Some(rate))
+            .await?;
+
+        let speed = |from: &Mark, to: &Mark| {
+            (to.writes - from.writes) as f64 / (to.at - from.at).as_secs_f64()
+        };
+        let mut costs = LoadCosts::default();
+        costs.writes_per_s = unpaced
+            .windows(2)
+            .map(|pair| speed(&pair[0], &pair[1]))
+            .collect();
+        let windows = latencies.chunks(latencies.len().div_ceil(WINDOWS as usize).max(1));
+        costs.p99_ms = windows
+            .filter_map(|window| quantile(window, 0.99))
+            .collect();
+        costs.disk_bytes_per_write = Vec::from_iter(paced.windows(2).filter_map(|pair| {
+            let bytes = pair[1].disk_bytes?.saturating_sub(pair[0].disk_bytes?);
+            Some(bytes as f64 / (pair[1].writes - pair[0].writes) as f64)
+        }));
+        let cost = Cost {
+            entries_per_s: speed(&paced[0], &paced[paced.len() - 1]),
+            entries: sizing.unpaced_writes + sizing.paced_writes,
+            p50_ms: median(&latencies),
+            p99_ms: quantile(&latencies, 0.99),
+            ..Cost::default()
+        };
+        Ok((cost, costs))
+    }
+
+    /// Writes until a checkpoint is almost due. Returns the log if the store reveals it.
+    async fn fill_log(&self) -> Result<Option<Log>> {
+        let Tail {
+            tuning,
+            design,
+            sizing,
+            setting,
+            ..
+        } = self.tail;
+        let state_bytes = self.checked.spec.prefill.0;
+        let settings = self.checked.settings();
+        let number = settings
+            .get(setting.key)
+            .and_then(|value| number_of(setting, value));
+        let mut written = sizing.unpaced_writes + sizing.paced_writes;
+        if self.checked.system.tunable().is_none() {
+            written += Writes::filling(state_bytes, Duration::ZERO).count;
+        }
+        let mut attempt = 0;
+        loop {
+            self.upkeep.once().await;
+            self.restarts.settle(self.checked).await;
+            let log = self.restarts.log(self.checked).await;
+            let checkpoint_bytes = log
+                .and_then(|log| log.checkpoint_bytes)
+                .unwrap_or(state_bytes);
+            let per_unit = writes_per_unit(setting.unit, tuning.write_bytes, checkpoint_bytes);
+            let interval = number.map(|number| number as f64 * per_unit);
+            let target = target_log(design, setting.unit, interval, state_bytes);
+            // Without a measurement, assume that every checkpoint came exactly on time.
+            let length = log.map_or(written as f64 % interval.unwrap_or(f64::INFINITY), |log| {
+                log.writes as f64
+            });
+            if length >= MIN_FILL * target || attempt == MAX_FILL_ATTEMPTS {
+                return Ok(log);
+            }
+            attempt += 1;
+            let missing = (target - length) as u64;
+            self.write(&format!("fill the log, attempt {attempt}"), missing, None)
+                .await?;
+            written += missing;
+        }
+    }
+
+    /// Sends one load. Returns its latencies if it is paced, and the boundaries of its windows.
+    async fn write(
+        &self,
+        phase: &str,
+        total: u64,
+        rate: Option<f64>,
+    ) -> Result<(Vec<f64>, Vec<Mark>)> {
+        let Tail {
+            tuning,
+            design,
+            progress,
+            ..
+        } = self.tail;
+        let system = self.checked.system.as_ref();
+        let writes = Writes {
+            rate,
+            ..overwrites(&self.checked.spec, total, derive(tuning.seed, phase))
+        };
+        let mark = |writes: u64| Mark {
+            at: Instant::now(),
+            writes,
+            disk_bytes: self.restarts.written_bytes(system),
+        };
+        let mut marks = vec![mark(0)];
+        let marking = async {
+            loop {
+                sleep(POLL_INTERVAL).await;
+                let done = writes
+                    .begun
+                    .load(Ordering::Relaxed)
+                    .saturating_sub(writes.clients as u64);
+                let window = |writes: u64| writes * WINDOWS / total.max(1);
+                if done < total && window(done) > window(marks[marks.len() - 1].writes) {
+                    marks.push(mark(done));
+                    progress.show(format!(
+                        "{phase}: {} of {} writes",
+                        count(done),
+                        count(total)
+                    ));
+                }
+            }
+        };
+        let expected = Duration::from_secs_f64(total as f64 / design.writes_per_s);
+        let load = self.restarts.send(system, &writes, expected);
+        let latencies = tokio::select! {
+            done = self.upkeep.beside(|| nominal_time(&writes, design), load) => done?,
+            never = marking => never,
+        };
+        marks.push(mark(total));
+        Ok((latencies, marks))
+    }
+}

@@ -1,0 +1,172 @@
+//! The flags of `shakedown tune` that describe the user's system, and the choice of the method that uses them.
+
+use super::{TuneArgs, can_restart, fixes_prefill};
+use crate::exit::{At as _, Failure, Result};
+use crate::run::prepare::Checked;
+use crate::spec::{Background, Size, Span, Spec};
+use clap::Args;
+use results::sweep::Scenario;
+use results::tune::Sizing;
+use std::time::Duration;
+use systems::{IntervalSetting, Unit};
+
+/// The state of a tuning that is not given one. It is reduced if the store is too slow for it.
+const DEFAULT_STATE_BYTES: u64 = 64 << 20;
+const MIN_STATE_BYTES: u64 = 1 << 20;
+const MAX_STATE_BYTES: u64 = 1 << 50;
+const DEFAULT_ABSENCE: Duration = Duration::from_secs(10);
+const DEFAULT_CACHE_BYTES: u64 = 10 << 30;
+/// The cache of base states, below the directory of all runs.
+const CACHE: &str = "tune-cache";
+
+#[derive(Debug, Default, PartialEq, Args)]
+pub struct SizingArgs {
+    /// Size of your data, for example 2GiB; if it is too large for the time, a smaller state is measured and yours is predicted
+    #[arg(long, value_name = "SIZE", conflicts_with = "prefill", value_parser = state)]
+    pub state: Option<Size>,
+    /// Your write rate, for example 3000/s; default: 2000/s
+    #[arg(long, value_name = "RATE", value_parser = write_rate)]
+    pub write_rate: Option<u64>,
+    /// How long the follower is down with --after lag; default: 10s
+    #[arg(long, value_name = "TIME")]
+    away: Option<Span>,
+    /// Limit the disk of each server during cold recoveries, for example 125MiB/s
+    #[arg(long, value_name = "RATE", value_parser = bandwidth)]
+    disk_bandwidth: Option<Size>,
+    /// Delay each read and sync during cold recoveries, for example 1ms
+    #[arg(long, value_name = "TIME")]
+    disk_latency: Option<Span>,
+    /// Maximum size of the cache of base states; 0B disables it; default: 10GiB
+    #[arg(long, value_name = "SIZE")]
+    cache_size: Option<Size>,
+}
+
+impl SizingArgs {
+    pub fn is_given(&self) -> bool {
+        *self != Self::default()
+    }
+
+    pub fn apply(&self, spec: &mut Spec) {
+        spec.prefill = self.state.unwrap_or(spec.prefill);
+        if let Some(rate) = self.write_rate {
+            spec.background.get_or_insert_with(Background::default).rate = rate;
+        }
+    }
+
+    /// Returns the flags that change a recovery trial and have no field in a spec, each with its value if it was given.
+    pub fn trial_flags(&self) -> [(&'static str, Option<String>); 3] {
+        [
+            ("--away", self.away.map(|time| time.to_string())),
+            (
+                "--disk-bandwidth",
+                self.disk_bandwidth.map(|size| format!("{size}/s")),
+            ),
+            (
+                "--disk-latency",
+                self.disk_latency.map(|time| time.to_string()),
+            ),
+        ]
+    }
+
+    /// Returns the first of [`Self::trial_flags`] that was given.
+    pub fn restart_flag(&self) -> Option<&'static str> {
+        let mut flags = self.trial_flags().into_iter();
+        flags.find_map(|(flag, value)| value.map(|_| flag))
+    }
+}
+
+/// Returns the sizing of a new tuning, or `None` if all its variants get the same writes instead (docs/tuning.md).
+pub fn new(args: &TuneArgs, checked: &Checked, setting: IntervalSetting) -> Result<Option<Sizing>> {
+    let (flags, spec, tunable) = (&args.sizing, &checked.spec, checked.system.tunable());
+    let is_lag = args.after == Scenario::Lag;
+    if flags.away.is_some() && !is_lag {
+        return Err(Failure::usage("--away needs --after lag"));
+    }
+    if is_lag && spec.nodes < 3 {
+        return Err(Failure::usage(
+            "--after lag needs at least 3 nodes, so that a majority remains",
+        ));
+    }
+    let obstacle = if !can_restart(args, checked)? {
+        Some(
+            "servers on this machine, a store that accepts text values, and --after kill-all or lag",
+        )
+    } else if args.writes.or(spec.overwrites).is_some() {
+        Some("a tuning without --writes or `overwrites`")
+    } else if !matches!(setting.unit, Unit::Entries | Unit::Bytes | Unit::Percent) {
+        Some("an interval that counts entries or bytes, not seconds")
+    } else if tunable
+        .zip(args.vary.as_ref())
+        .is_some_and(|(tunable, key)| tunable.is_part_of_state(key))
+    {
+        Some("a --vary setting that can change on existing data")
+    } else if spec.prefill.0 < MIN_STATE_BYTES {
+        Some("a --state of at least 1MiB")
+    } else {
+        None
+    };
+    let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
+    match (obstacle, required_by) {
+        (Some(obstacle), Some(flag)) => {
+            return Err(Failure::usage(format!("{flag} needs {obstacle}")));
+        }
+        (Some(_), None) => return Ok(None),
+        (None, None) if tunable.is_none() && flags.state.is_none() => return Ok(None),
+        (None, _) => {}
+    }
+    let cache = args.store.runs.join(CACHE);
+    let mut sizing = Sizing::default();
+    sizing.state_bytes = if fixes_prefill(args) {
+        spec.prefill.0
+    } else {
+        DEFAULT_STATE_BYTES
+    };
+    if is_lag {
+        sizing.away_s = flags
+            .away
+            .map_or(DEFAULT_ABSENCE, |time| time.0)
+            .as_secs_f64();
+    }
+    sizing.disk_bytes_per_s = flags.disk_bandwidth.map(|size| size.0);
+    sizing.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
+    sizing.cache = std::path::absolute(&cache).usage_at(&cache)?;
+    sizing.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
+    sizing.store_default = tunable.and_then(|tunable| tunable.store_default(setting.key));
+    Ok(Some(sizing))
+}
+
+/// Rejects disk limits in an environment that cannot mount a disk.
+pub fn check_environment(sizing: Option<&Sizing>, environment: &str) -> Result<()> {
+    if !sizing.is_some_and(Sizing::is_throttled) {
+        return Ok(());
+    }
+    let obstacle = match environment {
+        "netns" => testbed::disk::unavailable(),
+        other => Some(format!("the environment is {other}, not netns")),
+    };
+    obstacle.map_or(Ok(()), |obstacle| {
+        Err(Failure::usage(format!(
+            "cannot limit the disks: {obstacle}. `shakedown doctor` shows what is missing"
+        )))
+    })
+}
+
+fn state(text: &str) -> std::result::Result<Size, String> {
+    let size =
+        text::units::size(text).filter(|bytes| (MIN_STATE_BYTES..=MAX_STATE_BYTES).contains(bytes));
+    size.map(Size)
+        .ok_or_else(|| "expected a size from 1MiB to 1024TiB, such as 2GiB".to_owned())
+}
+
+fn write_rate(text: &str) -> std::result::Result<u64, String> {
+    let rate = text.strip_suffix("/s").unwrap_or(text).parse().ok();
+    rate.filter(|rate| *rate > 0)
+        .ok_or_else(|| "expected writes per second, such as 3000/s".to_owned())
+}
+
+fn bandwidth(text: &str) -> std::result::Result<Size, String> {
+    let size = text::units::size(text.strip_suffix("/s").unwrap_or(text))
+        .filter(|bytes| *bytes >= 1 << 20);
+    size.map(Size)
+        .ok_or_else(|| "expected at least 1MiB/s, such as 125MiB/s".to_owned())
+}

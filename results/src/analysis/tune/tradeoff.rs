@@ -1,0 +1,188 @@
+//! The findings of a tuning with a [`Sizing`]: recovery against cost for each setting, and the answer for the user's state size.
+
+use super::answer::{Answer, Outcome};
+use super::controlled::{Controlled, NEARLY_FULL};
+use super::prediction::{Dimension, Prediction};
+use super::tested::{Miss, Tested};
+use crate::analysis::statistics::{mean, median};
+use crate::analysis::sweep::Spread;
+use crate::records::sweep::Durability;
+use crate::records::tune::{Design, LoadCosts, Sample, Sizing, TODAY, Tuning};
+use serde::Serialize;
+
+/// A recovery time counts as extrapolated if at least this share of it is.
+const MIN_EXTRAPOLATED_SHARE: f64 = 0.02;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Tradeoff {
+    #[serde(skip)]
+    pub answer: Answer,
+    /// One for each measured level of the tuned setting, from the shortest interval to the longest.
+    pub points: Vec<TradeoffPoint>,
+    pub prediction: Prediction,
+    /// Whether the answer is open because the requested state was too large to measure and could not be predicted.
+    pub is_unpredictable: bool,
+}
+
+/// The measurements of one setting. The range of a cost is that of its windows or servers; see [`LoadCosts`].
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct TradeoffPoint {
+    pub variant: usize,
+    pub setting: String,
+    /// Writes between two checkpoints.
+    pub interval_writes: Option<f64>,
+    /// Median time of a restart from the page cache.
+    pub warm_ms: Option<f64>,
+    /// Seconds of writes that a power loss may take, according to the settings.
+    pub rpo_s: Option<f64>,
+    pub log_bytes: Option<u64>,
+    /// Number of catch-ups that needed a snapshot, and number of those for which this is known.
+    pub snapshot_transfers: Option<(usize, usize)>,
+    pub max_writes_per_s: Option<Spread>,
+    pub p99_ms: Option<Spread>,
+    pub disk_bytes_per_write: Option<Spread>,
+    pub memory_bytes: Option<Spread>,
+    pub disk_bytes: Option<Spread>,
+    /// Whether the interval is longer than the load that measured the costs, which may therefore lack a checkpoint.
+    pub outlasts_load: bool,
+}
+
+impl Tradeoff {
+    pub fn new(tuning: &Tuning, sizing: &Sizing) -> Self {
+        let Some(design) = &tuning.design else {
+            return Self {
+                answer: Answer::explained(tuning),
+                ..Self::default()
+            };
+        };
+        let measured = Controlled::of(tuning, design);
+        let levels = Vec::from_iter(
+            (measured.tuned_levels(design).into_iter())
+                .map(|(level, one)| (one.log.map(|log| log as f64).or(level.log), one)),
+        );
+        let prediction = Prediction::new(sizing, design.prefill_bytes, &levels, &measured.tested);
+
+        let is_reduced = design.prefill_bytes < sizing.state_bytes;
+        let growth_ms = |one: &Tested| {
+            let predicted = prediction.recovery(one.variant, sizing.state_bytes)?;
+            Some(predicted.median_ms - one.median_ms)
+        };
+        let has_short_log = |variant: usize| {
+            let level = measured
+                .factor(design)
+                .and_then(|factor| factor.level_of(variant));
+            let planned = level.and_then(|level| level.log.zip(level.interval));
+            planned.is_some_and(|(log, interval)| log < NEARLY_FULL * interval)
+        };
+        let mut found = Controlled::adjusted(tuning, design, |one| {
+            // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
+            if !measured.matters && one.variant != TODAY && has_short_log(one.variant) {
+                one.misses.push(Miss::Unbounded);
+            }
+            if one.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
+                // The measured time remains as a lower bound.
+                one.p95_ms -= std::mem::take(&mut one.computed_ms);
+                one.misses.push(Miss::Unbounded);
+            }
+            let growth_ms = growth_ms(one).unwrap_or(0.0);
+            one.p95_ms += growth_ms;
+            one.computed_ms += growth_ms;
+        });
+        // Memory and disk usage also grow with the state, but there is no tested model for them.
+        let has_size_limits = tuning
+            .limits
+            .memory_bytes
+            .or(tuning.limits.disk_bytes)
+            .is_some();
+        let chosen = found.chosen.and_then(|variant| measured.variant(variant));
+        let is_unpredictable =
+            is_reduced && chosen.is_some_and(|one| has_size_limits || growth_ms(one).is_none());
+        if is_unpredictable {
+            (found.outcome, found.chosen) = (Outcome::Unsure, None);
+        }
+
+        let points = found.tuned_levels(design).into_iter();
+        let points = points
+            .map(|(level, one)| TradeoffPoint::new(tuning, design, sizing, level.interval, one))
+            .collect();
+        Self {
+            answer: Answer {
+                // Its extrapolations are untested.
+                beyond: None,
+                ..Answer::from_controlled(tuning, design, found)
+            },
+            points,
+            prediction,
+            is_unpredictable,
+        }
+    }
+}
+
+impl Tested {
+    pub(crate) fn is_extrapolated(&self) -> bool {
+        self.computed_ms >= MIN_EXTRAPOLATED_SHARE * self.p95_ms
+    }
+}
+
+impl TradeoffPoint {
+    fn new(
+        tuning: &Tuning,
+        design: &Design,
+        sizing: &Sizing,
+        interval_writes: Option<f64>,
+        tested: &Tested,
+    ) -> Self {
+        let (mut warm, mut snapshots, mut load) = (Vec::new(), Vec::new(), &LoadCosts::default());
+        for sample in &sizing.samples {
+            match sample {
+                Sample::Load { variant, costs } if *variant == tested.variant => load = costs,
+                Sample::Warm { variant, recovery } if *variant == tested.variant => {
+                    warm.push(recovery.reading().known());
+                }
+                Sample::CatchUp { variant, snapshot } if *variant == tested.variant => {
+                    snapshots.push(*snapshot);
+                }
+                _ => {}
+            }
+        }
+        let seconds_per_write = Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
+        let transfers = snapshots.iter().filter(|snapshot| **snapshot).count();
+        let load_writes = sizing.unpaced_writes.min(sizing.paced_writes) as f64;
+        Self {
+            variant: tested.variant,
+            setting: tested.name.clone(),
+            interval_writes,
+            warm_ms: median(&warm),
+            rpo_s: tuning.durability.and_then(|durability| match durability {
+                Durability::Always => Some(0.0),
+                Durability::WithinSeconds(seconds) => Some(seconds),
+                Durability::Checkpointed => Some(interval_writes? / design.writes_per_s),
+            }),
+            log_bytes: load.log_bytes,
+            snapshot_transfers: (!snapshots.is_empty()).then_some((transfers, snapshots.len())),
+            max_writes_per_s: with_range(
+                mean(&seconds_per_write).map(f64::recip),
+                &load.writes_per_s,
+            ),
+            p99_ms: with_range(tested.p99_ms, &load.p99_ms),
+            disk_bytes_per_write: with_range(
+                mean(&load.disk_bytes_per_write),
+                &load.disk_bytes_per_write,
+            ),
+            memory_bytes: with_range(tested.memory_bytes, &load.memory_bytes),
+            disk_bytes: with_range(tested.disk_bytes, &load.disk_bytes),
+            outlasts_load: interval_writes.is_some_and(|writes| writes > load_writes),
+        }
+    }
+}
+
+fn with_range(value: Option<f64>, parts: &[f64]) -> Option<Spread> {
+    let parts = parts.iter().copied().filter(|_| parts.len() > 1);
+    Some(Spread {
+        mean: value?,
+        low: parts.clone().reduce(f64::min),
+        high: parts.reduce(f64::max),
+    })
+}

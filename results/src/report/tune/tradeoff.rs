@@ -1,0 +1,334 @@
+//! The report sections of a tuning with a [`Sizing`]: recovery times, costs, the plot and the prediction.
+
+use super::controlled::{DesignReport, p95};
+use super::curve;
+use crate::amounts::{count, duration, optional, size};
+use crate::analysis::tune::prediction::TOLERANCE;
+use crate::report::document::{Block, Document, Rows, Section, Text, bad, code, good};
+use crate::report::sweep::words::percent;
+use crate::sweep::{Scenario, Spread};
+use crate::tune::{Dimension, FitCheck, Sizing, Tested, Tradeoff, Tuning};
+use itertools::Itertools;
+use maud::PreEscaped;
+
+impl Tradeoff {
+    /// Returns the report of the tuning.
+    pub fn document(&self, tuning: &Tuning, sizing: &Sizing) -> Document {
+        super::document::build(tuning, &self.answer, Some((sizing, self)))
+    }
+
+    /// Returns the first sentence of the report.
+    pub fn sentence(&self, tuning: &Tuning, sizing: &Sizing) -> String {
+        super::words::sentences(tuning, &self.answer, Some((sizing, self))).swap_remove(0)
+    }
+}
+
+pub(super) struct TradeoffReport<'a> {
+    pub base: &'a DesignReport<'a>,
+    pub sizing: &'a Sizing,
+    pub tradeoff: &'a Tradeoff,
+}
+
+impl TradeoffReport<'_> {
+    fn is_lag(&self) -> bool {
+        self.base.tuning.after == Scenario::Lag
+    }
+
+    fn is_reduced(&self) -> bool {
+        self.base.design.prefill_bytes < self.sizing.state_bytes
+    }
+
+    /// Returns the sentence that replaces the recommendation if there is none for the requested state.
+    pub fn no_recommendation(&self) -> Option<String> {
+        self.tradeoff.is_unpredictable.then(|| {
+            let reason = if self.tradeoff.prediction.recoveries.is_empty() {
+                "recovery time could not be predicted from it"
+            } else {
+                "only recovery time can be predicted from it, not memory or disk usage"
+            };
+            format!(
+                "No recommendation for a state of {}: only {} could be measured, and {reason}. Start a new tuning with a longer --for.",
+                size(self.sizing.state_bytes),
+                size(self.base.design.prefill_bytes),
+            )
+        })
+    }
+
+    /// Returns what the answer holds for, and the prediction.
+    pub fn sentences(&self) -> Vec<String> {
+        let (design, prediction) = (self.base.design, &self.tradeoff.prediction);
+        if self.tradeoff.points.is_empty() {
+            return Vec::new();
+        }
+        let trial = if self.is_lag() {
+            format!(
+                "a follower that was down for {}",
+                duration(self.sizing.away_s * 1e3)
+            )
+        } else if self.sizing.is_in_memory {
+            "restarts from a file system in memory, which cannot be cold".to_owned()
+        } else {
+            "cold restarts".to_owned()
+        };
+        let mut lines = vec![format!(
+            "Measured with a state of {}, {} writes per second and {trial}.",
+            size(design.prefill_bytes),
+            count(design.writes_per_s as u64)
+        )];
+        let checks = prediction
+            .checks
+            .iter()
+            .filter(|check| check.of == Dimension::StateSize);
+        let worst = checks.max_by(|a, b| a.error.abs().total_cmp(&b.error.abs()));
+        let variant = self.base.found.chosen.unwrap_or(crate::tune::TODAY);
+        let predicted = prediction
+            .recoveries
+            .iter()
+            .filter(|one| one.variant == variant);
+        let predicted = Vec::from_iter(
+            predicted
+                .map(|one| format!("{} for {}", duration(one.median_ms), size(one.state_bytes))),
+        );
+        match worst {
+            Some(worst) if !predicted.is_empty() => lines.push(format!(
+                "Predicted median recovery with {}: {}. On measurements that it had not seen, the fit was off by at most {}.",
+                self.base.found.variant(variant).map_or("", |one| &one.name),
+                predicted.join(", "),
+                percent(worst.error.abs())
+            )),
+            Some(worst) if !worst.passed => lines.push(format!(
+                "No prediction can be made for larger states: the fit predicted {} for {} with {}, but the measurement was {}.",
+                duration(worst.predicted_ms),
+                size(design.prefill_bytes),
+                worst.setting,
+                duration(worst.measured_ms)
+            )),
+            _ if self.sizing.smaller.is_empty() => {}
+            _ => lines.push(
+                "No prediction can be made for larger states: too few smaller states were measured to test it.".to_owned(),
+            ),
+        }
+        if self.is_reduced() && !prediction.recoveries.is_empty() {
+            lines.push(format!(
+                "The 95th percentiles are predictions for your state of {}; the medians and costs are measurements.",
+                size(self.sizing.state_bytes)
+            ));
+        }
+        lines
+    }
+
+    pub fn sections(&self) -> Vec<Section> {
+        vec![
+            self.recoveries(),
+            self.plot(),
+            self.costs(),
+            self.prediction(),
+        ]
+    }
+
+    fn recoveries(&self) -> Section {
+        let point = |one: &Tested| {
+            let mut points = self.tradeoff.points.iter();
+            points.find(|point| point.variant == one.variant)
+        };
+        let on_curve = self
+            .tradeoff
+            .points
+            .iter()
+            .filter_map(|point| self.base.found.variant(point.variant));
+        let tested = Vec::from_iter(on_curve);
+        let rows = Rows::of(tested.iter().copied())
+            .stacked()
+            .text("setting", |one| self.label(one))
+            .text("target", |one| self.base.verdict(one))
+            .group(if self.is_lag() { "catch-up" } else { "cold" })
+            .number("p95", |one| p95(one))
+            .number("median", |one| duration(one.median_ms))
+            .number("n", |one| one.recoveries.len())
+            .group("");
+        let rows = if self.is_lag() {
+            rows.number("snapshot transfers", |one| {
+                let (transfers, known) = point(one)?.snapshot_transfers?;
+                Some(format!("{transfers} of {known}"))
+            })
+        } else {
+            rows.number("warm", |one| {
+                optional(point(one).and_then(|point| point.warm_ms))
+            })
+            .number("log at the crash", |one| {
+                let bytes = point(one).and_then(|point| point.log_bytes).map(size);
+                bytes.or(one.log.map(count))
+            })
+        };
+        let extrapolated = tested
+            .iter()
+            .filter(|one| one.is_extrapolated() && !self.is_reduced());
+        Section::new("tried", "Recovery")
+            .say(rows)
+            .say_all(extrapolated.map(|one| super::controlled::extrapolation_note(one)))
+            .explain(if self.is_lag() {
+                "The time runs from the start of the follower until it has applied every write that it missed."
+            } else {
+                "The time runs from the start of all servers until the first write succeeds. A cold restart reads its files from \
+                 disk, as after a reboot, and is checked against the target. The warm time is the median with the files in the page \
+                 cache. The log is given in entries unless it has a unit."
+            })
+    }
+
+    fn label(&self, one: &Tested) -> Text {
+        let factor = self.base.found.factor(self.base.design);
+        let level = factor
+            .filter(|factor| factor.unit.is_some())
+            .and_then(|factor| factor.level_of(one.variant));
+        let is_default =
+            level.is_some_and(|level| Some(&level.value) == self.sizing.store_default.as_ref());
+        let tags = [
+            (one.variant == crate::tune::TODAY, "current"),
+            (is_default, "store default"),
+        ];
+        let tags = tags
+            .iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, tag)| tag)
+            .join(", ");
+        if tags.is_empty() {
+            code(&one.name)
+        } else {
+            code(&one.name) + format!(" ({tags})").as_str()
+        }
+    }
+
+    fn plot(&self) -> Section {
+        let section = Section::new("curve", "The trade-off");
+        let DesignReport {
+            tuning,
+            found,
+            design,
+            ..
+        } = self.base;
+        let factor = found.factor(design);
+        match factor.and_then(|factor| curve::plot(tuning, self.tradeoff, found, factor)) {
+            Some(plot) => section
+                .more(Block::Drawn(PreEscaped(plot.within(480, 1.4)), Vec::new()))
+                .explain(
+                    "Checkpoints become rarer to the right. Vertical bars are the ranges of the cost table. The RPO line follows \
+                     from the settings; a cross is the loss in a simulated power failure.",
+                ),
+            None => section,
+        }
+    }
+
+    fn costs(&self) -> Section {
+        let bytes = |bytes: f64| size(bytes as u64);
+        let rows = Rows::of(&self.tradeoff.points)
+            .stacked()
+            .text("setting", |point| {
+                code(&point.setting) + if point.outlasts_load { " *" } else { "" }
+            })
+            .number("max writes/s", |point| {
+                spread(point.max_writes_per_s, |rate| count(rate as u64))
+            })
+            .number("p99", |point| spread(point.p99_ms, duration))
+            .number("written per write", |point| {
+                spread(point.disk_bytes_per_write, bytes)
+            })
+            .number("memory", |point| spread(point.memory_bytes, bytes))
+            .wide(true)
+            .number("disk", |point| spread(point.disk_bytes, bytes));
+        let outlasts = self.tradeoff.points.iter().any(|point| point.outlasts_load);
+        let note = outlasts.then_some(
+            "* The interval is longer than the measured load, so these costs may not include a checkpoint.",
+        );
+        Section::new("costs", "Costs").say(rows).say_all(note).explain(format!(
+            "Every setting got {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave the \
+             latency and the bytes that all servers wrote. These have their range over consecutive windows of the load. Memory and \
+             disk are the peak of the largest server, with the range over the servers. Settings are loaded one after the other, so \
+             other activity on the machine can cause differences: do not trust one whose ranges overlap.",
+            count(self.sizing.unpaced_writes),
+            count(self.sizing.paced_writes),
+        ))
+    }
+
+    fn prediction(&self) -> Section {
+        let prediction = &self.tradeoff.prediction;
+        let section = Section::new("prediction", "Prediction");
+        if prediction.checks.is_empty() {
+            return section;
+        }
+        let held_out = |check: &FitCheck| match check.of {
+            Dimension::StateSize => size(self.base.design.prefill_bytes) + " from smaller states",
+            Dimension::LogLength => "its log from shorter logs".to_owned(),
+        };
+        let checks = Rows::of(&prediction.checks)
+            .stacked()
+            .text("setting", |check| code(&check.setting))
+            .text("test", |check| held_out(check))
+            .number("predicted", |check| duration(check.predicted_ms))
+            .number("measured", |check| duration(check.measured_ms))
+            .number("error", |check| format!("{:+.0} %", check.error * 100.0))
+            .text("", |check| {
+                if check.passed {
+                    good("passed")
+                } else {
+                    bad("failed")
+                }
+            });
+        let recoveries = Rows::of(&prediction.recoveries)
+            .stacked()
+            .text("setting", |one| code(&one.setting))
+            .number("state", |one| size(one.state_bytes))
+            .number("predicted median", |one| {
+                crate::amounts::ranged(one.median_ms, Some((one.low_ms, one.high_ms)), duration)
+            });
+        section
+            .explain(format!(
+                "Recovery time is fitted to the state size and the log length. Each fit is tested on a measurement that it has not \
+                 seen, and is used only if it is off by at most {}. The ranges cover the noise of the measurements. They do not \
+                 cover what only happens at a larger size, such as running out of memory.",
+                percent(TOLERANCE)
+            ))
+            .say(checks)
+            .more(recoveries)
+    }
+
+    pub fn method(&self) -> &'static str {
+        if self.is_lag() {
+            "Each setting got a cluster with the same base state. In each round, the clusters took turns in random order: a \
+             follower was killed, the others took the writes of its absence, and it was started again with a cold page cache. The \
+             first absence includes a checkpoint, and later ones move through the checkpoint cycle. A final run with clients \
+             checked the store for consistency."
+        } else {
+            "Each setting got a cluster with the same base state and the same load, followed by as many writes as made its log \
+             nearly as long as it gets. The servers were then killed. In each round, every cluster was restarted from a copy of its \
+             files, in random order and without any load but probes. A final run with clients checked the store for consistency."
+        }
+    }
+
+    /// Returns the disk limits, if there are any.
+    pub fn disk(&self) -> Option<String> {
+        let bandwidth = self
+            .sizing
+            .disk_bytes_per_s
+            .map(|rate| format!("{}/s", size(rate)));
+        let latency = self
+            .sizing
+            .disk_latency_ms
+            .map(|ms| format!("{} latency", duration(ms)));
+        let limits = bandwidth.into_iter().chain(latency).join(" and ");
+        self.sizing
+            .is_throttled()
+            .then(|| format!("{limits} for each server in cold recoveries"))
+    }
+}
+
+/// Formats a value with its range, as in `147 ms (78.6–262)`. An end of the range repeats the unit only if it has another one.
+fn spread(spread: Option<Spread>, format: impl Fn(f64) -> String) -> Option<String> {
+    let Spread { mean, low, high } = spread?;
+    let value = format(mean);
+    let unit = value.find(' ').map_or("", |space| &value[space..]);
+    let end = |end: f64| format(end).trim_end_matches(unit).to_owned();
+    let range = low
+        .zip(high)
+        .map(|(low, high)| format!(" ({}–{})", end(low), end(high)));
+    Some(format!("{value}{}", range.unwrap_or_default()))
+}

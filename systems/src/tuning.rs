@@ -1,0 +1,48 @@
+//! What `shakedown tune` needs from a system to build a large state quickly and to measure its log.
+
+use crate::{Error, Result};
+use async_trait::async_trait;
+use checker::Op;
+use std::path::Path;
+use std::time::Duration;
+use testbed::NodeId;
+
+/// What the files in a server's data directory reveal about its log. Unknown values are `None`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogFiles {
+    /// Log index of the newest checkpoint; 0 if there is no checkpoint yet.
+    pub checkpoint_index: Option<u64>,
+    /// Size of the newest checkpoint.
+    pub checkpoint_bytes: Option<u64>,
+    /// Size of the log that a restart replays.
+    pub log_bytes: Option<u64>,
+}
+
+/// A system whose state can be cloned: a new cluster, in another directory and with other settings, starts from copies of the
+/// data directories of an earlier one.
+#[async_trait]
+pub trait Tunable: Send + Sync {
+    /// Returns the value that the store uses for a setting when it is not configured. shakedown's default may differ.
+    fn store_default(&self, setting: &str) -> Option<String>;
+
+    /// Returns whether data that was written with one value of this setting cannot be used with another.
+    fn is_part_of_state(&self, _setting: &str) -> bool {
+        false
+    }
+
+    /// Inspects a data directory on this machine.
+    fn log_files(&self, _data: &Path) -> LogFiles {
+        LogFiles::default()
+    }
+
+    /// Returns the maximum number of writes in a batch, or `None` if batches are not supported.
+    fn batch_size(&self) -> Option<usize> {
+        None
+    }
+
+    /// Sends writes to a server in a single request.
+    async fn write_batch(&self, node: &NodeId, _writes: &[Op], _timeout: Duration) -> Result<()> {
+        Err(Error::Failed(format!("{node}: batches are not supported")))
+    }
+}
