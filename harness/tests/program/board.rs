@@ -77,7 +77,7 @@ tests:
     let readme = shell("rm -r runs && tar xzf e.tgz --strip-components 1 && cat README.md");
     for expected_text in [
         "curl -X GET http://n2:8080/kv/",
-        "n2 answered",
+        "n2 responded",
         "panic: the cause",
         "1 of 1 runs",
         "sha256",

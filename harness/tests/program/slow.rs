@@ -69,12 +69,8 @@ fn the_shared_directory_loses_power_with_the_last_node() {
     let (code, output) = scheduled(&place, &[("power-loss", "n1"), ("power-loss", "all")]);
     assert_eq!(code, 0, "{output}");
     let journal = read_run_file(&place, "faults.jsonl");
-    assert_eq!(
-        journal.matches(r#""shared":"lost "#).count(),
-        1,
-        "{journal}"
-    );
-    assert!(!journal.contains(r#""shared":"lost 0 "#), "{journal}");
+    assert_eq!(journal.matches(r#""shared":""#).count(), 1, "{journal}");
+    assert!(!journal.contains(r#""shared":"0 "#), "{journal}");
 }
 
 #[test]

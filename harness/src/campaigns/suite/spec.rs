@@ -172,7 +172,11 @@ impl Test {
             .map(|checker| checker.name())
             .chain(self.spec.compare_replicas.then_some("replicas"))
             .chain([recovery::CHECK, recovery::STATUS_CHECK])
-            .chain(self.is_exploration().then_some("crashes"))
+            .chain(
+                ["crashes", "log-patterns"]
+                    .into_iter()
+                    .filter(|_| self.is_exploration()),
+            )
             .collect();
         if names.contains(&wanted.as_str()) {
             Ok(())

@@ -39,7 +39,7 @@ fn a_reader_goes_from_list_to_run_to_comparison_to_live_run() {
         browser.press(key);
     }
     browser.until("location.pathname === '/compare'");
-    browser.until("document.body.innerText.includes('Measures')");
+    browser.until("document.body.innerText.includes('Metrics')");
     let query = browser.value("location.search").to_string();
     let encoded = older.replace('/', "%2F");
     assert!(query.contains(&format!("base={encoded}")), "{query}");

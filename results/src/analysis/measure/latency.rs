@@ -88,7 +88,7 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
     Latency {
         operations: quantiles(operations),
         probes: quantiles(probes),
-        operations_loop: "closed: each client waits for its response".into(),
+        operations_loop: "closed: each client waits for its answer".into(),
         probes_loop: "open: timed from the intended send".into(),
     }
 }

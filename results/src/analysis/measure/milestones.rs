@@ -117,7 +117,7 @@ pub(super) fn milestones(
     let sample = ms(method.sample_interval);
     let window = ms(method.hold / 10);
     let step = |time: Option<u64>| Some(ms_between(life.effective?, time?));
-    let no_outage = "no request failed because of the fault, as far as probes could observe";
+    let no_outage = "no request failed because of it, as far as probes could see";
     let served = |of: Option<f64>, name: &str| match of {
         _ if rto.below_resolution => Err(no_outage.to_owned()),
         // Probes failed only on the other kind of connection.
