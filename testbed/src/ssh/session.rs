@@ -306,11 +306,10 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
             .iter()
             .any(|key| by_file(login, session, key, tried))
     };
-    let accepted = if login.names_keys() {
-        by_files(&mut tried) || by_agent(login, session, &mut tried)
-    } else {
-        by_agent(login, session, &mut tried) || by_files(&mut tried)
-    };
+    let files_first = login.names_keys();
+    let accepted = (files_first && by_files(&mut tried))
+        || by_agent(login, session, &mut tried)
+        || (!files_first && by_files(&mut tried));
     if accepted && session.authenticated() {
         return Ok(());
     }

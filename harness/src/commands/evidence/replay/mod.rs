@@ -52,7 +52,8 @@ fn description(case: &Case) -> Result<Value, String> {
     if ["image", "root"].iter().any(has) {
         return Err("the script cannot start container images".into());
     }
-    if store.shares_folder() || !store.server.jar.is_empty() {
+    let is_prepared_java = !store.server.jar.is_empty() && !store.server.prepare.is_empty();
+    if store.shares_folder() || is_prepared_java {
         return Err(CANNOT_START.into());
     }
     Ok(description)
