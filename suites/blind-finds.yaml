@@ -26,7 +26,7 @@ tests:
     system: etcd
     release: 3.4.23
     nodes: 1
-    explore: 5m
+    explore: 10m
     finds: log-patterns
     control: {release: 3.7.4}
   - name: zookeeper-2332

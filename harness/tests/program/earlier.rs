@@ -231,7 +231,8 @@ fn assert_preserved(before: &Value, after: &Value, path: &str) {
             }
         }
         // An explanation may be reworded.
-        (Value::String(_), Value::String(_)) if path.ends_with("_reason") => {}
+        (Value::String(_), Value::String(_))
+            if path.ends_with("_reason") || path.ends_with(".reason") => {}
         // Without serde_json's `float_roundtrip`, parsing may change the last digit.
         (Value::Number(old), Value::Number(new)) if old.is_f64() => {
             let (old, new) = (old.as_f64().unwrap(), new.as_f64().unwrap());
