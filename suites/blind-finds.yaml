@@ -41,3 +41,11 @@ tests:
     without: [power-loss, disk-error, disk-full]
     finds: recovery
     control: {release: 3.9.3}
+  # The same bug in Debian 12's package, for `.ci/run`.
+  - name: zookeeper-debian
+    system: zookeeper
+    release: 3.8.0
+    nodes: 1
+    explore: 10m
+    without: [power-loss, disk-error, disk-full]
+    finds: recovery

@@ -108,6 +108,8 @@ server:
     - -Dzookeeper.DigestAuthenticationProvider.superDigest=super:4/EpCOdKu1inxoGl9KAGwIyywd8=
     # Without a binding for SLF4J, the server logs nothing, not even why it cannot start.
     - -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
+    # Otherwise a starting server spends its time on a stack trace for each client that it turns away.
+    - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.NIOServerCnxn=error
     # For `snapshots.installed`.
     - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.Learner=info
     - -Dorg.slf4j.simpleLogger.showDateTime=true
@@ -121,6 +123,7 @@ server:
     - tcp: srvr
       ok: {field.Mode: [leader, follower]}
       leads: {field.Mode: leader}
+  answers-within: 30s
 
 snapshots:
   installed: ["Getting a snapshot from leader"]

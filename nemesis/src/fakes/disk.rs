@@ -32,7 +32,7 @@ impl FakeDisk {
 impl Disk for FakeDisk {
     fn set_trouble(&self, trouble: Trouble) {
         let mut state = self.note(&format!("disk {trouble:?}"));
-        let ends = state.has(Fault::ExitsOnDiskFault) && trouble != Trouble::None;
+        let ends = state.has(Fault::ExitsOnDiskError) && trouble != Trouble::None;
         if trouble != Trouble::None {
             state.unresponsive_until = state
                 .unresponsive_for()

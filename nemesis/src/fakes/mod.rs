@@ -84,7 +84,7 @@ pub(crate) enum Fault {
     /// When n1 and the other servers, respectively, write data to their disks.
     DiskUse(DiskUse, DiskUse),
     /// Servers exit when their disks fail.
-    ExitsOnDiskFault,
+    ExitsOnDiskError,
     /// Servers refuse to start with corrupted data.
     RefusesCorruptData,
     /// The disk of n2 holds no data.

@@ -13,8 +13,8 @@ async fn the_fault_that_is_healed_last_restarts_the_server() {
                 ["power-loss", "all", 500, power_loss_ms]
             ]));
             plan.check().unwrap();
-            // With `Fault::ExitsOnDiskFault`, the server has exited before the power loss.
-            for flaws in [&[][..], &[Fault::ExitsOnDiskFault]] {
+            // With `Fault::ExitsOnDiskError`, the server has exited before the power loss.
+            for flaws in [&[][..], &[Fault::ExitsOnDiskError]] {
                 let trial = trial(&plan, flaws, None).await;
                 let done = trial.cluster.done();
                 assert_eq!(trial.summary.failed, [], "{done}");

@@ -604,7 +604,7 @@ async fn data_lost_during_an_archive_fault_is_restored() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_exits_on_a_disk_fault_is_restarted() {
     let plan = plan(vec![fault(1, Kind::DiskError, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::ExitsOnDiskFault], None).await;
+    let trial = trial(&plan, &[Fault::ExitsOnDiskError], None).await;
     assert!(trial.summary.unexpected_exits.is_empty());
     let proof = trial.proof(Step::Healed);
     assert!(
