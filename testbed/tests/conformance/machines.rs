@@ -1,4 +1,4 @@
-//! Tests the ssh environment on simulated machines, each an sshd in its own namespaces (`agent/tests/lab.sh`).
+//! Tests the ssh environment on simulated machines, each an sshd in its own namespaces (`testbed/agent/tests/lab.sh`).
 
 use crate::{NODES, cases::CaseResult};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ pub fn in_lab(filters: &[&str]) -> bool {
     }
     let own = std::env::current_exe().expect("a running program has a path");
     let directory = tempfile::tempdir().expect("a directory for the tests");
-    let lab = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/tests/lab.sh");
+    let lab = Path::new(env!("CARGO_MANIFEST_DIR")).join("agent/tests/lab.sh");
     Command::new(lab)
         .arg(NODES.to_string())
         .arg(own)

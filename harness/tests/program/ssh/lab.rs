@@ -37,7 +37,7 @@ pub fn in_virtual_machines(machines: usize, part: &str) {
 }
 
 fn run_in_lab(machines: usize, part: &str, image: Option<&Path>) {
-    let status = Command::new(repository().join("agent/tests/lab.sh"))
+    let status = Command::new(repository().join("testbed/agent/tests/lab.sh"))
         .envs(image.map(|image| ("LAB_IMAGE", image)))
         .arg(machines.to_string())
         .arg(std::env::current_exe().unwrap())

@@ -1,5 +1,5 @@
 //! Tests the ssh environment in a lab of machines, each of which is an sshd in its own namespaces
-//! (`agent/tests/lab.sh`).
+//! (`testbed/agent/tests/lab.sh`).
 //!
 //! Each test has two functions. The outer one creates the lab and re-executes this test program inside it, to run the
 //! inner one, which is marked `#[ignore]`.

@@ -6,7 +6,7 @@ mod model;
 mod names;
 #[path = "disk/points.rs"]
 mod points;
-#[path = "../../harness/tests/tools/mod.rs"]
+#[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
 use faultfs::{Disk, Trouble};

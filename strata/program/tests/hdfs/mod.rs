@@ -21,7 +21,7 @@ impl Hdfs {
     /// Starts HDFS. Returns `None`, after reporting the skip, if it is not installed.
     pub fn start() -> Option<Self> {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let jars = here.join("../target/hdfs");
+        let jars = here.join("../../target/hdfs");
         // Running a Java source file also needs the compiler.
         if !has(&["java", "javac"]) {
             return None;

@@ -1,7 +1,7 @@
 //! Runs every benchmark on a small state, alone and against the other stores that are installed, and checks that no
 //! files remain.
 
-#[path = "../../harness/tests/tools/mod.rs"]
+#[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
 use std::path::Path;

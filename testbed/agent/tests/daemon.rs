@@ -1,6 +1,6 @@
 //! Tests the agent as a controller uses it: through pipes to `attach`, with disconnects and reconnects.
 
-#[path = "../../harness/tests/tools/mod.rs"]
+#[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
 use std::io::{BufRead, BufReader, Write};

@@ -2,7 +2,7 @@
 
 mod hdfs;
 mod servers;
-#[path = "../../harness/tests/tools/mod.rs"]
+#[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
 use cluster::archive::place::Place;
@@ -381,7 +381,7 @@ fn the_commands_of_the_manual_work_as_they_stand() {
     if !tools::has(&["curl"]) {
         return;
     }
-    let page = include_str!("../../docs/strata/archive.md");
+    let page = include_str!("../../../docs/strata/archive.md");
     let blocks = page
         .split("```sh\n")
         .skip(1)
