@@ -10,7 +10,7 @@ defaults:
   nodes: 3
   workloads: [ledger]
   time: 5s
-  quiet: 1s
+  quiet_period: 1s
   rate: 60
   clients: 6
   prefill: 0B
@@ -82,7 +82,7 @@ tests:
     nodes: 1
     workloads: ["watch:removes=100:resumes=20"]
     # Every second compaction falls on a deletion.
-    upkeep: true
+    maintenance: true
     time: 55s
     rate: 20
     probe_every: 4s
@@ -145,7 +145,7 @@ tests:
     source: &sentinel https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/
     system: redis-sentinel
     # Until the old master is demoted.
-    quiet: 13s
+    quiet_period: 13s
     schedule: [{kind: transfer, target: leader, start_ms: 1000, duration_ms: 1000, pause_ms: 1000}]
     finds: ledger
     control: {schedule: []}
@@ -162,7 +162,7 @@ tests:
     source: *sentinel
     system: redis-sentinel
     time: 8s
-    quiet: 13s
+    quiet_period: 13s
     schedule: [{kind: kill, target: leader, start_ms: 1000, duration_ms: 4000, pause_ms: 1000}]
     finds: ledger
     control: {settings: {min-replicas-to-write: 1}}

@@ -9,7 +9,7 @@ corpus: 0
 defaults:
   nodes: 3
   time: 12s
-  quiet: 2s
+  quiet_period: 2s
   rate: 200
   clients: 10
   prefill: 0B
@@ -183,7 +183,7 @@ tests:
     rate: 50
     status_every: 500ms
     nemesis: [kill, partition]
-    stretch: 5
+    fault_time_scale: 5
 
   # A leader that is cut off goes on acknowledging alone, and drops those records when it is back.
   - name: kafka-acks-1

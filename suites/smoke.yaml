@@ -8,7 +8,7 @@ shrink: 1m
 defaults:
   nodes: 3
   time: 8s
-  quiet: 2s
+  quiet_period: 2s
   rate: 400
   clients: 10
   prefill: 0B

@@ -5,6 +5,7 @@
 
 use crate::exit::{At as _, Failure, Result};
 use nemesis::PlannedFault;
+use renamed::RENAMED;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,6 +16,7 @@ use text::yaml::Document;
 pub mod files;
 pub mod load;
 pub(crate) mod paths;
+pub(crate) mod renamed;
 pub mod repeat;
 mod scalars;
 pub mod stored;
@@ -40,7 +42,7 @@ pub(crate) fn with_location(path: &Path, problem: &str) -> Failure {
     let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
     let with_location = settings(path).and_then(|text| {
         let document = Document::new(&text, &origin).map_err(Failure::usage)?;
-        Ok(document.refuse(&fields, problem))
+        Ok(document.with_renamed(RENAMED).refuse(&fields, problem))
     });
     with_location.map_or_else(|failure| failure, Failure::usage)
 }
@@ -209,15 +211,17 @@ impl Spec {
             Ok(value) if value.get("spec").is_some() => {
                 Ok(stored::Stored::parse(text, origin)?.spec)
             }
-            _ => document.read().map_err(Failure::usage),
+            _ => document
+                .with_renamed(RENAMED)
+                .read()
+                .map_err(Failure::usage),
         }
     }
 
     /// Returns whether a spec has a field of this name. Other names are settings of the system.
     pub fn has_field(name: &str) -> bool {
-        let field = BTreeMap::from([(name, serde_yaml::Value::Null)]);
-        let read = serde_yaml::to_value(field).and_then(serde_yaml::from_value::<Self>);
-        !read.is_err_and(|error| error.to_string().contains("unknown field"))
+        let field = serde_yaml::Mapping::from_iter([(name.into(), serde_yaml::Value::Null)]);
+        !text::yaml::has_unknown_field::<Self>(&field.into())
     }
 
     /// Applies `--set key=value`.
@@ -249,8 +253,8 @@ impl Spec {
             ("deadline", self.deadline.millis(), 10, 60_000),
             ("probe_every", self.probe_every.millis(), 2, 10_000),
             ("status_every", self.status_every.millis(), 10, 10_000),
-            ("stretch", self.stretch.unwrap_or(1).into(), 1, 100),
-            ("quiet", self.quiet.0.as_secs(), 0, 600),
+            ("fault_time_scale", self.stretch.unwrap_or(1).into(), 1, 100),
+            ("quiet_period", self.quiet.0.as_secs(), 0, 600),
             ("prefill", self.prefill.0 >> 20, 0, 16_384),
             (
                 "overwrites",

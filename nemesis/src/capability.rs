@@ -168,7 +168,7 @@ fn missing(need: Need, surroundings: &Surroundings, system: &dyn System) -> Opti
         Need::Maintenance => (
             !system.maintenance().is_empty(),
             format!(
-                "system {name} defines no maintenance tasks; add one under `upkeep` in its description \
+                "system {name} defines no maintenance tasks; add one under `maintenance` in its description \
                  (docs/your-store.md)"
             ),
         ),
@@ -182,7 +182,7 @@ fn missing(need: Need, surroundings: &Surroundings, system: &dyn System) -> Opti
         Need::ClientClocks => (
             system.client_clocks().is_some(),
             format!(
-                "clients of {name} do not timestamp their writes; add `client.stamps` to its description"
+                "clients of {name} do not timestamp their writes; add `client.timestamps` to its description"
             ),
         ),
         Need::Machines => (
@@ -297,11 +297,11 @@ fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<Str
     } else if system.shares_folder() {
         ""
     } else {
-        ", or the operation `write` and `own.read`, with which the switch of netns can prove it"
+        ", or the operation `write` and `local-reads.read`, with which the switch of netns can prove it"
     };
     Some(format!(
         "nothing would prove that a follower of {name} has received a snapshot; add a log line under `snapshots.installed`, \
-         or `images-received` under `server.status.tells`{by_switch} (docs/membership.md)"
+         or `snapshots-installed` under `server.status.reports`{by_switch} (docs/membership.md)"
     ))
 }
 

@@ -124,12 +124,14 @@ impl PlannedFault {
             ("bits", kind == Kind::Corrupt, "corrupt"),
             ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
             ("task", kind == Kind::Maintenance, "maintenance"),
-            ("piece", tears, "the variants of power-loss"),
         ];
         for (field, is_owner, owner) in owners {
             if fields.get(field).is_some() && !is_owner {
                 return Some(format!("`{field}` is for {owner}"));
             }
+        }
+        if details.piece.is_some() && !tears {
+            return Some("`sector_bytes` is for the variants of power-loss".into());
         }
         outside("bits", details.bits, 1, 1_000)
             .or(outside("delay_ms", details.delay_ms, 10, 10_000))
@@ -137,7 +139,7 @@ impl PlannedFault {
             .or_else(|| {
                 let piece = details.piece.filter(|piece| ![512, 4096].contains(piece))?;
                 Some(format!(
-                    "piece: {piece} is neither 512 (a sector) nor 4096 (a page)"
+                    "sector_bytes: {piece} is neither 512 (a sector) nor 4096 (a page)"
                 ))
             })
             .or_else(|| {

@@ -27,6 +27,7 @@ pub struct When {
     pub log: Option<String>,
     /// A follower has received this percentage of the leader's snapshot, and has not installed it yet.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename(deserialize = "snapshot_percent"), alias = "image_percent")]
     pub image_percent: Option<u64>,
     /// A server has at least this many committed entries left to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,12 +62,13 @@ impl When {
     pub(crate) fn why_not(&self) -> Option<String> {
         if !self.is_transient() && self.committed.is_none() {
             return Some(
-                "`when` needs one of log, image_percent, behind, election, committed, file".into(),
+                "`when` needs one of log, snapshot_percent, behind, election, committed, file"
+                    .into(),
             );
         }
         (self.log.as_deref() == Some(""))
             .then(|| "when.log: the text is empty".to_owned())
-            .or(outside("when.image_percent", self.image_percent, 1, 99))
+            .or(outside("when.snapshot_percent", self.image_percent, 1, 99))
             .or(self.validate_timeout())
     }
 

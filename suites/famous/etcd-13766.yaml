@@ -8,7 +8,7 @@ clients: 18
 rate: 2000
 probe_every: 200ms
 time: 12s
-quiet: 1s
+quiet_period: 1s
 min_ops: 50
 schedule:
   - {kind: kill, target: all, start_ms: 2000, duration_ms: 100, pause_ms: 3500}

@@ -9,7 +9,7 @@ rate: 100
 clients: 9
 time: 7s
 deadline: 1s
-quiet: 1s
+quiet_period: 1s
 min_ops: 3
 probe_every: 10s
 status_every: 500ms

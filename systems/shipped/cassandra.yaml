@@ -4,7 +4,7 @@ written-for: "5.0"
 package: openjdk-17-jre-headless python3
 port: 9042
 
-defaults: {nodes: 3, time: 90s, stretch: 5, rate: 50, clients: 10, min_ops: 200, prefill: 64KiB, status_every: 500ms}
+defaults: {nodes: 3, time: 90s, fault_time_scale: 5, rate: 50, clients: 10, min_ops: 200, prefill: 64KiB, status_every: 500ms}
 
 settings:
   home: {default: /opt/cassandra, variable: CASSANDRA_HOME, help: "the folder that has Cassandra's lib/; CASSANDRA_HOME if that is set"}
@@ -101,11 +101,11 @@ server:
     # This comes last, so that `wipe` can override the above.
     - "@java.args"
     - org.apache.cassandra.service.CassandraDaemon
-  form: {client: [form, "{set.flush.seconds}", "{count}"]}
+  bootstrap: {client: [form, "{set.flush.seconds}", "{count}"]}
   ready: {client: [ready, "{count}"]}
-  status: {client: [status], tells: {uptime-ms: json.uptime_ms}}
-  answers-within: 4m
-  late-after: 1s
+  status: {client: [status], reports: {uptime-ms: json.uptime_ms}}
+  startup-timeout: 4m
+  slow-response-threshold: 1s
 
 # As the manual replaces a dead node: its successor takes over the token and streams the data from the other replicas.
 wipe:
@@ -142,10 +142,10 @@ backup:
   load:
     command: [sh, nodetool, repair, --full, shakedown]
 
-upkeep:
+maintenance:
   repair: {every: 60s, command: [sh, nodetool, repair, --full, shakedown]}
 
 client:
   program: [python3, -S, cassandra.py, "{set.consistency}"]
-  stamps: true
+  timestamps: true
   operations: [read, write, cas, append, list]

@@ -45,8 +45,8 @@ server:
   status:
     - post: /v3/maintenance/status
       body: {}
-      leads: {json.header.member_id: "{json.leader}"}
-      tells:
+      is-leader: {json.header.member_id: "{json.leader}"}
+      reports:
         id: json.header.member_id
         leader: json.leader
         term: json.raftTerm
@@ -54,14 +54,14 @@ server:
         last-index: json.raftIndex
         applied: json.raftAppliedIndex
     - get: /metrics
-      tells:
+      reports:
         # It appears with the first image.
-        images-received: metric.etcd_network_snapshot_receive_success|or-zero
+        snapshots-installed: metric.etcd_network_snapshot_receive_success|or-zero
         checkpoints-written: metric.etcd_debugging_snap_save_total_duration_seconds_count
   # It does not say where its log begins: after a snapshot, 5,000 entries before it are kept.
-  keeps-entries: [5000, "{set.snapshot.count}"]
+  retained-entries: [5000, "{set.snapshot.count}"]
   # Its log in memory is then cut every 100 entries.
-  keeps-entries-since: {"3.6": 5100}
+  retained-entries-since: {"3.6": 5100}
   transfer:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
@@ -107,7 +107,7 @@ backup:
         - --initial-cluster-token={run}
 
 # Far more often than in production (Kubernetes compacts every five minutes), as runs are short.
-upkeep:
+maintenance:
   compaction:
     every: 10s
     requests:
@@ -179,7 +179,7 @@ operations:
     body: {key: "{first|base64}", range_end: "{end|base64}", sort_target: CREATE, sort_order: ASCEND}
     value: json.kvs.*.value|unbase64
 
-own:
+local-reads:
   read:
     post: /v3/kv/range
     body: {key: "{key|base64}", serializable: true}
@@ -194,7 +194,7 @@ fail:
   - {status: 400}
   - {json.message: ["etcdserver: too many requests", "etcdserver: unhealthy cluster"]}
 
-by-hand:
+cli-commands:
   write: etcdctl --endpoints {node}:{port} put {key} {value}
   append: etcdctl --endpoints {node}:{port} put {key}/{value} {value}
   list: etcdctl --endpoints {node}:{port} get --prefix {key}/ --sort-by CREATE

@@ -6,7 +6,7 @@ written-for: "2.3"
 package: default-jdk-headless python3
 port: 8081
 
-defaults: {nodes: 3, time: 120s, stretch: 8, rate: 20, clients: 30, min_ops: 100, prefill: 0B, status_every: 500ms}
+defaults: {nodes: 3, time: 120s, fault_time_scale: 8, rate: 20, clients: 30, min_ops: 100, prefill: 0B, status_every: 500ms}
 
 settings:
   home: {default: /opt/flink, variable: FLINK_HOME, help: "the folder that has Flink's lib/; FLINK_HOME if that is set"}
@@ -114,9 +114,9 @@ server:
   ready:
     - {get: /overview, ok: {json.taskmanagers: "{count}", json.jobs-running: 1}}
     - {client: [ready]}
-  status: {client: [status], leads: {json.leader: "{addr}"}, tells: {leader: json.leader}}
-  answers-within: 5m
-  late-after: 4s
+  status: {client: [status], is-leader: {json.leader: "{addr}"}, reports: {leader: json.leader}}
+  startup-timeout: 5m
+  slow-response-threshold: 4s
 
 # A full backup is a savepoint. An increment is a copy of a checkpoint, without the shared files that earlier backups have.
 # A restore replaces {shared} and empties the input queue, since a replay would rebuild the state even from a useless backup.
@@ -130,7 +130,7 @@ backup:
   restore:
     command: [python3, -S, flink.py, "{shared}/../input", "{shared}/output", restore, "{number}", "{dir}/conf/config.yaml", "{backup}"]
 
-upkeep:
+maintenance:
   full-checkpoint:
     every: 60s
     requests:

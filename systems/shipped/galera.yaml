@@ -15,7 +15,7 @@ settings:
 
 server:
   version: [mariadbd, --version]
-  user: ordinary
+  user: unprivileged
   needs: [mariadb-install-db, /usr/lib/galera/libgalera_smm.so, rsync, lsof, python3]
   files:
     my.cnf: |
@@ -79,7 +79,7 @@ server:
   lists:
     members: {each: "member: 1000000{peer.number}-0000-11ee-8000-00000000000{peer.number} 0", join: "\n"}
     peers: {each: "{peer:4567}"}
-  texts:
+  first-or-others:
     create:
       first: "mariadb-install-db --no-defaults --datadir={data} --extra-file={dir}/tables.sql && cp {dir}/grastate.dat {data}"
       others: "true"
@@ -98,8 +98,8 @@ server:
     get: /now
     # A server that cannot apply a commit leaves the cluster until it is restarted, which happens only if its status fails.
     ok: {status: 200, field.left: null}
-    leads: {field.first: "{node}"}
-    tells: {leader: field.first}
+    is-leader: {field.first: "{node}"}
+    reports: {leader: field.first}
 
 snapshots:
   # A running server cannot receive a state snapshot transfer (SST) by rsync, and aborts if it needs one.
@@ -127,4 +127,4 @@ backup:
 client:
   program: [python3, -S, galera.py]
   operations: [read, write, cas, append, list, txn]
-  own: [read, list]
+  local-reads: [read, list]

@@ -5,7 +5,7 @@ written-for: "4.4"
 package: default-jre-headless python3
 port: 9092
 
-defaults: {nodes: 3, workloads: [kafka, ledger], time: 90s, stretch: 6, rate: 100, clients: 10, min_ops: 300, prefill: 64KiB, status_every: 250ms}
+defaults: {nodes: 3, workloads: [kafka, ledger], time: 90s, fault_time_scale: 6, rate: 100, clients: 10, min_ops: 300, prefill: 64KiB, status_every: 250ms}
 
 settings:
   home: {default: /opt/kafka, variable: KAFKA_HOME, help: "the folder that has Kafka's libs/; KAFKA_HOME if that is set"}
@@ -48,15 +48,15 @@ server:
   prepare:
     - [java, "@java.args", kafka.tools.StorageTool, format, --cluster-id, c2hha2Vkb3duLWthZmthIQ, --config, server.properties]
   start: [java, "@java.args", kafka.Kafka, server.properties]
-  form: {client: [form]}
+  bootstrap: {client: [form]}
   ready:
     - {client: [status], ok: {json.in_sync: "{count}"}}
     # A broker that was partitioned does not know yet that it is out of sync.
     - {client: [in-sync-at-leader], ok: {json: "{count}"}}
-  status: {client: [status], leads: {json.leader: "{node}"}, tells: {leader: json.leader, term: json.epoch}}
+  status: {client: [status], is-leader: {json.leader: "{node}"}, reports: {leader: json.leader, term: json.epoch}}
   transfer: {client: [hand-over, "{target}"], ok: {json: done}, fail: {json: not in sync}}
-  answers-within: 4m
-  late-after: 1s
+  startup-timeout: 4m
+  slow-response-threshold: 1s
 
 # Partitions have no snapshots. A follower whose log ends before the leader's begins discards it, and copies all that the leader has.
 snapshots:
@@ -69,7 +69,7 @@ wipe:
   # The list of controllers is static.
   joins: false
 
-upkeep:
+maintenance:
   preferred-leaders: {every: 60s, requests: {client: [elect]}}
 
 client:

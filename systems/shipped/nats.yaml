@@ -25,18 +25,18 @@ server:
     sync-always.conf: "sync_interval: always"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
-  addresses: own
+  addresses: per-peer
   start: [nats-server, -c, "{dir}/nats.conf"]
-  form: {client: [form, "{count}"]}
+  bootstrap: {client: [form, "{count}"]}
   ready: {port: 8222, get: /jsz, ok: {status: 200, json.meta_cluster.leader: "*"}}
   status:
     - port: 8222
       get: /jsz?accounts=true&streams=true
       # A full disk disables JetStream until the server is restarted, which happens only if its status fails.
       ok: {status: 200, json.disabled: null}
-      leads: {json.account_details.0.stream_detail.0.cluster.leader: ["{node}", "{node}-*"]}
-      tells: {leader: json.account_details.0.stream_detail.0.cluster.leader}
-    - {port: 8222, get: /varz, tells: {id: json.server_name}}
+      is-leader: {json.account_details.0.stream_detail.0.cluster.leader: ["{node}", "{node}-*"]}
+      reports: {leader: json.account_details.0.stream_detail.0.cluster.leader}
+    - {port: 8222, get: /varz, reports: {id: json.server_name}}
 
 # A stream's Raft log is compacted at this size. Only the leader logs a transfer, so the proof is left to the switch.
 snapshots:
@@ -57,11 +57,11 @@ backup:
   full: {client: [back-up, "{backup}"]}
   load: {client: [restore, "{backup}"]}
 
-upkeep:
+maintenance:
   # Writes dirty data back now, which the kernel does by itself only after half a minute.
   writeback: {servers: each, command: [find, "{data}", -type, f, -exec, sync, "{{}}", +]}
 
 client:
   program: [python3, -S, nats.py, "{set.reads}", "{set.lists}"]
   operations: [read, write, cas, append, list, publish, watch]
-  own: [read, list]
+  local-reads: [read, list]

@@ -14,7 +14,7 @@ settings:
 server:
   paths: ["/usr/lib/postgresql/*/bin"]
   version: [postgres, --version]
-  user: ordinary
+  user: unprivileged
   files:
     patroni.yml: |
       scope: main
@@ -135,13 +135,13 @@ server:
   status:
     - port: 8008
       get: /patroni
-      leads: {json.role: [master, primary]}
-      tells: {term: json.timeline}
+      is-leader: {json.role: [master, primary]}
+      reports: {term: json.timeline}
     - port: 8008
       get: /cluster
-      tells: {leader: json.members.role=leader.name}
+      reports: {leader: json.members.role=leader.name}
   # Patroni's lease has to run out before another server may lead.
-  answers-within: 40s
+  startup-timeout: 40s
   # Patroni chooses the successor: in synchronous mode it refuses all but the synchronous standby.
   transfer:
     port: 8008
@@ -191,10 +191,10 @@ backup:
   restore: {command: [sh, "{dir}/restore.sh", "{backup}"]}
 
 # Checkpoints come by `checkpoint.seconds`. Standbys refuse a vacuum, so it runs on the primary.
-upkeep:
+maintenance:
   vacuum: {every: 30s, command: [psql, "--host={addr}", --username=postgres, --command=VACUUM]}
 
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]
   operations: [read, write, cas, append, list, txn]
-  own: [read, list]
+  local-reads: [read, list]

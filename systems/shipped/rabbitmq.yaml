@@ -41,7 +41,7 @@ server:
     addresses: {each: "{peer.addr}"}
     running: {each: '{{"running":true}}'}
   start: [rabbitmq-server]
-  answers-within: 60s
+  startup-timeout: 60s
   ready:
     port: 15672
     get: /api/nodes?columns=running
@@ -52,7 +52,7 @@ server:
     - port: 15672
       get: /api/queues?disable_stats=true&columns=leader&sort=name&page=1&page_size=1
       headers: {authorization: "Basic Z3Vlc3Q6Z3Vlc3Q="}
-      leads: {json.items.0.leader: "r{number}@{addr}"}
+      is-leader: {json.items.0.leader: "r{number}@{addr}"}
 
 client:
   program: [python3, -S, rabbitmq.py]

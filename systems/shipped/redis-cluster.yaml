@@ -60,10 +60,10 @@ server:
   # Of several masters, the one of the first keys is taken for the leader.
   status:
     - redis: [CLUSTER, SLOTS]
-      leads: {json.0.2.0: "{addr}"}
-      tells: {leader: json.0.2.0}
+      is-leader: {json.0.2.0: "{addr}"}
+      reports: {leader: json.0.2.0}
     - redis: [CLUSTER, INFO]
-      tells: {term: field.cluster_current_epoch}
+      reports: {term: field.cluster_current_epoch}
 
 client:
   program: [python3, -S, redis-cluster.py, "{set.wait}"]

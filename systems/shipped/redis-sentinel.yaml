@@ -72,7 +72,7 @@ server:
       echo "$info" | grep -qx "$replid" || fail "the server was restarted or demoted during BGSAVE"
       echo "$info" | grep -qx rdb_last_bgsave_status:ok || fail "BGSAVE failed"
       cp "{data}/dump.rdb" "$2"
-  texts:
+  first-or-others:
     role: {first: "", others: "replicaof {first.addr} 6379"}
   start: [redis-server, "{dir}/redis.conf"]
   helpers:
@@ -86,11 +86,11 @@ server:
       field.master0: "name=main,status=ok,address=*,slaves={others},sentinels={count}"
   status:
     - redis: [INFO, replication]
-      tells: {applied: field.master_repl_offset}
+      reports: {applied: field.master_repl_offset}
     - port: 26379
       redis: [SENTINEL, GET-MASTER-ADDR-BY-NAME, main]
-      leads: {json.0: "{addr}"}
-      tells: {leader: json.0}
+      is-leader: {json.0: "{addr}"}
+      reports: {leader: json.0}
   transfer: {port: 26379, redis: [SENTINEL, FAILOVER, main]}
 
 snapshots:
@@ -111,7 +111,7 @@ backup:
   # With `appendonly yes`, Redis ignores dump.rdb and starts empty. An RDB file is also a valid append-only file.
   restore: {command: [cp, "{backup}/dump.rdb", "{data}/appendonly.aof"]}
 
-upkeep:
+maintenance:
   # ERR: a rewrite is under way already.
   rewrite: {every: 60m, servers: each, requests: {redis: [BGREWRITEAOF], ok: {error: [null, ERR]}}}
 
@@ -156,7 +156,7 @@ operations:
     events: {each: json, position: json.0, value: json.1.1}
   generate: {redis: [INCR, "{key}"], value: json}
 
-own:
+local-reads:
   read: {redis: [GET, "{key}"], value: json}
   list: {redis: [LRANGE, "{key}", 0, -1], value: json}
   elements: {redis: [SMEMBERS, "{key}"], value: json}

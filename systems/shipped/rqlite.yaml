@@ -36,7 +36,7 @@ server:
     - "{data}"
   lists:
     peers: {each: "{peer:4002}"}
-  form:
+  bootstrap:
     post: /db/execute?transaction
     body:
       - CREATE TABLE IF NOT EXISTS registers (k TEXT PRIMARY KEY, v TEXT)
@@ -47,8 +47,8 @@ server:
   ready: {get: /readyz}
   status:
     - get: /status?key=store
-      leads: {json.raft.state: Leader}
-      tells:
+      is-leader: {json.raft.state: Leader}
+      reports:
         id: json.node_id
         leader: json.leader.node_id
         term: json.raft.term
@@ -56,12 +56,12 @@ server:
         last-index: json.raft.last_log_index
         applied: json.raft.applied_index
     - get: /debug/vars?key=store
-      tells:
+      reports:
         # This also counts a server's own snapshot, if it has to restore that when it starts.
-        images-received: json.store.num_restores
+        snapshots-installed: json.store.num_restores
         checkpoints-written: json.store.num_snapshots
   # The status lacks the first index. The log holds 1.25 intervals before the last snapshot, and a little over one after it.
-  keeps-entries: ["{set.snapshot.count}", "{set.snapshot.count}", "{set.snapshot.count}"]
+  retained-entries: ["{set.snapshot.count}", "{set.snapshot.count}", "{set.snapshot.count}"]
   transfer: {post: "/leader?wait", body: {id: "{target}"}}
 
 snapshots:
@@ -82,7 +82,7 @@ backup:
   load:
     - command: [curl, -q, -fsS, --noproxy, "*", -H, "Content-Type: application/octet-stream", --data-binary, "@{backup}/db.sqlite", "http://{addr:4001}/db/load"]
 
-upkeep:
+maintenance:
   snapshot: {servers: each, requests: {post: "/snapshot?trailing_logs=1"}}
   backup: {requests: {get: /db/backup}}
 
@@ -111,7 +111,7 @@ operations:
     ok: {status: 200, json.results.0.columns.0: v}
     value: json.results.0.values.*.0
 
-own:
+local-reads:
   read:
     post: /db/query?level=none
     body: [["SELECT v FROM registers WHERE k = ?", "{key}"]]

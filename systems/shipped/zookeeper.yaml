@@ -122,8 +122,8 @@ server:
   status:
     - tcp: srvr
       ok: {field.Mode: [leader, follower]}
-      leads: {field.Mode: leader}
-  answers-within: 30s
+      is-leader: {field.Mode: leader}
+  startup-timeout: 30s
 
 snapshots:
   installed: ["Getting a snapshot from leader"]
@@ -146,4 +146,4 @@ backup:
 client:
   program: [python3, -S, zookeeper.py, "{set.reads}"]
   operations: [read, write, cas, append, list]
-  own: [read, list]
+  local-reads: [read, list]

@@ -6,6 +6,7 @@
 //! explicitly as a setting.
 
 use crate::exit::{Failure, Result};
+use crate::spec::renamed::replace_field;
 use crate::spec::{Setting, Spec};
 use itertools::Itertools;
 use serde::de::{Error as _, MapAccess, Visitor};
@@ -102,8 +103,8 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
     {
         return Err(unknown());
     }
-    *spec = serde_yaml::from_value(fields).map_err(|error| {
-        if error.to_string().contains("unknown field") {
+    *spec = serde_yaml::from_value(fields.clone()).map_err(|error| {
+        if text::yaml::has_unknown_field::<Spec>(&fields) {
             unknown()
         } else {
             failed(format!("{value}: {error}"))
@@ -115,7 +116,7 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
 /// Inserts a value into the fields of a test at the path `name`. Returns `false` if the parent is not a mapping.
 pub fn assign(fields: &mut Mapping, name: &str, value: Value) -> bool {
     let Some((field, inner)) = name.split_once('.') else {
-        fields.insert(name.into(), value);
+        replace_field(fields, name.into(), value);
         return true;
     };
     let slot = fields.entry(field.into());
@@ -218,6 +219,15 @@ mod tests {
         set_field(&mut spec, "background.clients", "2").unwrap();
         let background = spec.background.unwrap();
         assert_eq!((spec.nodes, background.rate, background.clients), (3, 9, 2));
+    }
+
+    #[test]
+    fn a_renamed_field_is_set_under_either_name() {
+        let mut spec = Spec::default();
+        for (name, value) in [("quiet_period", "7s"), ("quiet", "8s")] {
+            set_field(&mut spec, name, value).unwrap();
+            assert_eq!(spec.quiet.to_string(), value);
+        }
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub(super) const SHRINK: &str = "Examples:
 
 pub(super) const BISECT: &str = "Examples:
   shakedown bisect v1/strata v2/strata v3/strata --test smaller.yaml
-  shakedown bisect v1.0 HEAD --test smaller.yaml --fails 1/10 --build ./build.sh";
+  shakedown bisect v1.0 HEAD --test smaller.yaml --failure-rate 1/10 --build ./build.sh";
 
 pub(super) const COMPARE: &str = "Examples:
   shakedown compare runs/monday runs/tuesday --fail-on-regression

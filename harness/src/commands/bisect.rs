@@ -39,7 +39,7 @@ pub struct Bisect {
     #[arg(long, value_name = "COMMAND")]
     pub build: Option<String>,
     /// How often a bad version fails, as 1/5, 0.2 or 20%; if in doubt, give a lower value
-    #[arg(long, value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
+    #[arg(long = "failure-rate", alias = "fails", value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
     pub fails: f64,
     /// Required confidence in the result
     #[arg(long, value_name = "SHARE", default_value = "99%", value_parser = |text: &str| share(text, 0.6, 0.999_999))]
@@ -175,7 +175,7 @@ fn conclusion<'a>(
             name(suspect)
         ),
         (false, true) => format!(
-            "no version failed, not even {}; if it fails less often, lower --fails",
+            "no version failed, not even {}; if it fails less often, lower --failure-rate",
             name(all - 1)
         ),
         _ if failed == 0 => format!("{} fails too; start from an older version", name(0)),

@@ -40,7 +40,7 @@ pub struct Compare {
     #[arg(long, requires = "ab", help_heading = "A/B runs")]
     pub seed: Option<u64>,
     /// Compare runs even if their loads or faults differ
-    #[arg(long, conflicts_with = "ab")]
+    #[arg(long = "allow-different", alias = "anyway", conflicts_with = "ab")]
     pub anyway: bool,
     #[command(flatten)]
     pub pages: Pages,

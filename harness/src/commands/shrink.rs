@@ -15,11 +15,11 @@ use std::path::{Path, PathBuf};
 pub struct Shrink {
     /// Directory of an invalid run; shrinking it again resumes the search
     pub run: PathBuf,
-    /// Maximum number of runs per candidate; default: derived from the failure rate, or 3 with --least
+    /// Maximum number of runs per candidate; default: derived from the failure rate, or 3 with --min-failures
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub repeats: Option<u32>,
     /// Minimum number of runs in which a candidate must fail; default: 1 with --repeats
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long = "min-failures", alias = "least", value_name = "RUNS", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub least: Option<u32>,
     /// Time budget; no run is started that would exceed it
     #[arg(long = "for", value_name = "TIME", default_value = "1h")]
@@ -46,7 +46,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
     };
     if rule.least > rule.repeats {
         return Err(Failure::usage(format!(
-            "--least {}: more than --repeats {}",
+            "--min-failures {}: more than --repeats {}",
             rule.least, rule.repeats
         )));
     }

@@ -27,10 +27,10 @@ pub struct SuiteArgs {
     #[arg(long)]
     pub plan: bool,
     /// Print which tests have been failing in recent suite runs, since when and why, and exit
-    #[arg(long, conflicts_with_all = ["plan", "resume", "junit"])]
+    #[arg(long = "recent-failures", alias = "nights", conflicts_with_all = ["plan", "resume", "junit"])]
     pub nights: bool,
     /// Print how often each known bug was found and its control passed, over all suite runs, and exit
-    #[arg(long, conflicts_with_all = ["plan", "nights", "resume", "junit"])]
+    #[arg(long = "known-bugs", alias = "board", conflicts_with_all = ["plan", "nights", "resume", "junit"])]
     pub board: bool,
     /// Directory with the releases that the tests name, each as SYSTEM-RELEASE
     #[arg(

@@ -30,7 +30,7 @@ pub struct Test {
     #[arg(long, help_heading = heading::LOAD)]
     pub time: Option<Span>,
     /// Multiply the durations of faults and pauses by this factor, for stores that detect failures slowly
-    #[arg(long, value_name = "FACTOR", help_heading = heading::FAULTS)]
+    #[arg(long = "fault-time-scale", alias = "stretch", value_name = "FACTOR", help_heading = heading::FAULTS)]
     pub stretch: Option<u32>,
     /// Target rate, in operations per second
     #[arg(long, help_heading = heading::LOAD)]
@@ -57,7 +57,7 @@ pub struct Test {
     #[arg(long, help_heading = heading::CHECKING)]
     pub fail_fast: bool,
     /// Run the store's maintenance tasks, such as compaction, before and during the load
-    #[arg(long, help_heading = heading::LOAD)]
+    #[arg(long = "maintenance", alias = "upkeep", help_heading = heading::LOAD)]
     pub upkeep: bool,
     /// Do a rolling upgrade under load to the release in this directory, and roll it back
     #[arg(long, value_name = "DIR", help_heading = heading::FAULTS)]

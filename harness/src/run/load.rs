@@ -285,7 +285,7 @@ impl<'a> RunState<'a> {
         let failed_fast = spec.fail_fast && *self.violation.borrow();
         let ended_early = self.has_failed();
         if let Some(monitor) = &mut self.recovery {
-            // This repeats the description's `form`, without which a store that has lost its schema never becomes ready.
+            // This repeats the description's `bootstrap`, without which a store that has lost its schema never becomes ready.
             let form = async {
                 if !ended_early && !failed_fast {
                     let _ = tokio::time::timeout(
@@ -397,7 +397,7 @@ impl<'a> RunState<'a> {
             let why_not = if !spec.compare_replicas {
                 Some("`compare_replicas` is false".to_owned())
             } else if objects.is_empty() {
-                Some("the system has no `own` reads for what was written".to_owned())
+                Some("the system has no `local-reads` for what was written".to_owned())
             } else {
                 self.progress.phase(
                     "replicas",

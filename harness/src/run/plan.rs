@@ -60,7 +60,7 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     let mut plan = schedule.plan(seed).map_err(|error| match stretch {
         1 => Failure::usage(format!("nemesis: {error}")),
         _ => Failure::usage(format!(
-            "nemesis: with the time divided by `stretch` ({stretch}), {error}"
+            "nemesis: with the time divided by `fault_time_scale` ({stretch}), {error}"
         )),
     })?;
     plan.duration_ms = spec.time.millis();

@@ -35,7 +35,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 pub(crate) fn expected_time(spec: &Spec) -> Duration {
     let described = systems::registry::described(&spec.system).ok().flatten();
     let rate = match described.map(|description| description.server.late_after) {
-        // A typical response takes about a tenth of `late-after`.
+        // A typical response takes about a tenth of `slow-response-threshold`.
         Some(Some(late)) => TYPICAL_RATE.min(CLIENTS as f64 * 10.0 / late.0.as_secs_f64()),
         Some(None) => TYPICAL_RATE / 2.0,
         None => TYPICAL_RATE,

@@ -15,7 +15,7 @@ pub(crate) struct Upkeep<'a> {
 }
 
 impl<'a> Upkeep<'a> {
-    /// Collects the system's tasks if the spec enables `upkeep`, and none otherwise.
+    /// Collects the system's tasks if the spec enables `maintenance`, and none otherwise.
     pub fn new(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
         let tasks = match spec.upkeep {
             Some(true) => system.upkeep(),

@@ -1,6 +1,7 @@
 //! Tests that the table in `docs/spec.md` lists every field, with the default and the bounds that the code uses.
 
 use super::Spec;
+use super::renamed::RENAMED;
 use serde_yaml::Value;
 
 const DOCUMENT: &str = include_str!("../../../docs/spec.md");
@@ -54,14 +55,19 @@ fn the_document_has_every_field_of_a_spec_and_no_other() {
 fn the_documented_defaults_are_those_of_the_code() {
     let defaults = serde_yaml::to_value(Spec::default()).unwrap();
     for Row { field, default, .. } in rows() {
-        let expected = match (field.as_str(), defaults.get(&field)) {
+        let expected = match (
+            field.as_str(),
+            defaults.get(RENAMED.former(&field).unwrap_or(&field)),
+        ) {
             (_, Some(value)) => format_value(value),
             ("overlap", None) => "1".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
-            ("upgrade_to" | "stretch" | "filesystem", None) => "none".into(),
+            ("upgrade_to" | "fault_time_scale" | "filesystem", None) => "none".into(),
             ("fail_fast" | "upgrade_once", None) => "false".into(),
-            ("overwrites" | "upkeep" | "seed" | "background" | "inventory", None) => "none".into(),
+            ("overwrites" | "maintenance" | "seed" | "background" | "inventory", None) => {
+                "none".into()
+            }
             (field, None) => panic!("{field}: no default"),
         };
         assert_eq!(default, expected, "{field}");
@@ -78,8 +84,8 @@ fn the_documented_bounds_are_those_that_are_enforced() {
         ("deadline", "9000h"),
         ("probe_every", "9000h"),
         ("status_every", "9000h"),
-        ("quiet", "9000h"),
-        ("stretch", "1000"),
+        ("quiet_period", "9000h"),
+        ("fault_time_scale", "1000"),
         ("prefill", "90000GiB"),
     ];
     for (field, value) in beyond {

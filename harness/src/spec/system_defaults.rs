@@ -1,5 +1,6 @@
 //! Adapts a spec to the description of its system, and rejects what the description rules out.
 
+use super::renamed::RENAMED;
 use super::{Span, Spec};
 use crate::exit::{Failure, Result};
 use nemesis::PlannedFault;
@@ -20,7 +21,7 @@ impl Spec {
         let mut spec = self;
         for (name, value) in &description.defaults {
             let mut fields = serde_json::to_value(spec)?;
-            fields[name] = value.clone();
+            fields[RENAMED.former(name).unwrap_or(name)] = value.clone();
             spec = serde_json::from_value(fields)
                 .map_err(|error| Failure::usage(format!("{system}: defaults.{name}: {error}")))?;
         }

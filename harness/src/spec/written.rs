@@ -29,6 +29,7 @@ pub(super) struct WrittenSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     overwrites: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename(deserialize = "maintenance"), alias = "upkeep")]
     upkeep: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     background: Option<Background>,
@@ -42,6 +43,7 @@ pub(super) struct WrittenSpec {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     schedule: Vec<PlannedFault>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename(deserialize = "fault_time_scale"), alias = "stretch")]
     stretch: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     filesystem: Option<Filesystem>,
@@ -53,6 +55,7 @@ pub(super) struct WrittenSpec {
     deadline: Span,
     probe_every: Span,
     status_every: Span,
+    #[serde(rename(deserialize = "quiet_period"), alias = "quiet")]
     quiet: Span,
     #[serde(skip_serializing_if = "Clone::clone")]
     compare_replicas: bool,

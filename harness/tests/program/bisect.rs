@@ -41,7 +41,15 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
     let build = "! grep 'no build' store && cp store \"$SHAKEDOWN_PROGRAM\"";
     let bisect = |good, bad| {
         place.run(&[
-            "bisect", good, bad, "--test", "t.yaml", "--fails", "1", "--build", build,
+            "bisect",
+            good,
+            bad,
+            "--test",
+            "t.yaml",
+            "--failure-rate",
+            "1",
+            "--build",
+            build,
         ])
     };
     let (code, stdout, stderr) = bisect("HEAD~4", "HEAD");

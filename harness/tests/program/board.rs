@@ -1,4 +1,4 @@
-//! Tests the table of known bugs (`suite --board`), their evidence archives, and watches on real stores.
+//! Tests the table of known bugs (`suite --known-bugs`), their evidence archives, and watches on real stores.
 
 use crate::runs::turn;
 use crate::systems::is_installed;
@@ -41,7 +41,7 @@ tests:
     );
     place.write("s.yaml", &suite);
     let suite_run = json(&place, "suite s.yaml --only stale");
-    let row = &json(&place, "suite s.yaml --board")["rows"][0];
+    let row = &json(&place, "suite s.yaml --known-bugs")["rows"][0];
     assert!(
         row["found"]["passed"] == 1 && row["control"]["passed"] == 1,
         "{row}"
@@ -49,7 +49,7 @@ tests:
     assert_eq!(row["changed"][0], "reads=--fresh");
     place.write("s.yaml", &suite.replace("rate: 100", "rate: 99"));
     assert_eq!(
-        json(&place, "suite s.yaml --board")["rows"][0]["found"]["runs"],
+        json(&place, "suite s.yaml --known-bugs")["rows"][0]["found"]["runs"],
         0
     );
     place.write("s.yaml", &(suite + "    release: 1.2.3\n"));
@@ -99,7 +99,7 @@ fn the_page_of_famous_bugs_has_every_row_with_its_source() {
     let (_, stdout, stderr) = place.run(&[
         "suite",
         &format!("{HERE}/../suites/famous-bugs.yaml"),
-        "--board",
+        "--known-bugs",
         "--json",
     ]);
     let board: Value = serde_json::from_str(&stdout).expect(&stderr);

@@ -265,7 +265,7 @@ fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
     place.write("suite.yaml", &suite.to_string());
     let output = run(&place, &["suite", "suite.yaml"], 0);
     assert_has(&output, &["found the expected violation: ledger"]);
-    let (_, board, _) = place.run(&["suite", "suite.yaml", "--board", "--json"]);
+    let (_, board, _) = place.run(&["suite", "suite.yaml", "--known-bugs", "--json"]);
     let found = &serde_json::from_str::<Value>(&board).unwrap()["rows"][0]["found"];
     assert_eq!([&found["runs"], &found["passed"]], [1, 1]);
 }

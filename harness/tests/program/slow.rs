@@ -95,7 +95,7 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
             "",
             "exits with code 0",
         ),
-        ("late-after: 5m", "", "server.late-after"),
+        ("late-after: 5m", "", "server.slow-response-threshold"),
         ("", "defaults: {raet: 5}", "defaults.raet"),
     ] {
         let text = format!(

@@ -206,8 +206,8 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
             "expected one of kill-leader",
         ),
         (
-            &["tune", "--rto", "1s", "--away", "5s"],
-            "--away needs --after lag",
+            &["tune", "--rto", "1s", "--downtime", "5s"],
+            "--downtime needs --after lag",
         ),
         (
             &["tune", "--rto", "1s", "--after", "lag", "--nodes", "2"],

@@ -26,6 +26,7 @@ pub(super) struct WrittenDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     delay_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename(deserialize = "sector_bytes"), alias = "piece")]
     piece: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     task: Option<String>,
@@ -47,6 +48,7 @@ struct WrittenWhen {
     #[serde(skip_serializing_if = "Option::is_none")]
     log: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename(deserialize = "snapshot_percent"), alias = "image_percent")]
     image_percent: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     behind: Option<u64>,

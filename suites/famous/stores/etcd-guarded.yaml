@@ -22,8 +22,8 @@ server:
   status:
     post: /v3/maintenance/status
     body: {}
-    leads: {json.header.member_id: "{json.leader}"}
-    tells: {id: json.header.member_id, leader: json.leader, term: json.raftTerm, commit: json.raftIndex, applied: json.raftAppliedIndex}
+    is-leader: {json.header.member_id: "{json.leader}"}
+    reports: {id: json.header.member_id, leader: json.leader, term: json.raftTerm, commit: json.raftIndex, applied: json.raftAppliedIndex}
 
 operations:
   # Of the prefill, which gives the condition something to look at.
@@ -42,7 +42,7 @@ operations:
     body: {key: "{first|base64}", range_end: "{end|base64}", sort_target: CREATE, sort_order: ASCEND}
     value: json.kvs.*.value|unbase64
 
-own:
+local-reads:
   list:
     let: {first: "{key}/", end: "{key}0"}
     post: /v3/kv/range

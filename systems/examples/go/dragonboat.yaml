@@ -18,8 +18,8 @@ server:
   ready: {post: /read/ready}
   status:
     post: /status
-    leads: {json.leads: true}
-    tells: {id: json.id, images-received: json.received}
+    is-leader: {json.leads: true}
+    reports: {id: json.id, snapshots-installed: json.received}
   transfer: {post: "/transfer/{target.id}"}
 
 operations:
@@ -28,7 +28,7 @@ operations:
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
-own:
+local-reads:
   read: {post: "/own-read/{key|url}", value: json}
   list: {post: "/own-list/{key|url}", value: json}
 fail: {status: 409}

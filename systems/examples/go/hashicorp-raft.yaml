@@ -19,13 +19,13 @@ server:
   ready: {post: /ready}
   status:
     post: /status
-    leads: {json.leads: true}
-    tells:
+    is-leader: {json.leads: true}
+    reports:
       term: json.term
       commit: json.commit
       first-index: json.first
       last-index: json.last
-      images-received: json.received
+      snapshots-installed: json.received
   transfer: {post: "/transfer/{target}", fail: {status: 409}}
 
 operations:
@@ -34,7 +34,7 @@ operations:
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
-own:
+local-reads:
   read: {post: "/own-read/{key|url}", value: json}
   list: {post: "/own-list/{key|url}", value: json}
 fail: {status: 409}

@@ -4,7 +4,7 @@ about: a Raft library in Java, with its segmented log and gRPC
 written-for: "3.2, 3.3"
 port: 8080
 
-defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, stretch: 2, prefill: 256KiB, probe_every: 100ms, status_every: 100ms}
+defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, fault_time_scale: 2, prefill: 256KiB, probe_every: 100ms, status_every: 100ms}
 
 settings:
   lib: {default: "{here}/lib/ratis", help: the directory with Ratis' archives and the compiled wrapper}
@@ -44,19 +44,19 @@ server:
   ready: {post: /read/ready}
   status:
     post: /status
-    leads: {json.leads: true}
-    tells:
+    is-leader: {json.leads: true}
+    reports:
       leader: json.leader
       term: json.term
       commit: json.commit
       applied: json.applied
       first-index: json.first
       last-index: json.last
-      images-received: json.received
+      snapshots-installed: json.received
       checkpoints-written: json.written
   transfer: {post: "/transfer/{target}", fail: {status: 409}}
-  answers-within: 30s
-  late-after: 1s
+  startup-timeout: 30s
+  slow-response-threshold: 1s
 
 operations:
   read: {post: "/read/{key|url}", value: json}
@@ -64,7 +64,7 @@ operations:
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
-own:
+local-reads:
   read: {post: "/own-read/{key|url}", value: json}
   list: {post: "/own-list/{key|url}", value: json}
 fail: {status: 409}

@@ -19,15 +19,15 @@ server:
   ready: {post: /read/ready}
   status:
     post: /status
-    leads: {json.leads: true}
-    tells:
+    is-leader: {json.leads: true}
+    reports:
       term: json.term
       commit: json.commit
       applied: json.applied
       first-index: json.first
       last-index: json.last
-      images-received: json.received
-  late-after: 500ms
+      snapshots-installed: json.received
+  slow-response-threshold: 500ms
 
 operations:
   read: {post: "/read/{key|url}", value: json}
@@ -35,7 +35,7 @@ operations:
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
-own:
+local-reads:
   read: {post: "/own-read/{key|url}", value: json}
   list: {post: "/own-list/{key|url}", value: json}
 fail: {status: 409}

@@ -6,6 +6,7 @@ use super::response::{Conditions, Place, ServerAnswer};
 use super::subscription::{Events, Subscription};
 use super::template::{Check, Name, Names, Template, fill_all};
 use crate::request::{Failure, classify, connect, within};
+use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -20,16 +21,25 @@ const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// A request to a server. Exactly one of `get`, `post`, `put`, `delete`, `redis`, `tcp`, `command` and `client` must be
 /// set.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Request")]
 pub struct Ask {
     /// The server port to connect to. Defaults to the description's `port`.
+    #[schemars(range(min = 1))]
     pub port: Option<u16>,
+    /// The path of an HTTP GET request.
     pub get: Option<Template>,
+    /// The path of an HTTP POST request.
     pub post: Option<Template>,
+    /// The path of an HTTP PUT request.
     pub put: Option<Template>,
+    /// The path of an HTTP DELETE request.
     pub delete: Option<Template>,
+    /// HTTP headers.
     pub headers: BTreeMap<String, Template>,
+    /// The HTTP body: a string, or a structure that is sent as JSON.
+    #[schemars(with = "Option<serde_json::Value>")]
     pub body: Option<Body>,
     /// A Redis command and its arguments.
     pub redis: Vec<Template>,
@@ -51,8 +61,11 @@ pub struct Ask {
     /// How to extract the events of a watch.
     pub events: Option<Events>,
     /// The conditions under which this server is the leader.
+    #[serde(rename = "is-leader", alias = "leads")]
     pub leads: Option<Conditions>,
-    /// A selector for each [status field](super::status::Told) that the response reports.
+    /// A selector for each status field that the response reports.
+    #[serde(rename = "reports", alias = "tells")]
+    #[schemars(schema_with = "super::description::schema::status_fields")]
     pub tells: BTreeMap<super::status::Told, Place>,
 }
 

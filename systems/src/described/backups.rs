@@ -18,6 +18,7 @@ use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
 use crate::{Backups, Error, Result, Servers, System};
 use async_trait::async_trait;
 use futures::future::{join_all, try_join_all};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -27,31 +28,38 @@ const FULL_EVERY_SETTING: &str = "backup.full-every";
 const VERIFY_SETTING: &str = "backup.verify";
 const MIN_DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Backup")]
 pub(crate) struct Section {
+    /// The servers on which a backup is taken.
     #[serde(default)]
     servers: Where,
+    /// Writes a full backup into the directory `{backup}`.
     full: Steps,
+    /// Writes the changes since the backup in `{base}` into `{backup}`.
     #[serde(default)]
     incremental: Steps,
-    /// Performed on each node before its server starts.
+    /// Commands that fill `{data}` from `{backup}`, on each node before its server starts.
     #[serde(default)]
     restore: Steps,
-    /// Performed on one server of the running cluster.
+    /// Loads `{backup}` into one server of the running, empty cluster.
     #[serde(default)]
     load: Steps,
+    /// Whether a backup shows all keys at one moment.
     #[serde(default)]
     consistency: Consistency,
     /// Programs that must be installed, besides those that the commands begin with.
     #[serde(default)]
+    #[schemars(inner(length(min = 1)))]
     needs: Vec<String>,
-    /// The Debian package that provides them.
+    /// The Debian package that provides the programs for backups.
     package: Option<String>,
+    /// Maximum duration of one step.
     timeout: Option<Within>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum Consistency {
     #[default]

@@ -17,7 +17,7 @@ pub struct Sent<'a> {
 }
 
 impl Sent<'_> {
-    /// Returns the command given under `by-hand`, or else the request as a `curl` or `redis-cli` command. The node's
+    /// Returns the command given under `cli-commands`, or else the request as a `curl` or `redis-cli` command. The node's
     /// name is used as the host.
     pub fn command(&self) -> Option<String> {
         let (name, store) = (operations::name(self.op)?, self.description);

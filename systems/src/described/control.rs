@@ -17,7 +17,7 @@ use testbed::{Environment, NodeId};
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Described {
-    /// Sends a control request on a new connection. A store that declares `late-after` may get a longer timeout.
+    /// Sends a control request on a new connection. A store that declares `slow-response-threshold` may get a longer timeout.
     pub(super) async fn send(
         &self,
         request: &Ask,

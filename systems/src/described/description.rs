@@ -4,12 +4,15 @@
 
 mod checks;
 mod extensions;
+mod renamed;
+pub(super) mod schema;
 mod setting;
 
 pub use extensions::{Extensions, LogRules};
 pub use setting::{Means, Setting};
 
 use super::ask::{Ask, Several};
+use super::operations::CLIENT_LOCAL_READS;
 use super::response::Conditions;
 use super::status::Told;
 use super::template::{Name, Template};
@@ -17,6 +20,7 @@ use super::upkeep::Upkeep;
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result};
 use parking_lot::Mutex;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -24,11 +28,15 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use text::yaml::Document;
 
-#[derive(Clone, Debug, Deserialize)]
+/// A store under test: how to run its servers, and how to send requests to them.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(title = "Store description for shakedown")]
 pub struct Description {
     /// The name of the system.
+    #[schemars(pattern(r"^[A-Za-z0-9._-]+$"))]
     pub system: String,
+    /// A one-line summary, for `shakedown list`.
     #[serde(default)]
     pub about: String,
     /// The versions that the description was tested with.
@@ -41,25 +49,34 @@ pub struct Description {
     pub root: Option<String>,
     /// The port on which servers listen for clients.
     #[serde(default)]
+    #[schemars(range(min = 1))]
     pub port: u16,
+    /// The settings that `--set` can change, by name. Templates refer to them as `{set.NAME}`.
     #[serde(default)]
     pub settings: BTreeMap<String, Setting>,
     /// Default spec fields, for tests that are run without a spec file.
     #[serde(default)]
     pub defaults: serde_json::Map<String, serde_json::Value>,
+    /// How to start and observe the servers.
     #[serde(default)]
     pub server: Server,
-    #[serde(default)]
+    /// Routine maintenance tasks, such as compaction, by name.
+    #[serde(default, rename = "maintenance", alias = "upkeep")]
     pub upkeep: BTreeMap<String, Upkeep>,
+    /// A program that was written for Maelstrom. It replaces `server` and `operations`.
     pub maelstrom: Option<Maelstrom>,
+    /// The request for each operation.
     #[serde(default)]
+    #[schemars(schema_with = "schema::operations")]
     pub operations: BTreeMap<String, Ask>,
     /// Reads that a server serves from its local replica. They are used to compare replicas.
-    #[serde(default)]
+    #[serde(default, rename = "local-reads", alias = "own")]
+    #[schemars(schema_with = "schema::local_reads")]
     pub own: BTreeMap<String, Ask>,
+    /// A program that performs the operations, instead of `operations`.
     pub client: Option<ClientProgram>,
-    /// The equivalent of each operation as a command for the store's own client.
-    #[serde(default)]
+    /// The equivalent of each operation as a command for the store's own client, for `shakedown evidence`.
+    #[serde(default, rename = "cli-commands", alias = "by-hand")]
     pub by_hand: BTreeMap<String, Template>,
     /// Conditions under which any operation definitely did not take effect.
     #[serde(default)]
@@ -75,7 +92,7 @@ pub struct Description {
     pub files: &'static [(&'static str, &'static str)],
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Server {
     /// Directories to search for programs in addition to `PATH`. A `*` expands to the highest version number.
@@ -89,6 +106,7 @@ pub struct Server {
     pub files: BTreeMap<String, Template>,
     /// Commands to run on each node before its first start.
     pub prepare: Vec<Vec<Template>>,
+    /// The server program and its arguments.
     pub start: Vec<Template>,
     /// Overrides the image's entry point.
     pub entrypoint: Option<Vec<Template>>,
@@ -96,28 +114,38 @@ pub struct Server {
     pub mounts: BTreeMap<String, Template>,
     /// Programs, files and directories that a node needs but that no command mentions.
     pub needs: Vec<String>,
+    /// Environment variables of the node's programs.
     pub environment: BTreeMap<String, Template>,
     /// Additional programs on each node, which are killed and paused together with the server.
     pub helpers: BTreeMap<String, Vec<Template>>,
     /// Placeholders that expand to a list with one item per server.
     pub lists: BTreeMap<String, List>,
     /// Placeholders that expand differently on the first server and on the others.
+    #[serde(rename = "first-or-others", alias = "texts")]
     pub texts: BTreeMap<String, ByPlace>,
+    /// How servers address each other.
     pub addresses: Addresses,
+    /// The user that a server runs as.
     pub user: User,
     /// The request that forms the cluster. Once all servers run, it is sent to the first one until it succeeds.
+    #[serde(rename = "bootstrap", alias = "form")]
     pub form: Option<Ask>,
     /// Readiness checks, sent to each server until all of them succeed.
     pub ready: Several<Ask>,
+    /// Requests for a server's status. Without them, faults cannot target the leader.
     pub status: Several<Ask>,
     /// Numbers that add up to the count of log entries that a server retains before the last applied one. Used for
     /// systems that do not report their first log index.
+    #[serde(rename = "retained-entries", alias = "keeps-entries")]
     pub keeps_entries: Vec<Template>,
-    /// Overrides `keeps-entries` for the given version and later ones.
+    /// Overrides `retained-entries` for the given version and later ones.
+    #[serde(rename = "retained-entries-since", alias = "keeps-entries-since")]
     pub keeps_entries_since: BTreeMap<String, u64>,
-    /// Maximum time from a server's start to its first response.
+    /// Maximum time from a server's start to its first response. The default is 15 s.
+    #[serde(rename = "startup-timeout", alias = "answers-within")]
     pub answers_within: Option<Within>,
-    /// A response that is slower than this counts as an outage.
+    /// A response that is slower than this counts as an outage. The default is 250 ms.
+    #[serde(rename = "slow-response-threshold", alias = "late-after")]
     pub late_after: Option<Within>,
     /// The request that makes the leader transfer its leadership.
     pub transfer: Option<Ask>,
@@ -129,13 +157,13 @@ impl Server {
         requests.any(|request| request.tells.contains_key(&field))
     }
 
-    /// Returns the templates of `files`, `environment` and `texts`.
+    /// Returns the templates of `files`, `environment` and `first-or-others`.
     pub(super) fn texts_on_node(&self) -> impl Iterator<Item = &Template> {
         let own = self.files.values().chain(self.environment.values());
         own.chain(self.texts.values().flat_map(|by| [&by.first, &by.others]))
     }
 
-    /// Returns the `keeps-entries-since` entry that applies to a server that prints this version line.
+    /// Returns the `retained-entries-since` entry that applies to a server that prints this version line.
     pub(super) fn kept_by(&self, version: &str) -> Option<u64> {
         let numbers = |word: &str| -> Vec<u64> {
             word.split('.')
@@ -155,8 +183,9 @@ impl Server {
 }
 
 /// A duration that is parsed from a number and a unit, such as `30s`.
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
+#[schemars(rename = "Duration", extend("pattern" = "^[0-9.]+ *[a-z]+$"))]
 pub struct Within(pub Duration);
 
 impl TryFrom<String> for Within {
@@ -169,25 +198,35 @@ impl TryFrom<String> for Within {
     }
 }
 
-#[derive(Clone, Debug, Deserialize)]
+/// A placeholder that expands a template once per server.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct List {
+    /// The servers to include.
     #[serde(default)]
     pub of: Of,
+    /// The template for one server, which can use `{peer}` and `{peer.addr}`.
     pub each: Template,
+    /// The separator between the items.
     #[serde(default = "comma")]
     pub join: String,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+/// A placeholder with one value on the first server and another on the others.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "FirstOrOthers")]
 pub struct ByPlace {
+    /// The value on the first server.
     pub first: Template,
+    /// The value on all other servers.
     pub others: Template,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+/// The servers that a list includes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "ListedServers")]
 pub enum Of {
     #[default]
     All,
@@ -195,48 +234,58 @@ pub enum Of {
 }
 
 /// The user that a server runs as.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum User {
     #[default]
     Any,
     /// An unprivileged user, for servers that refuse to run as root.
+    #[serde(rename = "unprivileged", alias = "ordinary")]
     Ordinary,
 }
 
 /// How servers address each other.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Addresses {
     /// All peers reach a server at the same address.
     #[default]
     Shared,
     /// Each peer may reach a server at a different address, so that proxies can cut individual links.
+    #[serde(rename = "per-peer", alias = "own")]
     Own,
 }
 
 /// Servers that speak Maelstrom's protocol: see [`crate::maelstrom`].
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(description = "Servers that speak Maelstrom's protocol.")]
 pub struct Maelstrom {
+    /// The program and its arguments.
+    #[schemars(length(min = 1))]
     pub program: Vec<Template>,
+    /// The workload that the program implements.
     pub workload: Workload,
 }
 
 /// A client written in any language, which exchanges requests and responses as lines of JSON.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct ClientProgram {
+    /// The program and its arguments.
     pub program: Vec<Template>,
+    /// The operations that it implements.
     pub operations: Vec<String>,
     /// The reads that it can serve from a server's local replica.
-    #[serde(default)]
+    #[serde(default, rename = "local-reads", alias = "own")]
+    #[schemars(extend("items" = {"enum": CLIENT_LOCAL_READS}))]
     pub own: Vec<String>,
     /// Number of clients that one process serves concurrently.
     #[serde(default = "one")]
+    #[schemars(range(min = 1))]
     pub parallel: usize,
-    /// Whether it timestamps its writes with the `time_us` of each request.
-    #[serde(default)]
+    /// Whether it timestamps its writes with the `time_us` of each request, which the fault `client-clock` skews.
+    #[serde(default, rename = "timestamps", alias = "stamps")]
     pub stamps: bool,
 }
 
@@ -274,6 +323,7 @@ impl Description {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let to_error = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(to_error)?;
+        let document = document.with_renamed(renamed::RENAMED);
         let extensions::Core(mut description) = document.read().map_err(to_error)?;
         let extensions = Extensions::parse(text, origin)?;
         if let Some(backup) = &extensions.backup {
@@ -322,7 +372,7 @@ impl Description {
             && !self.defines("shared")
     }
 
-    /// Returns whether `server.lists` or `server.texts` defines this placeholder.
+    /// Returns whether `server.lists` or `server.first-or-others` defines this placeholder.
     pub(super) fn defines(&self, name: &str) -> bool {
         self.server.lists.contains_key(name) || self.server.texts.contains_key(name)
     }

@@ -6,6 +6,7 @@ use super::ask::Ask;
 use super::response::plain;
 use super::steps::Steps;
 use crate::{Error, Result};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -13,26 +14,31 @@ use testbed::NodeId;
 
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Members")]
 pub(crate) struct Section {
+    /// A request whose `value` identifies the members by name, id or address.
     list: Ask,
+    /// Removes `{target}`.
     pub remove: Steps,
-    /// Performed before the server starts.
+    /// Announces `{target}` before its server starts.
     #[serde(default)]
     pub add: Steps,
-    /// Performed once the server is running.
+    /// Makes `{target}` a full member once its server is running.
     #[serde(default)]
     pub promote: Steps,
+    /// Whether a removed server can be added again with its data.
     #[serde(default)]
     pub keeps_data: bool,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) struct Wipe {
     /// Performed on every node that joins without data, before its server starts.
     prepare: Steps,
+    /// Performed on another server once `{target}` is running.
     pub finish: Steps,
     /// Whether the server is removed from the cluster and added again, which is the default without this section.
     pub replace: bool,

@@ -276,7 +276,7 @@ impl NodeContext {
         Ok(self.node.make_folder(&dir).await?)
     }
 
-    /// Expands a placeholder that is defined in `server.texts` or `server.lists`.
+    /// Expands a placeholder that is defined in `server.first-or-others` or `server.lists`.
     fn text(&self, name: &str) -> Option<String> {
         let server = &self.deployment.description.server;
         if let Some(text) = server.texts.get(name) {

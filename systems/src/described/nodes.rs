@@ -2,23 +2,28 @@
 
 use super::description::Server;
 use super::template::Template;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use testbed::Environment;
 
 /// One entry for each node, in order. Without entries, all nodes are alike.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[schemars(rename = "Nodes")]
 pub(crate) struct Section(pub Vec<Entry>);
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
+#[schemars(rename = "Node")]
 pub(crate) struct Entry {
     /// Replaces the node's id as its host name.
     pub hostname: Option<String>,
     /// Additional names in `/etc/hosts` of all nodes.
     pub aliases: Vec<String>,
+    /// Replaces `server.entrypoint`.
     pub entrypoint: Option<Vec<Template>>,
+    /// Replaces `server.start`.
     pub start: Option<Vec<Template>>,
     /// Added to `server.environment`.
     pub environment: BTreeMap<String, Template>,

@@ -31,6 +31,11 @@ pub const KNOWN: [(&str, &[&str]); 21] = [
     ("watch", &["from"]),
 ];
 
+/// The operations that `local-reads` can define.
+pub(super) const LOCAL_READS: [&str; 3] = ["read", "list", "elements"];
+/// The operations that `client.local-reads` can list.
+pub(super) const CLIENT_LOCAL_READS: [&str; 2] = ["read", "list"];
+
 /// Returns the name of an operation in a description, or `None` if it needs a client program, as multi-key operations
 /// do.
 pub fn name(op: &Op) -> Option<&'static str> {

@@ -370,13 +370,21 @@ impl<'de> Deserialize<'de> for Patterns {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let one = |value: &serde_yaml::Value| match value {
             serde_yaml::Value::Null => Ok(None),
-            other => Template::deserialize(other).map(Some),
+            serde_yaml::Value::Mapping(_) => {
+                Err(de::Error::invalid_type(de::Unexpected::Map, &"a string"))
+            }
+            serde_yaml::Value::Sequence(_) => {
+                Err(de::Error::invalid_type(de::Unexpected::Seq, &"a string"))
+            }
+            other => Template::deserialize(other)
+                .map(Some)
+                .map_err(de::Error::custom),
         };
         let wanted = match serde_yaml::Value::deserialize(deserializer)? {
             serde_yaml::Value::Sequence(several) => several.iter().map(one).collect(),
             single => one(&single).map(|one| vec![one]),
         };
-        wanted.map(Self).map_err(de::Error::custom)
+        wanted.map(Self)
     }
 }
 

@@ -7,22 +7,30 @@ use super::steps::Steps;
 use super::template::Template;
 use crate::{Result, Servers, SnapshotRules, Snapshots};
 use async_trait::async_trait;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use testbed::NodeId;
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Snapshots")]
 pub(crate) struct Section {
+    /// Makes a server write a snapshot and compact its log.
     take: Steps,
+    /// A follower that logs a line with one of these has installed a snapshot.
+    #[schemars(inner(length(min = 1)))]
     installed: Vec<String>,
+    /// An additional log with such lines, relative to the node's directory.
     log_file: Option<String>,
+    /// How the follower is kept away.
     absence: Absence,
-    /// A size, such as `1MiB`.
+    /// How much of the newest writes servers retain for absent followers, such as `1MiB`.
     pub retains: Option<Template>,
+    /// How to repair a follower that does not fetch a snapshot by itself.
     stranded: Option<Stranded>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum Absence {
     #[default]
@@ -30,10 +38,13 @@ enum Absence {
     Kill,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Stranded {
+    /// Parts of the log lines in which the follower reports that it cannot catch up.
+    #[schemars(inner(length(min = 1)))]
     logs: Vec<String>,
+    /// Performed on the follower after it has logged such a line.
     repair: Steps,
 }
 

@@ -4,25 +4,33 @@ use super::ask::Ask;
 use super::response::{Place, ServerAnswer};
 use super::template::Names;
 use crate::ServerStatus;
+use schemars::JsonSchema;
 use serde::Deserialize;
 
-/// A status field that a description can extract under `tells`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+/// A status field that a description can extract under `reports`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Told {
     /// The id that other servers use for this server, if it differs from the node's name.
     Id,
     /// The id of the leader that this server follows.
     Leader,
+    /// The current term or epoch.
     Term,
+    /// The index of the last committed log entry.
     Commit,
+    /// The index of the last applied log entry.
     Applied,
     /// The first retained log index.
     FirstIndex,
+    /// The last log index.
     LastIndex,
     /// Number of snapshots installed since the server started.
+    #[serde(rename = "snapshots-installed", alias = "images-received")]
     ImagesReceived,
+    /// Number of checkpoints written since the server started.
     CheckpointsWritten,
+    /// Time since the server started, in milliseconds.
     UptimeMs,
 }
 

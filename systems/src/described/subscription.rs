@@ -5,6 +5,7 @@ use super::response::{Conditions, Place, ServerAnswer, plain};
 use super::template::Names;
 use crate::request::{Failure, classify};
 use checker::{Key, Op, Ret, Value};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
 use std::net::SocketAddr;
@@ -19,13 +20,16 @@ const LINGER: Duration = Duration::from_millis(1);
 const STREAM_TIMEOUT: Duration = Duration::from_secs(86_400);
 const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Events {
-    /// Selects the list of events in a message. The next three fields apply to one element of that list.
+    /// Selects the list of events in a message. `position`, `value` and `removed` apply to one element of that list.
     each: Place,
+    /// Selects the event's position in the store's history.
     position: Place,
+    /// Selects the value that the event is about.
     value: Place,
+    /// The conditions under which the event is a removal.
     removed: Option<Conditions>,
     /// Selects the first position that has not been compacted, in a message that reports a compaction.
     compacted: Option<Place>,

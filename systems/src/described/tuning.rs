@@ -8,6 +8,7 @@ use super::{Described, operations, redis};
 use crate::{Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
 use checker::Op;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,27 +21,36 @@ use testbed::NodeId;
 const INDEX_PLACEHOLDERS: [(&str, u32); 2] = [("{index}", 10), ("{index|hex}", 16)];
 const MAX_BATCH_SIZE: usize = 10_000;
 
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Tuning")]
 pub(crate) struct Section {
+    /// For each interval setting, the value that the store uses when it is not configured.
     store_defaults: BTreeMap<String, Template>,
+    /// The checkpoint files. The file name may contain `*`, and `{index}` or `{index|hex}`.
     checkpoint_files: Option<FilePattern>,
+    /// The files that a restart replays. The file name may contain `*`.
     log_files: Option<FilePattern>,
+    /// How to load many writes with one request.
     batch: Option<Batch>,
 }
 
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Batch {
+    /// Maximum number of writes in one request.
     size: usize,
     /// One write. An HTTP request gets the JSON array of all writes as `{batch}`; a Redis command gets their words appended.
+    #[schemars(with = "serde_json::Value")]
     each: Body,
+    /// An HTTP request with `{batch|json}` in its body, or a Redis command.
     request: Ask,
 }
 
 /// A path below the data directory. Its file name may contain `*` and one of [`INDEX_PLACEHOLDERS`].
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
+#[schemars(description = "A path below the data directory.")]
 struct FilePattern {
     directory: String,
     /// The file name, with `*` in place of the index.

@@ -1,10 +1,11 @@
-//! Routine maintenance tasks (the section `upkeep`), such as compaction, defragmentation and vacuum.
+//! Routine maintenance tasks (the section `maintenance`), such as compaction, defragmentation and vacuum.
 
 use super::ask::{Ask, Several};
 use super::description::Within;
 use super::template::{Check, Template};
 use super::{Described, NodeContext, steps};
 use crate::{Result, Servers};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -12,11 +13,13 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One maintenance task.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "MaintenanceTask")]
 pub struct Upkeep {
     /// The interval between runs of the task. If unset, only the fault `maintenance` runs it.
     pub every: Option<Within>,
+    /// The servers on which the task runs.
     #[serde(default)]
     pub servers: Where,
     /// Requests to send in order. `{value}` is the value that the previous request read.
@@ -27,8 +30,10 @@ pub struct Upkeep {
     pub command: Vec<Template>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+/// The servers on which a task runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "Servers")]
 pub enum Where {
     /// Runs on the first server where it succeeds.
     #[default]
@@ -71,7 +76,7 @@ impl Upkeep {
         });
         let steps = Vec::from_iter(self.requests.0.iter().cloned().chain(command));
         let timeout = TIMEOUT.max(system.answers_within());
-        Ok(system.perform(node, "upkeep", &steps, timeout).await?)
+        Ok(system.perform(node, "maintenance", &steps, timeout).await?)
     }
 }
 
@@ -83,12 +88,15 @@ mod tests {
     fn invalid_maintenance_tasks_and_tuning_values_are_rejected() {
         for (fields, named) in [
             (
-                "upkeep: {sweep: {every: 5s}}",
-                "upkeep.sweep: `requests` or",
+                "maintenance: {sweep: {every: 5s}}",
+                "maintenance.sweep: `requests` or",
             ),
-            ("upkeep: {sweep: {every: 0s, command: [a]}}", "at least 1s"),
             (
-                "upkeep: {sweep: {every: 5s, requests: {get: '/{value}'}}}",
+                "maintenance: {sweep: {every: 0s, command: [a]}}",
+                "at least 1s",
+            ),
+            (
+                "maintenance: {sweep: {every: 5s, requests: {get: '/{value}'}}}",
                 "needs a request before it",
             ),
             (

@@ -10,6 +10,7 @@ pub mod node;
 use crate::request::{self, Failure};
 use checker::history::jsonl::single;
 use checker::{Op, Outcome, Reason, Ret, store};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -23,7 +24,7 @@ const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 const NO_SUCH_KEY: i64 = 20;
 
 /// The Maelstrom workload that the program implements.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
     LinKv,

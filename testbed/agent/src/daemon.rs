@@ -1,7 +1,7 @@
 //! The agent daemon: a background process that outlives its connections for a limited time.
 //!
 //! Servers and partitions belong to a run, not to a connection, so they survive a temporary disconnect. A controller
-//! that does not reconnect within the idle timeout (`--patience`) is presumed dead, and the daemon cleans up as if it
+//! that does not reconnect within the idle timeout (`--idle-timeout`) is presumed dead, and the daemon cleans up as if it
 //! had received [`Ask::Leave`].
 
 use crate::facts;

@@ -82,7 +82,12 @@ pub struct RunArgs {
     #[arg(long)]
     run: String,
     /// Clean up and exit when no controller has been connected for this long
-    #[arg(long, default_value = "45s")]
+    #[arg(
+        long = "idle-timeout",
+        alias = "patience",
+        value_name = "TIME",
+        default_value = "45s"
+    )]
     patience: humantime::Duration,
     /// Keep the uploaded programs for the next run
     #[arg(long)]
@@ -95,7 +100,12 @@ impl RunArgs {
     fn command(&self, name: &str) -> Result<std::process::Command> {
         let mut command = std::process::Command::new(std::env::current_exe()?);
         command.args([name, "--base"]).arg(&self.base);
-        command.args(["--run", &self.run, "--patience", &self.patience.to_string()]);
+        command.args([
+            "--run",
+            &self.run,
+            "--idle-timeout",
+            &self.patience.to_string(),
+        ]);
         command.args(self.keep_programs.then_some("--keep-programs"));
         testbed::process::close_files_on_exec(command.process_group(0));
         Ok(command)

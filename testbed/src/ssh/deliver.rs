@@ -68,7 +68,7 @@ impl Shell {
     /// Starts the command that connects to the agent of a run.
     pub fn attach(&self, agent: &Path, run: &str) -> Result<ssh2::Channel> {
         let command = format!(
-            "{} attach --base {} --run {} --patience {}s{}",
+            "{} attach --base {} --run {} --idle-timeout {}s{}",
             quoted(agent),
             quoted(&self.login.dir),
             shell::quoted(run),

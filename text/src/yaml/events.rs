@@ -20,10 +20,16 @@ pub struct Event {
 }
 
 pub enum Kind {
-    Scalar,
+    Scalar {
+        text: String,
+        is_plain: bool,
+    },
     Alias,
-    /// The start of a list or a map.
-    Open,
+    /// The start of a list.
+    List,
+    /// The start of a map.
+    Map,
+    /// The end of a list or a map.
     Close,
     /// The start or end of a document.
     Boundary,
@@ -89,22 +95,28 @@ impl Drop for Events<'_> {
 unsafe fn copy(raw: &sys::yaml_event_t) -> Option<Event> {
     let null = std::ptr::null_mut();
     // SAFETY: `type_` selects the member of the union. Anchors and tags are null or NUL-terminated strings that the event owns.
+    // The value of a scalar is an allocation of at least `length` bytes, even if it is empty.
     unsafe {
         let data = &raw.data;
         let (kind, anchor, tag, length) = match raw.type_ {
             sys::YAML_NO_EVENT | sys::YAML_STREAM_END_EVENT => return None,
             sys::YAML_SCALAR_EVENT => {
                 let scalar = &data.scalar;
-                (Kind::Scalar, scalar.anchor, scalar.tag, scalar.length)
+                let value = std::slice::from_raw_parts(scalar.value, scalar.length as usize);
+                let kind = Kind::Scalar {
+                    text: String::from_utf8_lossy(value).into_owned(),
+                    is_plain: scalar.style == sys::YAML_PLAIN_SCALAR_STYLE,
+                };
+                (kind, scalar.anchor, scalar.tag, scalar.length)
             }
             sys::YAML_ALIAS_EVENT => (Kind::Alias, data.alias.anchor, null, 0),
             sys::YAML_SEQUENCE_START_EVENT => {
                 let list = &data.sequence_start;
-                (Kind::Open, list.anchor, list.tag, 0)
+                (Kind::List, list.anchor, list.tag, 0)
             }
             sys::YAML_MAPPING_START_EVENT => {
                 let map = &data.mapping_start;
-                (Kind::Open, map.anchor, map.tag, 0)
+                (Kind::Map, map.anchor, map.tag, 0)
             }
             sys::YAML_SEQUENCE_END_EVENT | sys::YAML_MAPPING_END_EVENT => {
                 (Kind::Close, null, null, 0)

@@ -68,11 +68,11 @@ pub fn check(text: &str) -> Result<(), Rejection> {
         };
         let added = match event.kind {
             Kind::Boundary => continue,
-            Kind::Scalar => {
+            Kind::Scalar { .. } => {
                 define(event.anchor, Some(own));
                 own
             }
-            Kind::Open => {
+            Kind::List | Kind::Map => {
                 open.push(Open {
                     anchor: define(event.anchor, None),
                     before: total,

@@ -1,9 +1,12 @@
 //! Rewrites the YAML parser's errors in terms that the author of the file understands.
 
+use super::diagnosis::Problem;
+use super::renamed::Renamed;
 use crate::similar;
+use serde::de::Unexpected;
 
-/// Maps the parser's names for expected types to user-facing ones.
-const EXPECTED: [(&str, &str); 16] = [
+/// Maps serde's names for expected types to user-facing ones.
+const EXPECTED: [(&str, &str); 14] = [
     ("usize", "a whole number"),
     ("u64", "a whole number"),
     ("u32", "a whole number"),
@@ -12,101 +15,84 @@ const EXPECTED: [(&str, &str); 16] = [
     ("i64", "a whole number"),
     ("f64", "a number"),
     ("a boolean", "true or false"),
-    ("a string", "a string"),
     ("a borrowed string", "a string"),
     ("path string", "a path"),
     ("a sequence", "a list, such as [a, b]"),
     ("a map", "a map, such as {a: 1}"),
     ("a YAML mapping", "a map, such as {a: 1}"),
     ("string or map", "a string or a map"),
-    ("a YAML tag starting with '!'", "a name"),
 ];
 
-/// Maps the parser's names for actual values to user-facing ones.
-const FOUND: [(&str, &str); 4] = [
-    ("unit value", "nothing"),
-    ("sequence", "a list"),
-    ("map", "a map"),
-    ("string \"\"", "an empty string"),
-];
-
-/// Returns the line and column, the field's path, and the message for an error.
-pub fn describe(error: &serde_yaml::Error, text: &str) -> (Option<(usize, usize)>, String, String) {
-    let mut message = error.to_string();
-    let place = error.location().map(|at| (at.line(), at.column()));
-    if let Some((place, problem)) = unicode_space(text, place) {
-        return (Some(place), String::new(), problem);
+/// Describes a value that was found in place of another.
+pub fn describe_value(found: Unexpected<'_>) -> String {
+    match found {
+        Unexpected::Unit => "nothing".to_owned(),
+        Unexpected::Seq => "a list".to_owned(),
+        Unexpected::Map => "a map".to_owned(),
+        Unexpected::Str("") => "an empty string".to_owned(),
+        other => other.to_string(),
     }
-    if let Some((line, column)) = place {
-        message = message.replacen(&format!(" at line {line} column {column}"), "", 1);
-        if let Some((place, problem)) = common_typo(&message, text, line, column) {
-            return (Some(place), String::new(), problem);
+}
+
+/// Returns the message for a problem.
+pub fn explain(problem: &Problem, renamed: Renamed) -> String {
+    match problem {
+        Problem::UnknownField(name, known) => unknown("field", name, known, renamed),
+        Problem::UnknownVariant(name, known) => unknown("variant", name, known, renamed),
+        Problem::Mismatch {
+            found, expected, ..
+        } => format!("{found}; expected {}", describe_type(expected)),
+        Problem::Other(message) => message.clone(),
+    }
+}
+
+fn describe_type(expected: &str) -> &str {
+    if expected.starts_with("struct ") {
+        return "a map, such as {a: 1}";
+    }
+    let known = EXPECTED.iter().find(|(theirs, _)| *theirs == expected);
+    known.map_or(expected, |(_, ours)| ours)
+}
+
+/// Lists the known names and suggests a similar one. Former names are accepted, but not recommended.
+fn unknown(what: &str, name: &str, known: &[&'static str], renamed: Renamed) -> String {
+    let current = |name: &'static str| {
+        let mut names = known.iter().copied();
+        names
+            .find(|known| renamed.former(known) == Some(name))
+            .unwrap_or(name)
+    };
+    let listed = known.iter().filter(|name| current(name) == **name);
+    let listed = Vec::from_iter(listed.map(|name| format!("`{name}`")));
+    let expected = match listed.as_slice() {
+        [] => format!("there are no {what}s"),
+        [only] => format!("expected {only}"),
+        [one, other] => format!("expected {one} or {other}"),
+        all => format!("expected one of {}", all.join(", ")),
+    };
+    let hint = similar::to(name, known.iter().copied())
+        .map(|meant| format!("; did you mean `{}`?", current(meant)));
+    format!(
+        "unknown {what} `{name}`, {expected}{}",
+        hint.unwrap_or_default()
+    )
+}
+
+/// Returns the parser's own message without the position.
+pub fn without_position(error: &serde_yaml::Error) -> String {
+    let message = error.to_string();
+    match error.location() {
+        Some(at) => {
+            let position = format!(" at line {} column {}", at.line(), at.column());
+            message.replacen(&position, "", 1)
         }
+        None => message,
     }
-    let (path, problem) = split(&message);
-    (place, path.to_owned(), plain(problem))
-}
-
-/// Prefixes of parser messages. A message that starts with one of them has no path before it.
-const MESSAGE_PREFIXES: [&str; 9] = [
-    "invalid type: ",
-    "invalid value: ",
-    "invalid length ",
-    "unknown field ",
-    "unknown variant ",
-    "missing field ",
-    "duplicate field ",
-    "there are no ",
-    "`",
-];
-
-/// Splits a message into its path, if any, and the rest. Field names contain no spaces.
-fn split(message: &str) -> (&str, &str) {
-    if MESSAGE_PREFIXES
-        .iter()
-        .any(|known| message.starts_with(known))
-    {
-        return ("", message);
-    }
-    match message.split_once(": ") {
-        Some((path, problem)) if !path.contains([' ', '`', '"']) => (path, problem),
-        _ => ("", message),
-    }
-}
-
-fn plain(problem: &str) -> String {
-    let typed = ["invalid type: ", "invalid value: "]
-        .iter()
-        .find_map(|kind| problem.strip_prefix(kind));
-    if let Some((found, expected)) = typed.and_then(|rest| rest.rsplit_once(", expected ")) {
-        let expected = if expected.starts_with("struct ") {
-            "a map, such as {a: 1}"
-        } else {
-            translate(&EXPECTED, expected)
-        };
-        return format!("{}; expected {expected}", translate(&FOUND, found));
-    }
-    let mut names = problem.split('`').skip(1).step_by(2);
-    let unknown = ["unknown field ", "unknown variant "]
-        .iter()
-        .any(|kind| problem.starts_with(kind));
-    match names.next().filter(|_| unknown) {
-        Some(name) => match similar::to(name, names) {
-            Some(meant) => format!("{problem}; did you mean `{meant}`?"),
-            None => problem.to_owned(),
-        },
-        None => problem.to_owned(),
-    }
-}
-
-fn translate<'a>(words: &[(&str, &'a str)], message: &'a str) -> &'a str {
-    let known = words.iter().find(|(theirs, _)| *theirs == message);
-    known.map_or(message, |(_, ours)| ours)
 }
 
 /// Finds a Unicode space or zero-width character where YAML needs an ASCII space: before a key or after its colon. The
 /// parser treats it as a letter, and may fail only on the next non-empty line.
-fn unicode_space(
+pub fn unicode_space(
     text: &str,
     error_position: Option<(usize, usize)>,
 ) -> Option<((usize, usize), String)> {
@@ -144,16 +130,15 @@ fn unicode_space(
     })
 }
 
-/// Recognizes common typos for which the parser's message is unhelpful, and returns a position and a better message.
-fn common_typo(
+/// Recognizes the typos behind unhelpful syntax errors, and returns a position and a better message. libyaml has no error
+/// codes, so its message is all there is to go by.
+pub fn syntax_typo(
     message: &str,
     text: &str,
-    line: usize,
-    column: usize,
+    (line, column): (usize, usize),
 ) -> Option<((usize, usize), String)> {
-    let written = |line: usize| text.lines().nth(line.checked_sub(1)?);
     if message.contains("cannot start any token") {
-        let rest: String = written(line)?.chars().skip(column - 1).collect();
+        let rest: String = line_of(text, line)?.chars().skip(column - 1).collect();
         let problem = match rest.chars().next()? {
             '\t' => "found a tab; indent YAML with spaces".to_owned(),
             _ if rest.starts_with("```") => "``` is a Markdown code fence; remove it".to_owned(),
@@ -161,15 +146,20 @@ fn common_typo(
         };
         return Some(((line, column), problem));
     }
-    let misread = message.contains("could not find expected ':'")
-        || message.contains("mapping values are not allowed")
-        || message.starts_with("invalid type: string");
-    if !misread {
-        return None;
-    }
+    let is_misread = message.contains("could not find expected ':'")
+        || message.contains("mapping values are not allowed");
+    is_misread.then(|| colon_without_space(text, line))?
+}
+
+fn line_of(text: &str, line: usize) -> Option<&str> {
+    text.lines().nth(line.checked_sub(1)?)
+}
+
+/// Finds a line such as `nodes:3` at or just before `line`, which the parser reads as one string.
+pub fn colon_without_space(text: &str, line: usize) -> Option<((usize, usize), String)> {
     // An unquoted string continues onto the next line, where the parser then fails.
     [line, line - 1].into_iter().find_map(|line| {
-        let (column, name) = missing_space(written(line)?)?;
+        let (column, name) = missing_space(line_of(text, line)?)?;
         let problem = format!("`{name}:` needs a space before its value");
         Some(((line, column), problem))
     })

@@ -2,22 +2,30 @@
 //!
 //! Duplicate keys are rejected in every map, because it is unclear which value was intended.
 
+mod diagnosis;
+mod duplicates;
 mod events;
 mod limits;
 mod messages;
-mod walk;
+mod renamed;
+mod tree;
 
 #[cfg(test)]
 mod tests;
 
+pub use renamed::Renamed;
+
+use diagnosis::{Diagnosis, Problem, diagnose};
 use serde::de::DeserializeOwned;
 use std::fmt;
+use tree::Node;
 
 /// A YAML document and its name in error messages.
 #[derive(Clone, Copy, Debug)]
 pub struct Document<'a> {
     text: &'a str,
     origin: &'a str,
+    renamed: Renamed,
 }
 
 /// An error in a document, with its location.
@@ -55,20 +63,46 @@ pub fn parse<T: DeserializeOwned>(text: &str, origin: &str) -> Result<T, Error> 
     Document::new(text, origin)?.read()
 }
 
+/// Returns whether `value` is rejected as a `T` because it has a field that `T`, or a type in it, does not know.
+pub fn has_unknown_field<T: DeserializeOwned>(value: &serde_yaml::Value) -> bool {
+    let text = serde_yaml::to_string(value).unwrap_or_default();
+    diagnose::<T>(&text).is_some_and(|found| matches!(found.problem, Problem::UnknownField(..)))
+}
+
+/// Returns the diagnosis of `text` if it is about the same value as the parser's error. They can differ in a document
+/// with tags, which the diagnosis ignores.
+fn confirmed<T: DeserializeOwned>(text: &str, error: &serde_yaml::Error) -> Option<Diagnosis> {
+    diagnose::<T>(text).filter(|found| found.position == position_of(error))
+}
+
+fn position_of(error: &serde_yaml::Error) -> Option<(usize, usize)> {
+    error.location().map(|at| (at.line(), at.column()))
+}
+
 impl<'a> Document<'a> {
     /// Checks that the text is YAML, stays within the size limits, and has no duplicate keys.
     pub fn new(text: &'a str, origin: &'a str) -> Result<Self, Error> {
-        let document = Self { text, origin };
+        let document = Self {
+            text,
+            origin,
+            renamed: Renamed::default(),
+        };
         limits::check(text).map_err(|(position, problem)| Error {
             position,
             ..document.refuse(&[], problem)
         })?;
-        walk::check(text).map_err(|error| document.error(&error))?;
+        duplicates::check(text).map_err(|error| document.error(&error, None))?;
         Ok(document)
     }
 
+    /// Declares the former names of the format. Errors do not recommend them, and paths match either name.
+    pub fn with_renamed(self, renamed: Renamed) -> Self {
+        Self { renamed, ..self }
+    }
+
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        serde_yaml::from_str(self.text).map_err(|error| self.error(&error))
+        serde_yaml::from_str(self.text)
+            .map_err(|error| self.error(&error, confirmed::<T>(self.text, &error).as_ref()))
     }
 
     /// Deserializes a value that was merged from sections of this document. `parts` lists their paths, highest
@@ -78,17 +112,27 @@ impl<'a> Document<'a> {
         value: &serde_yaml::Value,
         parts: &[String],
     ) -> Result<T, Error> {
-        let text = serde_yaml::to_string(value).map_err(|error| self.error(&error))?;
+        let text = serde_yaml::to_string(value).map_err(|error| self.error(&error, None))?;
         serde_yaml::from_str(&text).map_err(|error| {
-            let error = Document {
+            let diagnosis = confirmed::<T>(&text, &error);
+            let field = match &diagnosis {
+                Some(Diagnosis {
+                    problem: Problem::UnknownField(name, _),
+                    path,
+                    ..
+                }) => joined(path, name),
+                Some(diagnosis) => diagnosis.path.clone(),
+                None => String::new(),
+            };
+            let merged = Document {
                 text: &text,
                 ..*self
+            };
+            let paths = Vec::from_iter(parts.iter().map(|part| joined(part, &field)));
+            Error {
+                position: self.position(&paths),
+                ..merged.error(&error, diagnosis.as_ref())
             }
-            .error(&error);
-            let position = parts
-                .iter()
-                .find_map(|part| walk::position(self.text, &joined(part, &error.named())));
-            Error { position, ..error }
         })
     }
 
@@ -96,17 +140,48 @@ impl<'a> Document<'a> {
     pub fn refuse(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
         Error {
             origin: self.origin.to_owned(),
-            position: paths
-                .iter()
-                .find_map(|path| walk::position(self.text, path)),
+            position: self.position(paths),
             part: String::new(),
             path: String::new(),
             problem: problem.to_string(),
         }
     }
 
-    fn error(&self, error: &serde_yaml::Error) -> Error {
-        let (position, path, problem) = messages::describe(error, self.text);
+    /// Returns the position of the first of `paths` that exists.
+    fn position(&self, paths: &[impl AsRef<str>]) -> Option<(usize, usize)> {
+        // `new` passes no paths for a text that exceeds the limits, which must not be parsed.
+        paths.first()?;
+        let root = Node::parse(self.text)?;
+        let mut nodes = paths
+            .iter()
+            .filter_map(|path| root.find(path.as_ref(), self.renamed));
+        nodes.next().map(|node| node.position)
+    }
+
+    /// Converts an error of the parser. Without a diagnosis, it keeps the parser's wording.
+    fn error(&self, error: &serde_yaml::Error, diagnosis: Option<&Diagnosis>) -> Error {
+        let (position, message) = (position_of(error), messages::without_position(error));
+        let typo = messages::unicode_space(self.text, position).or_else(|| match diagnosis {
+            None => messages::syntax_typo(&message, self.text, position?),
+            Some(Diagnosis {
+                problem:
+                    Problem::Mismatch {
+                        is_string: true, ..
+                    },
+                path,
+                ..
+            }) if path.is_empty() => messages::colon_without_space(self.text, position?.0),
+            Some(_) => None,
+        });
+        let (position, path, problem) = match (typo, diagnosis) {
+            (Some((position, problem)), _) => (Some(position), String::new(), problem),
+            (None, Some(found)) => (
+                position,
+                found.path.clone(),
+                messages::explain(&found.problem, self.renamed),
+            ),
+            (None, None) => (position, String::new(), message),
+        };
         Error {
             origin: self.origin.to_owned(),
             position,
@@ -123,15 +198,6 @@ impl Error {
         Self {
             part: part.into(),
             ..self
-        }
-    }
-
-    /// Returns the path of the offending field. For an unknown field, its name must be extracted from the message.
-    fn named(&self) -> String {
-        let unknown = self.problem.strip_prefix("unknown field `");
-        match unknown.and_then(|rest| rest.split('`').next()) {
-            Some(field) => joined(&self.path, field),
-            None => self.path.clone(),
         }
     }
 }

@@ -192,3 +192,64 @@ fn unicode_spaces_are_identified_in_the_error() {
         assert!(refused(text).starts_with(expected), "{}", refused(text));
     }
 }
+
+#[test]
+fn errors_are_explained_for_every_form_of_value() {
+    for (text, expected) in [
+        (
+            "names: ~",
+            "1:8: names: nothing; expected a list, such as [a, b]",
+        ),
+        (
+            "names:\nvalues:\nnodes:\n",
+            "3:7: nodes: nothing; expected a whole number",
+        ),
+        (
+            "names: [1, 1.10, {}]",
+            "1:18: names[2]: a map; expected a string",
+        ),
+        (
+            "nodes: '3'",
+            "1:8: nodes: string \"3\"; expected a whole number",
+        ),
+        ("mode: [slow]", "1:7: mode: a list; expected a name"),
+        (
+            "names: &a [x]\nnodes: *a",
+            "1:8: nodes: a list; expected a whole number",
+        ),
+        (
+            "nodes: 99999999999999999999",
+            "1:8: nodes: integer `99999999999999999999` as i128; expected a whole number",
+        ),
+    ] {
+        assert_eq!(refused(text), format!("s.yaml:{expected}"), "{text}");
+    }
+}
+
+#[test]
+fn a_value_that_reads_like_an_error_is_not_an_unknown_field() {
+    let is_unknown = |text| has_unknown_field::<Settings>(&serde_yaml::from_str(text).unwrap());
+    assert!(is_unknown("nodse: 1") && is_unknown("inner: {nodse: 1}"));
+    assert!(!is_unknown("nodes: 1") && !is_unknown("nodes: unknown field `x`"));
+}
+
+#[test]
+fn a_former_name_is_located_but_not_recommended() {
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Limits {
+        #[serde(rename = "timeout", alias = "patience")]
+        _timeout: u64,
+    }
+    let renamed = Renamed::new(&[("timeout", "patience")]);
+    let document = |text| Document::new(text, "s").unwrap().with_renamed(renamed);
+    let error = document("patience: 1").refuse(&["timeout"], "?");
+    assert_eq!(error.to_string(), "s:1:11: ?");
+    assert_eq!(
+        document("patiense: 1")
+            .read::<Limits>()
+            .unwrap_err()
+            .to_string(),
+        "s:1:1: unknown field `patiense`, expected `timeout`; did you mean `timeout`?"
+    );
+}

@@ -40,7 +40,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::System;
 
-/// Length of a round's load, for a store without a `stretch`. A round is also at least so many times as long as it takes to
+/// Length of a round's load, for a store without a `fault_time_scale`. A round is also at least so many times as long as it takes to
 /// deploy and check one.
 const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 4;

@@ -185,7 +185,7 @@ impl Board {
         let rows: Vec<Row> = rows.collect();
         if rows.is_empty() {
             return Err(Failure::usage(
-                "--board: no test has `finds` together with `bug`, `trade_off` or `control`",
+                "--known-bugs: no test has `finds` together with `bug`, `trade_off` or `control`",
             ));
         }
         Ok(Self {

@@ -5,6 +5,7 @@ use super::spec::{Overrides, Seeds, Suite, Test};
 use crate::campaigns::explore;
 use crate::campaigns::vary::{self, Axes};
 use crate::spec::paths::{resolve_field, resolve_fields};
+use crate::spec::renamed::{RENAMED, replace_field};
 use crate::spec::{Span, Spec, check_name};
 use itertools::Itertools;
 use results::metrics::Metric;
@@ -113,7 +114,7 @@ const MAX_COMBINATIONS: usize = 1_000;
 
 /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
 pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Error> {
-    let yaml = yaml::Document::new(text, origin)?;
+    let yaml = yaml::Document::new(text, origin)?.with_renamed(RENAMED);
     let file = File {
         document: yaml.read()?,
         yaml,
@@ -387,8 +388,7 @@ impl File<'_> {
             let mut name_parts = Vec::from_iter([extras.name.clone()]);
             for (name, value) in combination {
                 name_parts.push(name_suffix(name, value));
-                let field = name.split('.').next().unwrap_or(name);
-                let name = if Spec::has_field(field) {
+                let name = if is_field(name, &spec) {
                     name.to_owned()
                 } else {
                     format!("settings.{name}")
@@ -456,6 +456,18 @@ impl File<'_> {
     }
 }
 
+/// Returns whether a name under `vary` is a spec field rather than a setting of the test's system.
+fn is_field(name: &str, test: &Mapping) -> bool {
+    let field = name.split('.').next().unwrap_or(name);
+    // The current name of a renamed field must not hide a setting that suites could vary before.
+    let is_setting = || {
+        let system = test.get("system").and_then(Value::as_str);
+        let description = system.and_then(|system| systems::registry::described(system).ok()?);
+        field != name || description.is_some_and(|store| store.settings.contains_key(name))
+    };
+    Spec::has_field(field) && !(RENAMED.former(field).is_some() && is_setting())
+}
+
 /// Returns the fields of a test over the defaults of `shakedown explore`.
 fn exploration_fields(fields: &Mapping, time: Span) -> crate::exit::Result<Mapping> {
     crate::spec::within(&[("explore", time.0.as_secs(), 1, 86_400)])?;
@@ -474,9 +486,7 @@ pub fn merge(under: &mut Mapping, over: &Mapping) {
             (Some(Value::Mapping(old)), Value::Mapping(new)) if key == "settings" => {
                 old.extend(new.clone());
             }
-            _ => {
-                under.insert(key.clone(), value.clone());
-            }
+            _ => replace_field(under, key.clone(), value.clone()),
         }
     }
 }

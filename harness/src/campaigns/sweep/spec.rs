@@ -4,6 +4,7 @@ use super::schedule::QUIET;
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::Axes;
 use crate::exit::{Failure, Result};
+use crate::spec::renamed::RENAMED;
 use crate::spec::{Setting, Span, Spec};
 use results::sweep::Scenario;
 use serde::de::value::MapAccessDeserializer;
@@ -171,7 +172,9 @@ impl SweepSpec {
     }
 
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
-        let document = Document::new(text, origin).map_err(Failure::usage)?;
+        let document = Document::new(text, origin)
+            .map_err(Failure::usage)?
+            .with_renamed(RENAMED);
         let spec: Self = document.read().map_err(Failure::usage)?;
         // Parse the base here too, so that errors have line numbers.
         let base = serde_yaml::Value::Mapping(spec.base.clone());
@@ -195,9 +198,11 @@ impl SweepSpec {
         let base = serde_yaml::Value::Mapping(self.base.clone());
         let spec: Spec = serde_yaml::from_value(base)
             .map_err(|error| Failure::usage(format!("base: {error}")))?;
-        let quiet = match self.is_shared() && !self.base.contains_key("quiet") {
-            true => Span(QUIET),
-            false => spec.quiet,
+        let is_given = self.base.contains_key("quiet_period") || self.base.contains_key("quiet");
+        let quiet = if self.is_shared() && !is_given {
+            Span(QUIET)
+        } else {
+            spec.quiet
         };
         Ok(Spec {
             nemesis: Vec::new(),

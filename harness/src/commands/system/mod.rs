@@ -9,6 +9,7 @@ use crate::flags::Output;
 use clap::{Args, Subcommand};
 use std::io::Write;
 use std::path::PathBuf;
+use systems::described::Description;
 
 /// The template that `system new` writes.
 const START: &str = include_str!("start.yaml");
@@ -68,7 +69,7 @@ pub fn run(args: &System) -> Result<u8> {
         SystemAction::Try(args) => trial::run(args),
         SystemAction::New(args) => new(args),
         SystemAction::Schema => {
-            print!("{}", include_str!("schema.json"));
+            println!("{:#}", Description::schema());
             Ok(VALID)
         }
     }
@@ -104,67 +105,6 @@ fn new(args: &New) -> Result<u8> {
 #[cfg(test)]
 mod tests {
     use systems::described::Description;
-
-    /// Returns the fields that the parser lists as allowed when it rejects an unknown one.
-    fn known(text: &str) -> Vec<String> {
-        let error = Description::parse(text, "test.yaml")
-            .unwrap_err()
-            .to_string();
-        let (_, known) = error.split_once("unknown field `nothing`").expect(&error);
-        known
-            .split('`')
-            .skip(1)
-            .step_by(2)
-            .map(str::to_owned)
-            .collect()
-    }
-
-    #[test]
-    fn the_schema_has_the_fields_that_the_parser_knows() {
-        let schema: serde_json::Value = serde_json::from_str(include_str!("schema.json")).unwrap();
-        let head = "{system: a, port: 1, server: {start: [a]}";
-        let places = [
-            ("/properties", format!("{head}, nothing: 1}}")),
-            ("/$defs/server/properties", "{server: {nothing: 1}}".into()),
-            (
-                "/$defs/setting/properties",
-                "{settings: {a: {nothing: 1}}}".into(),
-            ),
-            (
-                "/$defs/list/properties",
-                "{server: {lists: {a: {nothing: 1}}}}".into(),
-            ),
-            (
-                "/$defs/by-place/properties",
-                "{server: {texts: {a: {nothing: 1}}}}".into(),
-            ),
-            (
-                "/$defs/ask/properties",
-                "{server: {form: {nothing: 1}}}".into(),
-            ),
-            (
-                "/$defs/upkeep/properties",
-                "{upkeep: {a: {nothing: 1}}}".into(),
-            ),
-            (
-                "/properties/nodes/items/properties",
-                "{system: a, nodes: [{nothing: 1}]}".into(),
-            ),
-            ("/$defs/client/properties", "{client: {nothing: 1}}".into()),
-            (
-                "/properties/maelstrom/properties",
-                "{maelstrom: {nothing: 1}}".into(),
-            ),
-        ];
-        for (path, text) in places {
-            let fields = schema.pointer(path).unwrap().as_object().unwrap();
-            let mut written: Vec<String> = fields.keys().cloned().collect();
-            let mut known = known(&text);
-            written.sort();
-            known.sort();
-            assert_eq!(written, known, "{path}");
-        }
-    }
 
     #[test]
     fn the_template_parses() {

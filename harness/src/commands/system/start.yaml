@@ -34,8 +34,8 @@ server:
   # What a server says of itself. Without it, faults can't be aimed at the leader.
   status:
     get: /status
-    leads: {json.role: leader}
-    tells: {term: json.term, leader: json.leader}
+    is-leader: {json.role: leader}
+    reports: {term: json.term, leader: json.leader}
 
 # One request for each operation that your store has; workloads that need others are refused by name.
 # An answer that matches neither `ok` nor `fail` leaves it unknown whether the operation happened. Only say `fail` where

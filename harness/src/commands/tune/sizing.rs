@@ -28,7 +28,7 @@ pub struct SizingArgs {
     #[arg(long, value_name = "RATE", value_parser = write_rate)]
     pub write_rate: Option<u64>,
     /// How long the follower is down with --after lag; default: 10s
-    #[arg(long, value_name = "TIME")]
+    #[arg(long = "downtime", alias = "away", value_name = "TIME")]
     away: Option<Span>,
     /// Limit the disk of each server during cold recoveries, for example 125MiB/s
     #[arg(long, value_name = "RATE", value_parser = bandwidth)]
@@ -56,7 +56,7 @@ impl SizingArgs {
     /// Returns the flags that change a recovery trial and have no field in a spec, each with its value if it was given.
     pub fn trial_flags(&self) -> [(&'static str, Option<String>); 3] {
         [
-            ("--away", self.away.map(|time| time.to_string())),
+            ("--downtime", self.away.map(|time| time.to_string())),
             (
                 "--disk-bandwidth",
                 self.disk_bandwidth.map(|size| format!("{size}/s")),
@@ -80,7 +80,7 @@ pub fn new(args: &TuneArgs, checked: &Checked, setting: IntervalSetting) -> Resu
     let (flags, spec, tunable) = (&args.sizing, &checked.spec, checked.system.tunable());
     let is_lag = args.after == Scenario::Lag;
     if flags.away.is_some() && !is_lag {
-        return Err(Failure::usage("--away needs --after lag"));
+        return Err(Failure::usage("--downtime needs --after lag"));
     }
     if is_lag && spec.nodes < 3 {
         return Err(Failure::usage(

@@ -2,7 +2,7 @@
 //! used.
 
 use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
-use crate::described::operations::KNOWN;
+use crate::described::operations::{CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
 use crate::described::response::Place;
 use crate::described::template::{Check, Name};
 use crate::described::{nodes, steps};
@@ -111,13 +111,16 @@ impl Description {
         }
         self.check_settings()?;
         for (name, task) in &self.upkeep {
-            at(&format!("upkeep.{name}"), task.check(&self.node_names(&[])))?;
+            at(
+                &format!("maintenance.{name}"),
+                task.check(&self.node_names(&[])),
+            )?;
         }
         self.check_server()?;
         self.check_own()?;
         self.check_senders()?;
         for (name, command) in &self.by_hand {
-            let path = &format!("by-hand.{name}");
+            let path = &format!("cli-commands.{name}");
             let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
                 return refuse(path, "no such operation");
             };
@@ -278,11 +281,14 @@ impl Description {
 
     fn check_own(&self) -> Checked {
         for (name, request) in &self.own {
-            let path = &format!("own.{name}");
+            let path = &format!("local-reads.{name}");
             if self.client.is_some() {
-                return refuse(path, "a client program must list its reads in `client.own`");
+                return refuse(
+                    path,
+                    "a client program must list its reads in `client.local-reads`",
+                );
             }
-            if !["read", "list", "elements"].contains(&name.as_str()) {
+            if !LOCAL_READS.contains(&name.as_str()) {
                 return refuse(path, "no such read; known: read, list, elements");
             }
             if request.value.is_none() {
@@ -293,9 +299,9 @@ impl Description {
             requests(path, [request], &self.node_names(&[&OPERATION]))?;
         }
         let mut named = self.client.iter().flat_map(|client| &client.own);
-        if let Some(name) = named.find(|name| !["read", "list"].contains(&name.as_str())) {
+        if let Some(name) = named.find(|name| !CLIENT_LOCAL_READS.contains(&name.as_str())) {
             let problem = format!("`{name}` is not a read; known: read, list");
-            return refuse("client.own", problem);
+            return refuse("client.local-reads", problem);
         }
         Ok(())
     }
@@ -303,7 +309,7 @@ impl Description {
     /// Checks that `command` and `client` requests appear only where they are supported.
     fn check_senders(&self) -> Checked {
         let is_local = |request: &Ask| !request.command.is_empty() || !request.client.is_empty();
-        for (path, requests) in [("operations", &self.operations), ("own", &self.own)] {
+        for (path, requests) in [("operations", &self.operations), ("local-reads", &self.own)] {
             if let Some((name, _)) = requests.iter().find(|(_, request)| is_local(request)) {
                 let problem = "an operation must be a network request; for anything else, write a client program";
                 return refuse(&format!("{path}.{name}"), problem);
@@ -313,9 +319,9 @@ impl Description {
         let upkeep = self
             .upkeep
             .values()
-            .map(|task| ("upkeep", &task.requests.0[..]));
+            .map(|task| ("maintenance", &task.requests.0[..]));
         let own = [
-            ("server.form", server.form.as_slice()),
+            ("server.bootstrap", server.form.as_slice()),
             ("server.ready", &server.ready.0),
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
@@ -345,7 +351,7 @@ impl Description {
         let all = server.start.iter().chain(commands.flatten());
         let mut names = all.chain(server.texts_on_node()).flat_map(Template::names);
         if server.addresses == Addresses::Own && names.any(|name| name.name == "first.addr") {
-            let problem = "with `own` addresses servers must reach the first one at `{first:PORT}`; `{first.addr}` \
+            let problem = "with `per-peer` addresses servers must reach the first one at `{first:PORT}`; `{first.addr}` \
                            would bypass the proxies that cut their links";
             return refuse("server.addresses", problem);
         }
@@ -354,9 +360,12 @@ impl Description {
         if let Some(late) = server.late_after
             && !(1..=30_000).contains(&late.0.as_millis())
         {
-            return refuse("server.late-after", "must be between 1ms and 30s");
+            return refuse(
+                "server.slow-response-threshold",
+                "must be between 1ms and 30s",
+            );
         }
-        texts("server.keeps-entries", &server.keeps_entries, on_node)?;
+        texts("server.retained-entries", &server.keeps_entries, on_node)?;
         for (i, command) in server.prepare.iter().enumerate() {
             texts(&format!("server.prepare[{i}]"), command, on_node)?;
         }
@@ -373,7 +382,7 @@ impl Description {
             let known = self.names(&[&NODE, &PEER]);
             texts(&format!("server.lists.{name}"), [&list.each], &known)?;
         }
-        // An entry of `texts` shadows the list of the same name, and must not expand to itself.
+        // An entry of `first-or-others` shadows the list of the same name, and must not expand to itself.
         let lists = server
             .lists
             .keys()
@@ -381,9 +390,9 @@ impl Description {
         let in_text = self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
         for (name, text) in &server.texts {
             let both = [&text.first, &text.others];
-            texts(&format!("server.texts.{name}"), both, &in_text)?;
+            texts(&format!("server.first-or-others.{name}"), both, &in_text)?;
         }
-        requests("server.form", &server.form, on_node)?;
+        requests("server.bootstrap", &server.form, on_node)?;
         requests("server.ready", &server.ready.0, on_node)?;
         requests("server.status", &server.status.0, on_node)?;
         let with_target = self.node_names(&[&TARGET]);

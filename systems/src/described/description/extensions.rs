@@ -7,6 +7,7 @@ use super::Description;
 use crate::described::ask::Ask;
 use crate::described::{backups, members, nodes, snapshots, tuning};
 use crate::{Error, Result};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::value::StringDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
@@ -26,27 +27,36 @@ const SECTIONS: [&str; 7] = [
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct Extensions {
+    /// The store's own rules for the check `log-patterns`.
     pub logs: LogRules,
+    /// Helps the fault `lag` to leave a follower behind, and to prove its snapshot transfer.
     pub(crate) snapshots: Option<snapshots::Section>,
+    /// How servers are removed and added. These steps run on a server other than `{target}`.
     pub(crate) members: Option<members::Section>,
+    /// How a server without data rejoins: by a restart, unless `replace` is true.
     pub(crate) wipe: Option<members::Wipe>,
+    /// How backups are taken, and how a cluster is restored.
     pub(crate) backup: Option<backups::Section>,
+    /// One entry for each node of an image, in order. Without `repeat`, a run must have exactly this many nodes.
     pub(crate) nodes: nodes::Section,
+    /// Lets `shakedown tune` clone the data directories, load them in batches and measure the log.
     pub(crate) tuning: Option<tuning::Section>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct LogRules {
     /// A line that contains one of these makes the run invalid.
+    #[schemars(inner(length(min = 1)))]
     pub forbid: Vec<String>,
     /// A line that contains one of these is harmless, whatever else it contains.
+    #[schemars(inner(length(min = 1)))]
     pub allow: Vec<String>,
 }
 
@@ -55,6 +65,7 @@ impl Extensions {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let refuse = |error: text::yaml::Error| Error::Setting(error.to_string());
         let document = Document::new(text, origin).map_err(refuse)?;
+        let document = document.with_renamed(super::renamed::RENAMED);
         let extensions: Self = document.read().map_err(refuse)?;
         let LogRules { forbid, allow } = &extensions.logs;
         for (path, patterns) in [("logs.forbid", forbid), ("logs.allow", allow)] {

@@ -2,22 +2,29 @@
 
 use super::{Description, Name, Template};
 use crate::{Error, SettingDoc};
+use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use text::similar;
 
-#[derive(Clone, Debug, Deserialize)]
+/// A setting of the store.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Setting {
+    /// The value that applies unless the setting is given.
     pub default: Template,
     /// An environment variable that overrides the default when it is set.
     pub variable: Option<String>,
-    /// If `from` or `to` is set, the value must be an integer within these bounds.
+    /// The minimum. If `from` or `to` is set, the value must be an integer.
     pub from: Option<u64>,
+    /// The maximum.
     pub to: Option<u64>,
+    /// The allowed values.
     #[serde(default)]
     pub one_of: Vec<Template>,
+    /// An explanation, for `shakedown list`.
     pub help: String,
+    /// Declares the setting to be a checkpoint interval, for sweeps and tunings.
     pub means: Option<Means>,
     /// Alternative values that tuning compares with the current one, for a setting that may affect recovery time.
     #[serde(default, rename = "try")]
@@ -30,7 +37,7 @@ pub struct Setting {
 }
 
 /// The meaning of a setting, in system-independent terms.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Means {
     IntervalEntries,

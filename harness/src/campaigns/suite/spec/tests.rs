@@ -22,6 +22,17 @@ tests:
 ";
 
 #[test]
+fn a_test_overrides_a_default_that_has_the_other_name_of_its_field() {
+    for (default, own) in [("quiet", "quiet_period"), ("quiet_period", "quiet")] {
+        let suite = parsed(&format!(
+            "{{name: s, defaults: {{{default}: 1s}}, tests: [{{name: a, {own}: 2s}}, {{vary: {{{own}: [4s]}}}}]}}"
+        ));
+        let periods = suite.tests.iter().map(|test| test.spec.quiet.to_string());
+        assert_eq!(Vec::from_iter(periods), ["2s", "4s"]);
+    }
+}
+
+#[test]
 fn tests_override_the_defaults() {
     let suite = parsed(SMALL);
     let [calm, kills] = suite.tests.as_slice() else {

@@ -109,7 +109,7 @@ impl Restarts {
         leader.and_then(|(node, status)| Some((node, status.applied?))).ok_or_else(|| {
             Failure::usage(format!(
                 "--after lag cannot tell when a follower of {} has caught up: its status has no `applied`. Add it under \
-                 `server.status.tells` (docs/your-store.md)",
+                 `server.status.reports` (docs/your-store.md)",
                 system.name()
             ))
         })

@@ -41,8 +41,9 @@ fn description(case: &Case) -> Result<Value, String> {
     let store = case.description.filter(|store| store.maelstrom.is_none());
     let store =
         store.ok_or("the script needs a description of the store's servers and requests")?;
-    let description: Value =
-        serde_yaml::from_str(&store.text).map_err(|error| error.to_string())?;
+    let description = store
+        .to_json_with_former_names()
+        .map_err(|error| error.to_string())?;
     let has = |field: &&str| {
         description
             .get(field)

@@ -157,7 +157,7 @@ fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<Str
     // Servers keep the ids that the Compose file gives them, which need not be the names of their nodes.
     let known: Value =
         serde_yaml::from_str(&known.text.replace("\"{target}\"", "\"{target.id}\""))?;
-    for field in ["form", "ready", "status", "transfer"] {
+    for field in ["bootstrap", "ready", "status", "transfer"] {
         let steps = list(&known["server"][field]);
         // A request to another port is for a helper process.
         if !steps.is_empty() && steps.iter().all(|step| step["port"].is_null()) {
@@ -165,7 +165,7 @@ fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<Str
         }
     }
     let mut fields = Mapping::new();
-    for field in ["operations", "own", "fail"] {
+    for field in ["operations", "local-reads", "fail"] {
         put(&mut fields, field, known[field].clone());
     }
     let text = serde_yaml::to_string(&(&fields, server))?;

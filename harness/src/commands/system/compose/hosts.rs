@@ -285,7 +285,7 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
         ),
         (
             jobs,
-            "these jobs and tools are left out: {}; if one of them forms the cluster, do that in `server.form`",
+            "these jobs and tools are left out: {}; if one of them forms the cluster, do that in `server.bootstrap`",
         ),
         (
             rest,

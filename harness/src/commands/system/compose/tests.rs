@@ -351,7 +351,8 @@ fn a_known_store_gets_its_operations_on_its_configured_port() {
     translate(&cluster("db#", fields), &[])
         .assert_notes(&["different ports (7001, 7002, 7003)", "--requirepass"]);
     assert!(
-        translate(&cluster("db#", "image: rqlite/rqlite"), &[]).yaml["server"]["form"].is_mapping()
+        translate(&cluster("db#", "image: rqlite/rqlite"), &[]).yaml["server"]["bootstrap"]
+            .is_mapping()
     );
 }
 

@@ -154,7 +154,7 @@ impl Monitor<'_> {
             let why = match self.doubt(server, now, cluster).await {
                 Some(doubt) => doubt,
                 None if is_advancing => {
-                    "it may only be slow; raise `answers-within` to wait longer".into()
+                    "it may only be slow; raise `startup-timeout` to wait longer".into()
                 }
                 None if !cluster.commits => "no server commits writes".into(),
                 None => "it serves clients".into(),

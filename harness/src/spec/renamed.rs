@@ -1,0 +1,54 @@
+//! The former names of spec fields.
+//!
+//! Both names are accepted. The former one is still written, because programs read it in `spec.yaml` and in JSON output.
+
+use serde_yaml::{Mapping, Value};
+use text::yaml::Renamed;
+
+pub(crate) const RENAMED: Renamed = Renamed::new(&[
+    ("maintenance", "upkeep"),
+    ("fault_time_scale", "stretch"),
+    ("quiet_period", "quiet"),
+    ("sector_bytes", "piece"),
+    ("snapshot_percent", "image_percent"),
+]);
+
+/// Sets a field of a spec, and removes any value that it has under its other name.
+pub(crate) fn replace_field(fields: &mut Mapping, name: Value, value: Value) {
+    if let Some(other) = name.as_str().and_then(|name| RENAMED.other_name(name)) {
+        fields.shift_remove(other);
+    }
+    fields.insert(name, value);
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::spec::Spec;
+
+    const CURRENT: &str = "{maintenance: true, fault_time_scale: 3, quiet_period: 7s, schedule: [{kind: power-loss, \
+        variant: torn, target: one, start_ms: 1, duration_ms: 1, sector_bytes: 4096, when: {snapshot_percent: 50}}]}";
+    const FORMER: &str = "{upkeep: true, stretch: 3, quiet: 7s, schedule: [{kind: power-loss, \
+        variant: torn, target: one, start_ms: 1, duration_ms: 1, piece: 4096, when: {image_percent: 50}}]}";
+
+    #[test]
+    fn both_names_give_the_same_spec_and_the_former_one_is_written() {
+        let spec = Spec::parse(CURRENT, "a.yaml").unwrap();
+        assert_eq!(spec, Spec::parse(FORMER, "a.yaml").unwrap());
+        let written = serde_json::to_value(spec).unwrap();
+        for (field, expected) in [
+            ("/upkeep", "true"),
+            ("/stretch", "3"),
+            ("/quiet", "\"7s\""),
+            ("/schedule/0/piece", "4096"),
+            ("/schedule/0/when/image_percent", "50"),
+        ] {
+            assert_eq!(written.pointer(field).unwrap().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_field_cannot_be_given_under_both_names() {
+        let error = Spec::parse("{quiet: 1s, quiet_period: 2s}", "a.yaml").unwrap_err();
+        assert!(error.to_string().contains("`quiet_period`"), "{error}");
+    }
+}

@@ -1,0 +1,270 @@
+//! The JSON schema of descriptions, for editors.
+//!
+//! It is derived from the types that the file is parsed into, and their doc comments become its descriptions. This module
+//! adds the types that have a deserializer of their own, and the former names.
+
+use super::renamed::RENAMED;
+use super::{Ask, Description, Extensions, Several, Template, Told};
+use crate::described::operations::{KNOWN, LOCAL_READS};
+use crate::described::response::{Conditions, Place};
+use schemars::transform::{RecursiveTransform, RestrictFormats, Transform};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+
+impl Description {
+    /// Returns the JSON schema of a description file.
+    pub fn schema() -> Value {
+        let mut generator = SchemaGenerator::default();
+        let mut extensions = Extensions::json_schema(&mut generator);
+        let mut schema = generator.into_root_schema_for::<Self>();
+        if let Some(Value::Object(fields)) = schema.get_mut("properties")
+            && let Some(Value::Object(sections)) = extensions.remove("properties")
+        {
+            fields.extend(sections);
+        }
+        let alternatives = json!([{"required": ["port", "server"]}, {"required": ["maelstrom"]}]);
+        schema.insert("anyOf".into(), alternatives);
+        RestrictFormats::default().transform(&mut schema);
+        RecursiveTransform(remove_placeholder_default).transform(&mut schema);
+        RecursiveTransform(add_former_names).transform(&mut schema);
+        schema.to_value()
+    }
+}
+
+/// Removes a default that only stands for an absent field, so that editors do not insert it.
+fn remove_placeholder_default(schema: &mut Schema) {
+    if (schema.get("default")).is_some_and(|default| default.is_null() || *default == 0) {
+        schema.remove("default");
+    }
+}
+
+/// Adds a deprecated copy of each renamed field or enum value under its former name.
+fn add_former_names(schema: &mut Schema) {
+    let deprecated = |original: &Value, name: &str| {
+        let mut copy = original.clone();
+        copy["deprecated"] = true.into();
+        copy["description"] = format!("The former name of `{name}`.").into();
+        copy
+    };
+    if let Some(Value::Object(fields)) = schema.get_mut("properties") {
+        let former = fields.iter().filter_map(|(name, field)| {
+            Some((RENAMED.former(name)?.to_owned(), deprecated(field, name)))
+        });
+        let former = Vec::from_iter(former);
+        fields.extend(former);
+    }
+    if let Some(Value::Array(variants)) = schema.get_mut("oneOf") {
+        let former = variants.iter().filter_map(|variant| {
+            let name = variant["const"].as_str()?;
+            let mut copy = deprecated(variant, name);
+            copy["const"] = RENAMED.former(name)?.into();
+            Some(copy)
+        });
+        let former = Vec::from_iter(former);
+        variants.extend(former);
+    }
+}
+
+/// Returns the schema of a map that has no other keys than those of `fields`.
+fn closed_map(fields: impl IntoIterator<Item = (String, Value)>) -> Schema {
+    json_schema!({"type": "object", "properties": Map::from_iter(fields), "additionalProperties": false})
+}
+
+fn requests(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
+    let request = generator.subschema_for::<Ask>().to_value();
+    closed_map(
+        operations
+            .iter()
+            .map(|name| (name.to_string(), request.clone())),
+    )
+}
+
+pub(super) fn operations(generator: &mut SchemaGenerator) -> Schema {
+    requests(generator, &KNOWN.map(|(name, _)| name))
+}
+
+pub(super) fn local_reads(generator: &mut SchemaGenerator) -> Schema {
+    requests(generator, &LOCAL_READS)
+}
+
+/// Returns the schema of `reports`. Every variant of [`Told`] needs a doc comment to appear in it.
+pub(in crate::described) fn status_fields(generator: &mut SchemaGenerator) -> Schema {
+    let selector = generator.subschema_for::<Place>().to_value();
+    let fields = Told::json_schema(generator).to_value();
+    closed_map(
+        fields["oneOf"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|field| {
+                let mut schema = selector.clone();
+                schema["description"] = field["description"].clone();
+                Some((field["const"].as_str()?.to_owned(), schema))
+            }),
+    )
+}
+
+impl JsonSchema for Template {
+    fn schema_name() -> Cow<'static, str> {
+        "Template".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": ["string", "number", "boolean"],
+            "description": "A string in which placeholders such as `{addr}` are replaced. `{{` is a literal brace.",
+        })
+    }
+}
+
+impl JsonSchema for Place {
+    fn schema_name() -> Cow<'static, str> {
+        "Selector".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": "string",
+            "description": "Selects a part of a response: `status`, `text`, `error`, `json.PATH`, `field.NAME` or \
+                            `metric.NAME`. The filters `|unbase64`, `|json`, `|words` and `|or-zero` may follow.",
+        })
+    }
+}
+
+impl JsonSchema for Conditions {
+    fn schema_name() -> Cow<'static, str> {
+        "Conditions".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let pattern = generator.subschema_for::<Option<Template>>();
+        json_schema!({
+            "type": "object",
+            "additionalProperties": {"anyOf": [pattern, {"type": "array", "items": pattern}]},
+            "description": "Maps selectors (`status`, `text`, `error`, `json.PATH`, `field.NAME`, `metric.NAME`) to the \
+                            expected value, to a list of alternatives, or to null for a missing value.",
+        })
+    }
+}
+
+impl<T: JsonSchema> JsonSchema for Several<T> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        format!("OneOrMore{}", T::schema_name()).into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let item = generator.subschema_for::<T>();
+        json_schema!({"anyOf": [item, {"type": "array", "items": item}]})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::renamed::tests::{CURRENT, FORMER};
+    use super::*;
+    use crate::described::shipped;
+
+    /// Validates `value` by the keywords that give the schema its structure.
+    fn is_valid(root: &Value, schema: &Value, value: &Value) -> bool {
+        let Value::Object(keywords) = schema else {
+            return *schema != false;
+        };
+        let check = |schema: &Value, value: &Value| is_valid(root, schema, value);
+        let has_type = |name: &Value| match value {
+            Value::Null => name == "null",
+            Value::Bool(_) => name == "boolean",
+            Value::Number(number) => name == "number" || name == "integer" && !number.is_f64(),
+            Value::String(_) => name == "string",
+            Value::Array(_) => name == "array",
+            Value::Object(_) => name == "object",
+        };
+        let mut fields = value.as_object().into_iter().flatten();
+        fields.all(|(name, field)| {
+            check(
+                schema["properties"]
+                    .get(name)
+                    .unwrap_or(&schema["additionalProperties"]),
+                field,
+            )
+        }) && keywords.iter().all(|(keyword, argument)| {
+            let mut listed = argument.as_array().into_iter().flatten();
+            match keyword.as_str() {
+                "$ref" => check(
+                    root.pointer(&argument.as_str().unwrap()[1..]).unwrap(),
+                    value,
+                ),
+                "type" => has_type(argument) || listed.any(has_type),
+                "const" => argument == value,
+                "enum" => listed.any(|allowed| allowed == value),
+                "anyOf" => listed.any(|schema| check(schema, value)),
+                "oneOf" => listed.filter(|schema| check(schema, value)).count() == 1,
+                "items" => value
+                    .as_array()
+                    .into_iter()
+                    .flatten()
+                    .all(|item| check(argument, item)),
+                "required" => {
+                    !value.is_object()
+                        || listed.all(|name| value.get(name.as_str().unwrap()).is_some())
+                }
+                _ => true,
+            }
+        })
+    }
+
+    fn accepts(text: &str) -> bool {
+        let schema = Description::schema();
+        is_valid(&schema, &schema, &serde_yaml::from_str(text).unwrap())
+    }
+
+    #[test]
+    fn the_schema_accepts_the_shipped_descriptions_and_former_names() {
+        for description in shipped::all() {
+            assert!(accepts(&description.text), "{}", description.system);
+            let former = description.to_json_with_former_names().unwrap();
+            assert!(accepts(&former.to_string()), "{}", description.system);
+        }
+        assert!(accepts(CURRENT) && accepts(FORMER));
+    }
+
+    #[test]
+    fn the_schema_rejects_what_the_parser_does_not_know() {
+        for (from, to) in [
+            ("port: 1", "prot: 1"),
+            ("port: 1", "port: 1\n        logs: {forbids: [a]}"),
+            ("start:", "strat:"),
+            ("unprivileged", "nobody"),
+            ("snapshots-installed", "snapshots"),
+            ("operations: {read", "operations: {raed"),
+            ("{post: /init}", "{patch: /init}"),
+        ] {
+            let text = CURRENT.replace(from, to);
+            assert!(
+                !accepts(&text) && Description::parse(&text, "a.yaml").is_err(),
+                "{to}"
+            );
+        }
+    }
+
+    #[test]
+    fn every_field_is_described() {
+        let schema = Description::schema();
+        for (name, section) in schema["$defs"]
+            .as_object()
+            .unwrap()
+            .iter()
+            .chain([(&String::new(), &schema)])
+        {
+            for (field, schema) in section["properties"].as_object().into_iter().flatten() {
+                assert!(schema["description"].is_string(), "{name}.{field}");
+            }
+        }
+        let status = &schema["$defs"]["Request"]["properties"]["reports"]["properties"];
+        assert_eq!(status.as_object().unwrap().len(), 11, "{status}");
+    }
+}
