@@ -72,7 +72,7 @@ fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<V
             findings.add("thin_air", || {
                 let reader = &operations[read.by];
                 let text = format!(
-                    "{} read {} in key {}, {why}",
+                    "unexpected value: {} read {} in key {}, {why}",
                     who(reader),
                     read.value,
                     read.key
@@ -147,7 +147,7 @@ fn compare<'a>(
             if let Some(last) = later(None) {
                 findings.add("forgotten", || {
                     let text = format!(
-                        "{} read nil in key {}, but the write of {} causally precedes the read",
+                        "causality violation: {} read nil in key {}, but the write of {} causally precedes the read",
                         who(reader),
                         read.key,
                         who(&operations[last])
@@ -160,7 +160,7 @@ fn compare<'a>(
             if let Some(last) = later(Some(wrote)) {
                 findings.add("overwritten", || {
                     let text = format!(
-                        "{} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \
+                        "causality violation: {} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \
                          read",
                         who(reader),
                         read.value,

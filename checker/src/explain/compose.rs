@@ -187,7 +187,7 @@ fn find_counterexample(
 }
 
 /// Extracts the key and the operations that the verdict's details point to.
-fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
+pub(super) fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
     let mut named: BTreeSet<u64> = numbers(verdict.details.get("operations")).collect();
     if named.is_empty() {
         let steps = verdict.details.get("anomalies").and_then(|all| all.get(0));

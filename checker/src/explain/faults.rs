@@ -32,44 +32,57 @@ fn classify(f: &str) -> NemesisAction<'_> {
     }
 }
 
+/// A fault, as reconstructed from its nemesis events.
+pub(super) struct Fault {
+    pub span: FaultSpan,
+    /// The fault's number, or null if the events have none.
+    pub id: Json,
+    pub targets: Vec<String>,
+    /// The indices of the events that began and ended it.
+    begin: u64,
+    end: Option<u64>,
+}
+
+/// Returns the faults of a history in the order in which they began.
+pub(super) fn all(history: &History) -> Vec<Fault> {
+    let mut faults: Vec<Fault> = Vec::new();
+    for event in &history.nemesis {
+        let is_open = |fault: &Fault, kind: &str| {
+            fault.span.kind == kind && fault.end.is_none() && fault.id == id_of(event)
+        };
+        match classify(&event.f) {
+            NemesisAction::Begins(kind) => {
+                // Some tools record both the invocation and the completion of a nemesis operation.
+                if !faults.iter().any(|fault| is_open(fault, kind)) {
+                    faults.push(new_fault(kind, event));
+                }
+            }
+            NemesisAction::Ends(kind) => {
+                if let Some(fault) = faults.iter_mut().rfind(|fault| is_open(fault, kind)) {
+                    fault.span.to = Some(event.time);
+                    fault.end = Some(event.index);
+                }
+            }
+            NemesisAction::Fails => {}
+        }
+    }
+    faults
+}
+
 /// Returns the faults that were active between the first and the last of `moments`, and the number of faults omitted.
 /// `moments` holds the index and time of each drawn event.
 pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usize) {
     let (Some((first, _)), Some((last, _))) = (moments.first(), moments.last()) else {
         return (Vec::new(), 0);
     };
-    let mut spans: Vec<(FaultSpan, u64, Option<u64>, Json)> = Vec::new();
-    for event in &history.nemesis {
-        match classify(&event.f) {
-            NemesisAction::Begins(kind) => {
-                // Some tools record both the invocation and the completion of a nemesis operation.
-                let again = spans.iter().any(|(span, _, end, id)| {
-                    span.kind == kind && end.is_none() && *id == id_of(event)
-                });
-                if !again {
-                    spans.push((new_span(kind, event), event.index, None, id_of(event)));
-                }
-            }
-            NemesisAction::Ends(kind) => {
-                let open = spans.iter_mut().rev().find(|(span, _, end, id)| {
-                    span.kind == kind && end.is_none() && *id == id_of(event)
-                });
-                if let Some((span, _, end, _)) = open {
-                    span.to = Some(event.time);
-                    *end = Some(event.index);
-                }
-            }
-            NemesisAction::Fails => {}
-        }
-    }
     let place = |index: u64| moments.partition_point(|(other, _)| *other < index);
-    let mut active: Vec<FaultSpan> = spans
+    let mut active: Vec<FaultSpan> = all(history)
         .into_iter()
-        .filter(|(_, begin, end, _)| begin < last && end.is_none_or(|end| end > *first))
-        .map(|(span, begin, end, _)| FaultSpan {
-            from_at: place(begin),
-            to_at: end.map_or(moments.len(), place),
-            ..span
+        .filter(|fault| fault.begin < *last && fault.end.is_none_or(|end| end > *first))
+        .map(|fault| FaultSpan {
+            from_at: place(fault.begin),
+            to_at: fault.end.map_or(moments.len(), place),
+            ..fault.span
         })
         .collect();
     let more = active.len().saturating_sub(MAX_SHOWN_FAULTS);
@@ -82,7 +95,7 @@ fn id_of(event: &NemesisEvent) -> Json {
     event.value.get("fault").cloned().unwrap_or(Json::Null)
 }
 
-fn new_span(kind: &str, event: &NemesisEvent) -> FaultSpan {
+fn new_fault(kind: &str, event: &NemesisEvent) -> Fault {
     let targets: Vec<&str> = event
         .value
         .get("targets")
@@ -94,7 +107,7 @@ fn new_span(kind: &str, event: &NemesisEvent) -> FaultSpan {
         name.push(' ');
         name.push_str(&targets.join(" "));
     }
-    FaultSpan {
+    let span = FaultSpan {
         name,
         kind: kind.to_owned(),
         color: color(kind, event),
@@ -102,6 +115,13 @@ fn new_span(kind: &str, event: &NemesisEvent) -> FaultSpan {
         to: None,
         from_at: 0,
         to_at: 0,
+    };
+    Fault {
+        span,
+        id: id_of(event),
+        targets: targets.into_iter().map(str::to_owned).collect(),
+        begin: event.index,
+        end: None,
     }
 }
 

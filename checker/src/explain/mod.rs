@@ -3,7 +3,8 @@
 //! [`explain`] works in three steps. [`shrink`] reduces the history to a minimal counterexample, called the *core*.
 //! [`verify`], [`cycles`] and [`claims`] confirm the violation independently of the checker. [`frontier`] finds where
 //! linearization gets stuck and which states were possible there. The result is an [`Explanation`]: plain data that is
-//! stored in the verdict's details under [`DETAIL`] and rendered elsewhere.
+//! stored in the verdict's details under [`DETAIL`] and rendered elsewhere. [`headline`] then summarizes the violation in
+//! one line.
 //!
 //! Every step is bounded in time, in search space, and in the number of operations shown. The explanation reports what
 //! it omits.
@@ -17,6 +18,7 @@ mod effects;
 mod explanation;
 mod faults;
 pub mod frontier;
+pub mod headline;
 mod overwrites;
 pub mod sequential;
 pub mod shrink;

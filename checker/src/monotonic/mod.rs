@@ -79,7 +79,10 @@ impl Checker for Monotonic {
                     reads += 1;
                     if matches!(value, Value::Text(_)) && !value.is_number() {
                         findings.add("not_a_number", || {
-                            let text = format!("{} read key {key} as {value}", who(operation));
+                            let text = format!(
+                                "not a number: {} read key {key} as {value}",
+                                who(operation)
+                            );
                             Case::new(text, [operation])
                         });
                         continue;
@@ -126,7 +129,7 @@ fn went_back<'a>(
     (value, later): (&Value, &'a Operation<'a>),
 ) -> Case {
     let text = format!(
-        "key {key} went back from {peak}, read by {}, to {value}, read by {} after that",
+        "non-monotonic read: key {key} went back from {peak}, read by {}, to {value}, read by {} after that",
         who(earlier),
         who(later)
     );

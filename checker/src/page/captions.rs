@@ -4,6 +4,7 @@ use crate::explain::words::moment;
 use crate::explain::{Anomaly, Explanation, LongestOrder, Witness};
 use maud::{Markup, html};
 use shakedown_text::shown::capital;
+use std::collections::BTreeMap;
 
 const MAX_STATES: usize = 6;
 /// Maximum number of characters of a state to print.
@@ -71,12 +72,24 @@ fn meaning(name: &str) -> &'static str {
     }
 }
 
+/// Names a process, with the node that it contacted if that is known.
+pub(super) fn process(process: u64, nodes: &BTreeMap<u64, String>) -> String {
+    match nodes.get(&process) {
+        Some(node) => format!("process {process} on {node}"),
+        None => format!("process {process}"),
+    }
+}
+
 /// Renders the longest legal order as a table, with a row for the offending operation.
-pub(super) fn order(explanation: &Explanation, place: &LongestOrder) -> Markup {
+pub(super) fn order(
+    explanation: &Explanation,
+    nodes: &BTreeMap<u64, String>,
+    place: &LongestOrder,
+) -> Markup {
     let first = place.before.saturating_sub(MAX_STEPS);
     let label = |operation: usize| {
         let one = &explanation.operations[operation];
-        format!("process {}: {}", one.process, one.label)
+        format!("{}: {}", process(one.process, nodes), one.label)
     };
     let after = place.order.iter().enumerate().skip(place.before);
     html! {
@@ -235,7 +248,7 @@ pub(super) fn how_to_read(explanation: &Explanation) -> Markup {
         dl.words {
             @if !explanation.operations.is_empty() {
                 dt { "Lanes" }
-                dd { "Each process (client) has one lane. A bar extends from the request to the response, and the operation took effect somewhere in between. Events are in order, but distances are not to scale." }
+                dd { "Each process (client) has one lane, labelled with the node that it contacted if that is known. A bar extends from the request to the response, and the operation took effect somewhere in between. Events are in order, but distances are not to scale." }
                 dt { "Bars" }
                 dd { "Solid: succeeded. Dashed and open to the right: the outcome is unknown, so it may have taken effect at any time after its request, or never. Dotted: failed, so it had no effect. Red: this response made the history invalid." }
             }

@@ -6,6 +6,7 @@ use super::{captions, text};
 use crate::explain::words::moment;
 use crate::explain::{Ending, Explanation, FaultSpan, LongestOrder, Shown};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
+use std::collections::BTreeMap;
 
 const LANE: i32 = 48;
 const BAR: i32 = 20;
@@ -22,7 +23,12 @@ const FINDING: Font = Font {
     bold: true,
 };
 
-pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Picture {
+pub(super) fn draw(
+    explanation: &Explanation,
+    nodes: &BTreeMap<u64, String>,
+    title: &str,
+    width: i32,
+) -> Picture {
     let narrow = width < NARROW;
     let operations = &explanation.operations;
     // Order lanes by first invocation, so that time runs from top left to bottom right.
@@ -32,12 +38,10 @@ pub(super) fn draw(explanation: &Explanation, title: &str, width: i32) -> Pictur
             processes.push(one.process);
         }
     }
-    let name = |process: &u64| {
-        if narrow {
-            format!("p{process}")
-        } else {
-            format!("process {process}")
-        }
+    let name = |process: &u64| match nodes.get(process) {
+        Some(node) if narrow => format!("p{process} {node}"),
+        None if narrow => format!("p{process}"),
+        _ => captions::process(*process, nodes),
     };
     let names = processes.iter().map(|one| text::width(&name(one)));
     let layout = Layout::new(explanation, names.fold(40, i32::max) + 8, width);

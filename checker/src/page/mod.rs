@@ -19,7 +19,7 @@ mod text;
 
 pub use captions::evidence;
 
-use crate::explain::Explanation;
+use crate::explain::{Explanation, headline};
 use crate::page::draw::Picture;
 use crate::{Validity, Verdict};
 use frame::{badge, document};
@@ -69,9 +69,10 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
             @for (name, verdict) in &invalid {
                 div.violation {
                     @if invalid.len() > 1 { h2 { (name) } }
-                    p.reason { (verdict.reason) }
+                    p.reason { (verdict.first_line()) }
+                    @if let Some(details) = verdict.second_line() { p { (details) } }
                     @match Explanation::of(verdict) {
-                        Some(explanation) => (section(&explanation)),
+                        Some(explanation) => (section_with_nodes(&explanation, &headline::process_nodes(verdict))),
                         None => p.note { "No diagram is available: " (unexplained(verdict)) },
                     }
                 }
@@ -99,6 +100,11 @@ fn unexplained(verdict: &Verdict) -> &str {
 
 /// Renders an explanation without its summary sentence, which the caller prints above it.
 pub fn section(explanation: &Explanation) -> Markup {
+    section_with_nodes(explanation, &BTreeMap::new())
+}
+
+/// Like [`section`], and labels the operations of each process in `nodes` with the node that it contacted.
+pub fn section_with_nodes(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Markup {
     html! {
         div.explanation {
             @for anomaly in &explanation.anomalies {
@@ -107,9 +113,9 @@ pub fn section(explanation: &Explanation) -> Markup {
             }
             @if !explanation.anomalies.is_empty() { (captions::dependencies(explanation)) }
             @if !explanation.operations.is_empty() {
-                (figure(&captions::lanes_title(explanation), |title, width| lanes::draw(explanation, title, width)))
+                (figure(&captions::lanes_title(explanation), |title, width| lanes::draw(explanation, nodes, title, width)))
             }
-            @if let Some(place) = &explanation.place { (captions::order(explanation, place)) }
+            @if let Some(place) = &explanation.place { (captions::order(explanation, nodes, place)) }
             ul.evidence {
                 @for line in captions::evidence(explanation) { li { (line) } }
             }

@@ -5,6 +5,13 @@ use serde_json::{Value as Json, json};
 use std::fmt::Write;
 
 pub fn history(script: &str) -> History {
+    let file = json_lines(script);
+    History::from_reader(file.as_bytes(), "script")
+        .unwrap_or_else(|error| panic!("{error}\n{file}"))
+}
+
+/// Translates a script into the text of a history file.
+pub fn json_lines(script: &str) -> String {
     let mut file = String::new();
     let mut open: Vec<(u64, Json)> = Vec::new();
     for line in script.lines().filter(|line| !line.trim().is_empty()) {
@@ -53,8 +60,7 @@ pub fn history(script: &str) -> History {
             }
         }
     }
-    History::from_reader(file.as_bytes(), "script")
-        .unwrap_or_else(|error| panic!("{error}\n{file}"))
+    file
 }
 
 /// Converts an invocation to the fields of a history event.

@@ -5,6 +5,7 @@ use crate::exit::{At as _, Failure, Result, code_of};
 use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{judge, watched};
 use crate::spec::Size;
+use checker::explain::headline;
 use checker::formats::{self, Judged, Reading};
 use checker::{Budget, Checker, History, Validity, Verdict};
 use clap::Args;
@@ -260,7 +261,7 @@ impl CheckJob {
         Ok(verdicts.unwrap_or_else(|| names.iter().map(unknown).collect()))
     }
 
-    /// Sends the verdicts at once, and again after they have been explained.
+    /// Sends the verdicts at once, again with their headlines, and again after they have been explained.
     fn judge(
         self,
         budget: Budget,
@@ -272,7 +273,13 @@ impl CheckJob {
         // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
-        if self.explains && verdicts.values().any(invalid) {
+        if !verdicts.values().any(invalid) {
+            return;
+        }
+        // A history file does not record which nodes its clients contacted.
+        headline::add_all(&self.history, &self.checkers, &mut verdicts, &|_| None);
+        let _ = results.send(verdicts.clone());
+        if self.explains {
             let left = Budget {
                 time: time.saturating_sub(began.elapsed()),
                 ..budget
@@ -305,9 +312,12 @@ fn print(model: &str, events: usize, verdicts: &BTreeMap<String, Verdict>, worst
     let model = shown::word(&model);
     println!("{worst}: {events} events, model {model}");
     for (name, verdict) in verdicts {
-        match verdict.reason.as_str() {
+        match verdict.first_line() {
             "" => println!("  {name}: {}", verdict.valid),
             reason => println!("  {name}: {}: {}", verdict.valid, shown::word(reason)),
+        }
+        if let Some(details) = verdict.second_line() {
+            println!("    {}", shown::word(details));
         }
     }
 }

@@ -54,6 +54,13 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
         };
         explain(&judged, &checkers, &mut verdicts, left);
     }
+    // Processes are renumbered where writes were taken back, so only the original history identifies their clients.
+    let node_of = |index: u64| {
+        let events = &history.events;
+        let at = events.binary_search_by_key(&index, |event| event.index);
+        stored.run.asked(events[at.ok()?].process.0)
+    };
+    explain::headline::add_all(&judged, &checkers, &mut verdicts, &node_of);
     drop(judged);
     verdicts.values_mut().for_each(Verdict::shorten);
     if history.truncated {

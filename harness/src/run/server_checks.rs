@@ -159,6 +159,7 @@ pub fn judge(
         logs: &logs,
     };
     evidence.attach_suspect(&mut verdicts);
+    evidence.add_headlines(history, &mut verdicts);
     verdicts
 }
 
@@ -502,6 +503,13 @@ mod tests {
         assert_eq!(
             verdicts[CRASHES].reason,
             "server crash: n2 exited unexpectedly (detected at 0.0 s): n2: process 9 ended with signal 6"
+        );
+        assert_eq!(
+            verdicts[CRASHES].first_line(),
+            format!(
+                "Server crash on n2, detected at {}: n2: process 9 ended with signal 6.",
+                recovery::seconds(5_000_000)
+            )
         );
         let verdicts = judge(
             BTreeMap::new(),

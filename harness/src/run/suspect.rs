@@ -5,18 +5,20 @@
 
 use super::recovery::events::{Event, EventKind, Finding};
 use super::recovery::{self, SECOND, seconds};
-use super::replicas;
 use super::server_checks::{CRASHES, LOG_PATTERNS};
 use super::server_logs::{LogLine, ServerLogs, mask_numbers};
-use checker::explain::Explanation;
+use super::{backups, replicas};
+use checker::explain::{Explanation, headline};
 use checker::history::faults::{FaultRecord, Step};
-use checker::{Validity, Verdict};
+use checker::{History, Validity, Verdict};
 use itertools::Itertools;
 use results::diagnosis::{EntryKind, Suspect, TimelineEntry};
 use results::{Folder, Run};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
+use std::ops::RangeInclusive;
 use systems::last_words::{self, Severity};
+use text::shown::capital;
 
 /// How far the timeline reaches beyond the first bad state.
 const AFTERMATH: u64 = 3 * SECOND;
@@ -139,6 +141,59 @@ impl Evidence<'_> {
         }
     }
 
+    /// Adds headlines to the violations of the server checks whose reasons do not already name the node and the fault.
+    pub fn add_headlines(&self, history: &History, verdicts: &mut BTreeMap<String, Verdict>) {
+        for (check, verdict) in verdicts {
+            if verdict.valid == Validity::Invalid
+                && let Some((statement, during)) = self.statement(check, verdict)
+            {
+                headline::add(verdict, &statement, history, during);
+            }
+        }
+    }
+
+    /// Returns a sentence that names the anomaly and the node, and the interval in which it arose or was observed.
+    fn statement(&self, check: &str, verdict: &Verdict) -> Option<(String, RangeInclusive<u64>)> {
+        match check {
+            CRASHES => {
+                let finding = self.finding(check, verdict)?;
+                let (node, time) = (finding.node, finding.first_bad);
+                let cause = verdict.details["crashes"][0]["cause"].as_str()?;
+                let at = seconds(time);
+                Some((
+                    format!("Server crash on {node}, detected at {at}: {cause}"),
+                    time..=time,
+                ))
+            }
+            replicas::CHECK => {
+                let finding = self.finding(check, verdict)?;
+                let (node, description, time) =
+                    (finding.node, finding.description, finding.first_bad);
+                Some((
+                    format!("Replicas diverged: {node} {description}"),
+                    time..=time,
+                ))
+            }
+            LOG_PATTERNS => {
+                let found = verdict.details.get("found")?.as_object()?.values();
+                let quoted = found.filter_map(|lines| lines.get(0)).find(|line| {
+                    let file = line["file"].as_str().unwrap_or_default();
+                    verdict
+                        .reason
+                        .contains(&format!("({file}:{})", line["line"]))
+                });
+                let time = self.time_of(quoted?)?;
+                Some((verdict.reason.clone(), time..=time))
+            }
+            backups::CHECK => {
+                let time = |name: &str| verdict.details.get(name)?.as_u64();
+                let taken = time("began_at")?..=time("finished_at")?;
+                Some((capital(&verdict.reason), taken))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the node that an invalid verdict implicates, if any.
     fn finding(&self, check: &str, verdict: &Verdict) -> Option<Finding> {
         let recorded = self
@@ -186,7 +241,9 @@ impl Evidence<'_> {
                 let operation = operations
                     .iter()
                     .max_by_key(|operation| (operation.stuck, operation.to))?;
-                let node = self.run.asked(operation.process)?.to_owned();
+                let recorded = headline::process_nodes(verdict).remove(&operation.process);
+                let node =
+                    recorded.or_else(|| Some(self.run.asked(operation.process)?.to_owned()))?;
                 (
                     node,
                     operation.to?,

@@ -67,7 +67,7 @@ fn backups_that_report_success_and_are_torn_or_half_written_are_invalid() {
         let results = run(&place, schedule, &flags, 1);
         let headline = results["reason"].as_str().unwrap();
         assert!(
-            headline.starts_with("backups: backup ") && headline.contains(reason),
+            headline.starts_with("Backup ") && headline.contains(reason),
             "{flaw}: {headline}"
         );
         assert!(

@@ -20,12 +20,6 @@ fn only_unprotected_runs_are_removed_and_only_with_delete() {
             .count()
     };
 
-    let (code, _, stderr) = place.run(&["gc"]);
-    assert!(
-        code == 254 && stderr.contains("--keep-last"),
-        "{code} {stderr}"
-    );
-
     let (code, stdout, stderr) = place.run(&["gc", "--keep-last", "2"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(

@@ -17,6 +17,7 @@ mod gc;
 mod images;
 mod kept;
 mod membership;
+mod output;
 mod parts;
 mod paths;
 mod plans;

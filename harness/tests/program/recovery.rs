@@ -160,7 +160,7 @@ fn a_divergence_is_blamed_on_its_fault_although_the_next_one_repairs_it() {
     let Some(run) = run("skips", &[KILL, SECOND_KILL], INVALID) else {
         return;
     };
-    run.assert_first_line_has(&["replicas: diverged", "n2 differs"]);
+    run.assert_first_line_has(&["INVALID: Replicas diverged: n2 differs", "(kill on n2)"]);
     let replicas = &run.results["checks"]["replicas"];
     assert_eq!(replicas["at_the_end"], "valid");
     assert_eq!(replicas["first_wrong_node"]["faults"], json!([1]));

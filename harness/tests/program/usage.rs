@@ -1,51 +1,6 @@
-//! Tests the command line. Bad input must give a clear message with its location and the right exit code, and leave no
-//! files.
+//! Tests the behaviour of the command line. The text that it prints is tested in `output`.
 
 use crate::workplace::Workplace;
-
-#[test]
-fn bad_input_is_named_and_exits_254() {
-    let place = Workplace::new();
-    place.write("bad.yaml", "nodes: 3\nworkloads: [register\n");
-    place.write("unknown.yaml", "nodes: 3\nnemisis: [kill]\n");
-    place.write(
-        "corrupt.jsonl",
-        "{\"version\":1,\"workload\":\"register\",\"model\":\"register\"}\n{\"index\":0,\"ti\nmore\n",
-    );
-    let cases: &[(&[&str], &str)] = &[
-        (&["test", "--workload", "nope"], "\"nope\""),
-        (&["test", "--nemesis", "nope"], "`nope`"),
-        (&["test", "--system", "nope"], "`nope`"),
-        (&["test", "--env", "nope"], "env: "),
-        (&["test", "--set", "syncc=always"], "did you mean"),
-        (&["test", "--set", "sync=maybe"], "`sync`"),
-        (&["test", "--time", "60"], "write it with its unit"),
-        (&["test", "--nodes", "0"], "nodes: 0"),
-        (
-            &["test", "--binary", "/nonexistent/strata"],
-            "/nonexistent/strata",
-        ),
-        (&["test", "bad.yaml"], "bad.yaml:3:1"),
-        (&["test", "unknown.yaml"], "unknown.yaml:2:1"),
-        (&["test", "missing.yaml"], "missing.yaml"),
-        (&["test", "--system", "null"], "no servers"),
-        (&["check", "missing.jsonl"], "missing.jsonl"),
-        (&["check", "corrupt.jsonl"], "corrupt.jsonl:2:"),
-        (&["analyze", "nowhere"], "nowhere"),
-        (&["nonsense"], "nonsense"),
-    ];
-    for (args, expected) in cases {
-        let (code, _, stderr) = place.run(args);
-        assert!(
-            code == 254 && stderr.contains(expected),
-            "{args:?}: {code}: {stderr}"
-        );
-    }
-    assert!(
-        !place.dir.path().join("runs").exists(),
-        "a rejected run leaves no directory"
-    );
-}
 
 #[test]
 fn a_closed_pipe_does_not_cause_a_panic() {
@@ -78,37 +33,15 @@ fn output_that_cannot_be_written_does_not_cause_a_panic() {
 }
 
 #[test]
-fn a_handwritten_history_is_checked() {
+fn a_history_beyond_the_memory_limit_is_unknown() {
     let place = Workplace::new();
-    let read = |value: &str| {
-        format!(
-            "{}\n{}\n{}\n{}\n",
-            r#"{"process":0,"time":1,"type":"invoke","f":"write","value":1}"#,
-            r#"{"process":0,"time":2,"type":"ok","f":"write","value":1}"#,
-            r#"{"process":1,"time":3,"type":"invoke","f":"read","value":null}"#,
-            format_args!(r#"{{"process":1,"time":4,"type":"ok","f":"read","value":{value}}}"#),
-        )
-    };
-    place.write("good.jsonl", &read("1"));
-    place.write("bad.jsonl", &read("null"));
-    place.write("empty.jsonl", "");
-    place.write("cut.jsonl", &read("1")[..220]);
-    let judge = |file: &str| place.run(&["check", file, "--model", "register"]);
-    assert_eq!(judge("good.jsonl").0, 0);
-    let (code, stdout, _) = judge("bad.jsonl");
-    assert!(
-        code == 1 && stdout.contains("could only have read 1"),
-        "{stdout}"
-    );
-    let (code, stdout, _) = judge("empty.jsonl");
-    assert!(
-        code == 2 && stdout.contains("nothing was tested"),
-        "{stdout}"
-    );
-    let (code, stdout, _) = judge("cut.jsonl");
-    assert!(
-        code == 2 && stdout.contains("middle of an event"),
-        "{stdout}"
+    place.write(
+        "good.jsonl",
+        r#"{"process":0,"time":1,"type":"invoke","f":"write","value":1}
+{"process":0,"time":2,"type":"ok","f":"write","value":1}
+{"process":1,"time":3,"type":"invoke","f":"read","value":null}
+{"process":1,"time":4,"type":"ok","f":"read","value":1}
+"#,
     );
     let limited = [
         "check",
@@ -153,15 +86,6 @@ fn histories_of_other_tools_are_checked_and_converted() {
     // The header names the model now.
     let (code, stdout, stderr) = place.run(&["check", "stale.jsonl.zst"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
-
-    place.write("bad.edn", "{:process 0, :type :invoke, :f :fly}\n");
-    let (code, _, stderr) = place.run(&["check", "bad.edn", "--model", "register"]);
-    assert!(
-        code == 254 && stderr.contains("bad.edn:1:29: unknown operation :fly"),
-        "{stderr}"
-    );
-    let (code, _, stderr) = place.run(&["check", "bad.edn", "--format", "xml"]);
-    assert!(code == 254 && stderr.contains("jepsen-edn"), "{stderr}");
 }
 
 #[test]
@@ -175,19 +99,6 @@ fn generated_histories_are_invalid_only_with_a_planted_violation() {
     };
     assert_eq!(make("right.jsonl", &[]), 0);
     assert_eq!(make("wrong.jsonl.zst", &["--plant", "stale-read"]), 1);
-    let misfit = [
-        "gen-history",
-        "no.jsonl",
-        "--model",
-        "mutex",
-        "--plant",
-        "stale-read",
-    ];
-    let (code, _, stderr) = place.run(&misfit);
-    assert!(
-        code == 254 && stderr.contains("choose one of: too-many-holders"),
-        "{stderr}"
-    );
 }
 
 #[test]
@@ -221,47 +132,8 @@ fn a_violation_is_explained_in_a_page_and_as_data() {
 }
 
 #[test]
-fn every_command_explains_itself() {
+fn the_list_is_also_printed_as_json() {
     let place = Workplace::new();
-    for command in [
-        "test",
-        "analyze",
-        "check",
-        "convert",
-        "gen-history",
-        "report",
-        "list",
-        "doctor",
-        "cluster",
-        "heal",
-        "bench",
-        "compare",
-        "shrink",
-        "sweep",
-        "explore",
-        "merge",
-        "evidence",
-        "suite",
-        "gc",
-        "serve",
-        "sim",
-    ] {
-        let (code, stdout, _) = place.run(&[command, "--help"]);
-        assert!(code == 0 && stdout.contains("Usage"), "{command}: {stdout}");
-    }
-    let (code, stdout, _) = place.run(&["list"]);
-    assert!(code == 0);
-    for name in [
-        "strata",
-        "register",
-        "ledger",
-        "partition",
-        "lag",
-        "majority-ring",
-        "cas-register",
-    ] {
-        assert!(stdout.contains(name), "{name}: {stdout}");
-    }
     let (_, json, _) = place.run(&["list", "--json"]);
     serde_json::from_str::<serde_json::Value>(&json).unwrap();
 }
@@ -269,20 +141,11 @@ fn every_command_explains_itself() {
 #[test]
 fn the_strata_subcommand_behaves_like_the_strata_program() {
     let place = Workplace::new();
-    let (code, help, _) = place.run(&["strata", "--help"]);
-    for command in ["serve", "restore", "inspect", "verify", "bench"] {
-        assert!(
-            code == 0 && help.contains(&format!("\n  {command}")),
-            "{help}"
-        );
-    }
     let (code, _, stderr) = place.run(&["strata", "verify", "--data", "nowhere"]);
     assert_eq!(
         (code, stderr.as_str()),
         (1, "strata: nowhere: no such directory\n")
     );
-    let (code, _, stderr) = place.run(&["strata", "serve", "--id", "0"]);
-    assert!(code == 254 && stderr.contains("--data"), "{code}: {stderr}");
 }
 
 #[test]

@@ -157,6 +157,9 @@ pub struct Round {
     pub snapshots_installed: Option<u64>,
     /// Whether the store's writes bypassed the faulty disks. `reason` explains it.
     pub bypassed: bool,
+    /// The likely cause of a round that was undecided or could not be executed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blame: Option<super::suite::Blame>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -59,7 +59,11 @@ pub fn render(results: &Results) -> String {
             Validity::Invalid => Some(Severity::Failure),
             Validity::Unknown => Some(Severity::Error),
         };
-        Case::of("check", name, severity, &verdict.reason)
+        let mut case = Case::of("check", name, severity, verdict.first_line());
+        if let Some((problem, details)) = case.problem.as_mut().zip(verdict.second_line()) {
+            problem.text = format!("{}\n{details}", problem.message);
+        }
+        case
     });
     let gates = results.gates.iter().map(|(name, gate)| {
         let severity = (!gate.passed).then_some(Severity::Error);

@@ -77,6 +77,9 @@ pub async fn signal(
     pid.ok_or_else(|| crate::Error::Failed(format!("{}: the helper `{name}`: {output}", node.id())))
 }
 
+/// The words by which an error reports that a helper is in a crash loop, which is not the fault of the store.
+pub const HELPER_EXITS: &str = "keeps exiting with code";
+
 /// Returns a message with the end of the helper's log if it is in a crash loop. A run longer than `start` counts as a
 /// successful start.
 pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option<String> {
@@ -92,7 +95,7 @@ pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option
         format!("ends:\n{output}")
     };
     Some(format!(
-        "the helper `{name}` keeps exiting with code {code}; its log {} {output}",
+        "the helper `{name}` {HELPER_EXITS} {code}; its log {} {output}",
         log.display()
     ))
 }

@@ -48,6 +48,7 @@ mod tuning;
 pub mod upkeep;
 
 pub use description::Description;
+pub use helpers::HELPER_EXITS;
 pub use programs::{add_imports, join, named_files};
 
 use crate::maelstrom::client::MaelstromClient;

@@ -237,7 +237,7 @@ impl Bisection {
                 && self.checks.iter().all(is_valid)
                 && results.gates.values().all(|gate| gate.passed));
         let reason = match &failed {
-            Some(check) => format!("{check}: {}", results.checks[check].reason),
+            Some(check) => format!("{check}: {}", results.checks[check].first_line()),
             None if passed => results.reason,
             None => return Ok(Err(format!("the run was inconclusive: {}", results.reason))),
         };

@@ -240,6 +240,7 @@ impl<'a> Search<'a> {
                     let mut round = Round::default();
                     (round.seed, round.seconds) = (seed, began.elapsed().as_secs_f64());
                     round.reason = failure.to_string();
+                    round.blame = Some(super::suite::runner::blame_for(&failure));
                     self.explorer.take_round();
                     self.append(Entry::Round(round))?;
                 }

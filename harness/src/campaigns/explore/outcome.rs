@@ -6,6 +6,7 @@ use nemesis::explore::{Explorer, RoundLog};
 use results::Results;
 use results::diagnosis::Suspect;
 use results::explore::{Entry, Injection, Outcome, Round, Site};
+use results::suite::Blame;
 
 /// Maximum number of episodes that are suspected. Damage can take a few to show.
 const MAX_SUSPECTS: usize = 3;
@@ -23,7 +24,7 @@ const WRONG_DATA: &str = "wrong-data";
 /// Load average for each CPU from which an outage proves nothing. An exploration by itself causes about half as much.
 const OVERLOAD: f64 = 10.0;
 
-/// Returns the symptoms of a run, most specific first, each with the reason of a check that proves it.
+/// Returns the symptoms of a run, most specific first, each with the first line of a check that proves it.
 pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     let invalid = || {
         results
@@ -35,7 +36,7 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     let found = SYMPTOMS.iter().filter_map(|(symptom, check)| {
         let (_, verdict) = invalid()
             .find(|(name, _)| check.map_or(is_about_data(name), |check| check == *name))?;
-        Some((*symptom, verdict.reason.as_str()))
+        Some((*symptom, verdict.first_line()))
     });
     found.collect()
 }
@@ -105,6 +106,7 @@ pub(super) fn round(judged: &Judged, log: &RoundLog, culprit: Option<usize>) -> 
         (Validity::Invalid, ..) => (Validity::Invalid, results.reason.clone()),
         (_, Some(bypass), _) => (Validity::Unknown, bypass.clone()),
         (_, _, Some((check, verdict))) => {
+            round.blame = Blame::for_unknown_check(check, verdict, results);
             (Validity::Unknown, format!("{check}: {}", verdict.reason))
         }
         _ => (Validity::Valid, String::new()),

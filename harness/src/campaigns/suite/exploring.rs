@@ -17,17 +17,18 @@ use crate::run_store::{self, Contents, remove_data};
 use checker::{Validity, Verdict};
 use results::Folder;
 use results::explore::{Store, Summary};
-use results::suite::{Night, Run, store};
+use results::suite::{Blame, Night, Run, store};
 use std::path::{Path, PathBuf};
 
-/// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`.
+/// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`. Returns
+/// the cause of a failure, if it is known.
 pub async fn explore(
     session: &Session,
     night: &Night,
     test: &Test,
     binary: Option<PathBuf>,
     run: &mut Run,
-) -> Result<()> {
+) -> Result<Option<Blame>> {
     let spec = test.exploration_spec()?;
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
@@ -68,11 +69,16 @@ pub async fn explore(
         run.checks = invalid_checks(&results).into_iter().collect();
     }
     let found = wanted(&summary);
+    let mut rounds = summary.rounds.iter();
+    let undecided = rounds.find(|round| round.valid != Some(Validity::Valid));
+    let is_unknown = summary.valid == Validity::Unknown;
+    let cause = undecided
+        .filter(|_| is_unknown)
+        .and_then(|round| round.blame);
     run.reason = summary.reason;
-    if let Some(check) = &test.finds {
-        expect_violation(run, check, found.as_ref());
-    }
-    Ok(())
+    let finds = test.finds.as_ref();
+    let missed = finds.and_then(|check| expect_violation(run, check, found.as_ref()));
+    Ok(missed.or(cause))
 }
 
 /// Returns the verdict of the first round in which this check found a violation.

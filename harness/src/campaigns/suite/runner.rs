@@ -18,6 +18,7 @@ use results::suite::{self, Because, Blame, Ended, Failing, Plan, Run, Summary};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use systems::described::HELPER_EXITS;
 
 /// A suite run that is ready to start or resume.
 pub struct Runner<'a> {
@@ -144,7 +145,11 @@ impl Runner<'_> {
                 self.corpus.append(&Failing::of(&run, self.plan))?;
             }
             if test.is_exploration() && run.ended == Ended::Valid {
-                let remark = format!("Exploration {}: {}.", run.test, run.reason);
+                let remark = format!(
+                    "Exploration {}: {}.",
+                    run.test,
+                    run.reason.trim_end_matches('.')
+                );
                 self.remarks.push(remark);
             }
             let is_too_much = unmade.is_too_much(run.ended != Ended::Broken);
@@ -234,17 +239,17 @@ impl Runner<'_> {
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
         run.trouble = health.trouble(self.night.path());
-        let unmade = made.as_ref().err().map_or(Blame::Machine, blame_for);
-        match made {
-            Ok(()) => {}
+        let cause = match made {
+            Ok(cause) => cause,
             // A usage error aborts at once, unless that would hide the results of earlier runs.
             Err(failure @ Failure::Usage(_)) if number == 1 => return Err(failure),
             Err(failure) => {
                 run.ended = Ended::Broken;
                 run.reason = failure.to_string();
+                Some(blame_for(&failure))
             }
-        }
-        run.blame = run.blame_or(unmade);
+        };
+        run.blame = run.blame_given(cause);
         if run.blame.is_none() || !self.keep_data {
             report_cleanup(
                 session,
@@ -260,14 +265,15 @@ impl Runner<'_> {
         Ok(run)
     }
 
-    fn fill(&self, run: &mut Run, test: &Test, judged: &Judged) {
+    /// Records the results in `run`, and returns the cause of a failure if it is known.
+    fn fill(&self, run: &mut Run, test: &Test, judged: &Judged) -> Option<Blame> {
         let results = &judged.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
         run.checks = invalid_checks(results).into_iter().collect();
-        if let Some(check) = &test.finds {
-            expect_violation(run, check, results.checks.get(check));
-        }
+        let finds = test.finds.as_ref();
+        let missed =
+            finds.and_then(|check| expect_violation(run, check, results.checks.get(check)));
         run.gates = test.expect.judge(results);
         run.repeat = judged.recorded.run.repeat.clone();
         run.measured(results);
@@ -275,6 +281,7 @@ impl Runner<'_> {
         let path = judged.folder.path();
         let below = path.strip_prefix(self.night.path()).unwrap_or(path);
         run.run = below.display().to_string();
+        missed.or_else(|| Blame::for_inconclusive(results))
     }
 
     fn announcement(&self, standing: &Standing<'_>, next: &choice::NextRun) -> String {
@@ -322,29 +329,38 @@ fn report_cleanup(session: &Session, report_cleanup: Result<()>) {
 }
 
 /// Attributes the error that prevented a run to the store, the test or the machine.
-fn blame_for(failure: &Failure) -> Blame {
-    match failure {
+pub(crate) fn blame_for(failure: &Failure) -> Blame {
+    let by_type = match failure {
         Failure::Usage(_) => Blame::Test,
         Failure::Harness(error) => match error.chain().find_map(|error| error.downcast_ref()) {
+            Some(systems::Error::Failed(why)) if why.contains(HELPER_EXITS) => Blame::Machine,
             Some(systems::Error::Failed(_)) => Blame::Store,
             Some(systems::Error::Setting(_)) => Blame::Test,
             _ => Blame::Machine,
         },
-    }
+    };
+    Blame::for_os_error(&failure.to_string()).unwrap_or(by_type)
 }
 
-/// Sets the outcome of a run in which `check` is expected to find a violation.
-pub(super) fn expect_violation(run: &mut Run, check: &str, found: Option<&Verdict>) {
+/// Sets the outcome of a run in which `check` is expected to find a violation. Returns the blame if it found none.
+pub(super) fn expect_violation(
+    run: &mut Run,
+    check: &str,
+    found: Option<&Verdict>,
+) -> Option<Blame> {
     if let Some(found) = found.filter(|verdict| verdict.valid == Validity::Invalid) {
         run.ended = Ended::Valid;
         // The run's overall reason may come from another check.
-        run.reason = format!("found the expected violation: {check}: {}", found.reason);
+        let violation = found.first_line();
+        run.reason = format!("found the expected violation: {check}: {violation}");
         run.checks.clear();
     } else if run.ended == Ended::Valid {
         run.ended = Ended::Invalid;
         run.reason = format!("`{check}` {NOT_FOUND}");
         run.checks = [check.to_owned()].into();
+        return Some(Blame::Test);
     }
+    None
 }
 
 /// Formats a duration in seconds if it is under two minutes, and to the minute otherwise.
@@ -382,7 +398,8 @@ mod tests {
             reason: "the overall reason".into(),
             ..Run::default()
         };
-        expect_violation(&mut run, "ledger", checks.get("ledger"));
+        let cause = expect_violation(&mut run, "ledger", checks.get("ledger"));
+        run.blame = run.blame_given(cause);
         run
     }
 
@@ -399,6 +416,7 @@ mod tests {
         let none = judged(&[("ledger", Verdict::valid())]);
         assert_eq!(none.ended, Ended::Invalid);
         assert_eq!(none.checks, ["ledger"]);
+        assert_eq!(none.blame, Some(Blame::Test));
         let another = judged(&[outage, ("ledger", Verdict::valid())]);
         assert_eq!(another.ended, Ended::Invalid);
     }

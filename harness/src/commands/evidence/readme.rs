@@ -303,7 +303,8 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         }
         let steps = steps(case, core);
         violation = violation
-            .say(strong(check) + format!(": {}", verdict.reason))
+            .say(strong(check) + format!(": {}", verdict.first_line()))
+            .say_all(verdict.second_line())
             .say_all(
                 steps
                     .chunks(MAX_STEPS_PER_BLOCK)

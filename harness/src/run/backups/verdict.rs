@@ -52,17 +52,20 @@ fn verdict(records: &[Record]) -> Verdict {
                     .then_some("was not verified, because the run was interrupted")?,
             };
             let [began, finished] = [taken.began, taken.finished].map(|time| time as f64 / 1e9);
-            Some(format!(
+            let reason = format!(
                 "backup {} (on {}, {began:.2} s to {finished:.2} s) {reason}",
                 taken.backup,
                 taken.nodes.join(", ")
-            ))
+            );
+            Some((reason, *taken))
         })
     };
-    if let Some(reason) = with(Validity::Invalid) {
-        return Verdict::invalid(reason);
+    if let Some((reason, taken)) = with(Validity::Invalid) {
+        return Verdict::invalid(reason)
+            .with("began_at", taken.began)
+            .with("finished_at", taken.finished);
     }
-    if let Some(reason) = with(Validity::Unknown) {
+    if let Some((reason, _)) = with(Validity::Unknown) {
         return Verdict::unknown(reason);
     }
     if due.is_empty() {

@@ -11,6 +11,17 @@ pub const SUITE: &str = "suites/kept";
 pub const NIGHT: &str = "suites/kept/20261217T214616Z";
 pub const SWEEP: &str = "sweep/kept/20261217T214622Z-5";
 
+/// The directories that commit 7a924fa wrote.
+pub mod third {
+    pub const RUN: &str = "run/20261225T213846Z-5";
+    pub const DISK_FULL: &str = "disk-full/20261225T213854Z-6";
+    pub const SWEEP: &str = "sweep/small/20261225T213904Z-7";
+    pub const TUNING: &str = "tune/strata/20261225T214005Z-8";
+    pub const FINISHED_SUITE: &str = "suites/small/20261225T213910Z";
+    pub const KILLED_SUITE: &str = "suites/small/20261225T213913Z";
+    pub const KILLED_COMPARISON: &str = "compare-20261225T213916Z-9";
+}
+
 /// Copies the fixtures of release 0.1.0, so that tests do not modify the originals.
 pub fn copy_to(runs: &Path) {
     copy_store("runs", runs);

@@ -32,24 +32,35 @@ pub fn overall<'a>(
     checks.unwrap_or(Validity::Unknown).max(gates)
 }
 
-/// Returns the reason for the verdict in one sentence.
+/// Returns the check with the `wanted` verdict that best explains the others.
+pub(crate) fn deciding_check(
+    verdicts: &BTreeMap<String, Verdict>,
+    wanted: Validity,
+) -> Option<(&String, &Verdict)> {
+    // A bad backup or a server that does not recover explains the failures of most other checks, and any of them explains an outage.
+    let rank = |name: &str| {
+        (
+            name != "backups",
+            name != "recovery",
+            name == "availability",
+        )
+    };
+    let matching = verdicts.iter().filter(|(_, v)| v.valid == wanted);
+    matching.min_by_key(|(name, _)| rank(name))
+}
+
+/// Returns the reason for the verdict in one line.
 pub fn overall_reason(
     verdicts: &BTreeMap<String, Verdict>,
     gates: &BTreeMap<String, Gate>,
     faults: &[FaultSummary],
 ) -> String {
     for wanted in [Validity::Invalid, Validity::Unknown] {
-        // A bad backup or a server that does not recover explains the failures of most other checks, and any of them explains an outage.
-        let matching = verdicts.iter().filter(|(_, v)| v.valid == wanted);
-        let rank = |name: &str| {
-            (
-                name != "backups",
-                name != "recovery",
-                name == "availability",
-            )
-        };
-        if let Some((name, verdict)) = matching.min_by_key(|(name, _)| rank(name)) {
-            return format!("{name}: {}", verdict.reason);
+        if let Some((name, verdict)) = deciding_check(verdicts, wanted) {
+            return match verdict.headline() {
+                Some(headline) => headline.to_owned(),
+                None => format!("{name}: {}", verdict.reason),
+            };
         }
         if wanted == Validity::Unknown
             && let Some((name, gate)) = gates.iter().find(|(_, gate)| !gate.passed)

@@ -28,6 +28,7 @@ pub use availability::{Availability, Lane, Outage, Outages};
 use checkpoints::checkpoints_since;
 pub use checkpoints::{CheckpointFigures, Checkpoints};
 pub use faults::{FaultLife, FaultSummary, lives};
+pub(crate) use gates::deciding_check;
 pub use gates::{Gate, overall, overall_reason};
 pub use latency::Latency;
 pub(crate) use latency::{completions, successes};
@@ -50,7 +51,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {
     pub valid: Validity,
-    /// One sentence that states why the run is not valid, or what it showed.
+    /// One line that states why the run is not valid, or what it showed.
     pub reason: String,
     pub seed: u64,
     pub system: String,

@@ -1,9 +1,10 @@
 //! Analysis of suite runs. The public API and the stored files call a suite run a "night".
 //!
 //! [`expect`] parses thresholds such as `rto.steady_p95: "< 5s"`, and [`summary`] derives the verdict of a suite run.
-//! [`reds`] explains each failure and attributes it to the store, the test or the machine. [`trend`] finds change
+//! [`reds`] explains each failure, and `blame` attributes it to the store, the test or the machine. [`trend`] finds change
 //! points over all suite runs, and [`regression`] compares the latest ones with their predecessors.
 
+mod blame;
 pub mod expect;
 mod readings;
 pub mod reds;

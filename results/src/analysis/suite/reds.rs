@@ -10,30 +10,6 @@ use std::fmt;
 /// Suffix of the reason of a run whose test has `finds` but found no violation.
 pub const NOT_FOUND: &str = "had to find a violation and found none";
 
-/// Checks that a correct store can fail on an unhealthy machine. All others check responses, which no machine problem
-/// excuses.
-const HEALTH_CHECKS: [&str; 3] = ["availability", "crashes", "log-patterns"];
-
-/// Substrings that assign the blame for an inconclusive or broken run. The first one that occurs in its reason decides.
-const BLAME_PATTERNS: [(&str, Blame); 15] = [
-    ("no space left", Blame::Machine),
-    ("quota exceeded", Blame::Machine),
-    ("too many open files", Blame::Machine),
-    ("cannot allocate memory", Blame::Machine),
-    ("address already in use", Blame::Machine),
-    ("read-only file system", Blame::Machine),
-    ("helper", Blame::Machine),
-    ("with its machine", Blame::Machine),
-    ("logs could not be downloaded", Blame::Machine),
-    // Older versions recorded missing logs with these words.
-    ("from their machines", Blame::Machine),
-    ("the run was cut short", Blame::Machine),
-    ("nobody asked", Blame::Test),
-    ("availability: ", Blame::Store),
-    ("every-fault-healed: ", Blame::Store),
-    ("ever succeeded", Blame::Store),
-];
-
 /// One reason why a test did not pass.
 #[derive(Clone, Debug)]
 pub struct Red<'a> {
@@ -47,36 +23,6 @@ pub struct Red<'a> {
 }
 
 impl Run {
-    /// Returns the recorded blame, or infers it from the record. Returns `None` if the run passed.
-    pub fn blamed(&self) -> Option<Blame> {
-        self.blame.or_else(|| self.blame_or(Blame::Machine))
-    }
-
-    /// Infers the blame. `fallback` applies if the run could not be executed and its reason does not indicate a cause.
-    pub fn blame_or(&self, fallback: Blame) -> Option<Blame> {
-        let reason = self.reason.to_lowercase();
-        let pattern = BLAME_PATTERNS
-            .iter()
-            .find(|(pattern, _)| reason.contains(pattern));
-        let pattern = pattern.map(|(_, blame)| *blame);
-        let wrong_response = self
-            .checks
-            .iter()
-            .any(|check| !HEALTH_CHECKS.contains(&check.as_str()));
-        Some(match self.ended {
-            _ if outcome_of(self) == Outcome::Valid => return None,
-            Ended::Invalid if reason.ends_with(NOT_FOUND) => Blame::Test,
-            Ended::Invalid if wrong_response => Blame::Store,
-            _ if !self.trouble.is_empty() => Blame::Machine,
-            Ended::Invalid => Blame::Store,
-            Ended::Broken => pattern.unwrap_or(fallback),
-            Ended::Unknown if pattern.is_some() => return pattern,
-            _ if self.missed().any(|gate| gate.found.is_some()) => Blame::Store,
-            // The test has a threshold on a metric that it does not measure, or did too little to be conclusive.
-            Ended::Valid | Ended::Unknown => Blame::Test,
-        })
-    }
-
     /// Returns the reasons why the run did not pass, most severe first.
     pub fn complaint(&self) -> String {
         let misses = self.misses();
@@ -85,7 +31,11 @@ impl Run {
             Ended::Unknown => [misses.as_str(), &self.reason, &self.trouble],
             Ended::Invalid | Ended::Broken => [self.reason.as_str(), &misses, &self.trouble],
         };
-        parts.into_iter().filter(|part| !part.is_empty()).join("; ")
+        let mut parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
+        let last = parts.pop();
+        // A headline ends with a period.
+        let clauses = parts.into_iter().map(|part| part.trim_end_matches('.'));
+        clauses.chain(last).join("; ")
     }
 }
 
@@ -213,69 +163,5 @@ impl fmt::Display for Blame {
             Blame::Test => "test",
             Blame::Machine => "machine",
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::records::suite::Gate;
-
-    #[test]
-    fn each_failure_is_attributed_to_the_store_the_test_or_the_machine() {
-        use {Blame::*, Ended::*};
-        let full = "the disk is full";
-        for (ended, reason, trouble, found, blame) in [
-            (Valid, "6 checks passed", full, None, None),
-            (Invalid, "ledger: 3 lost", full, None, Some(Store)),
-            (Invalid, "crashes: n1 ended", full, None, Some(Machine)),
-            // This happens under the fault that fills a server's disk.
-            (Invalid, "crashes: No space left", "", None, Some(Store)),
-            (Invalid, NOT_FOUND, "", None, Some(Test)),
-            (Unknown, "enough-operations: 3", "", None, Some(Test)),
-            (Unknown, "availability: not back", "", None, Some(Store)),
-            (
-                Unknown,
-                "helpers: ended",
-                "",
-                Some(Some(1.0)),
-                Some(Machine),
-            ),
-            (
-                Broken,
-                "n1: No space left on device",
-                "",
-                None,
-                Some(Machine),
-            ),
-            (
-                Unknown,
-                "log-patterns: some logs could not be downloaded: n1",
-                "",
-                None,
-                Some(Machine),
-            ),
-            (Broken, "no leader", "", None, Some(Store)),
-            (Valid, "", "", Some(Some(1.0)), Some(Store)),
-            (Valid, "", full, Some(Some(1.0)), Some(Machine)),
-            (Valid, "", "", Some(None), Some(Test)),
-        ] {
-            let missed = |found| Gate {
-                metric: "rpo.lost".into(),
-                expected: "== 0".into(),
-                found,
-                at_least: false,
-                passed: false,
-            };
-            let run = Run {
-                ended,
-                reason: reason.into(),
-                checks: reason.split(':').take(1).map(str::to_owned).collect(),
-                trouble: trouble.into(),
-                gates: Vec::from_iter(found.map(missed)),
-                ..Run::default()
-            };
-            assert_eq!(run.blame_or(Store), blame, "{run:?}");
-        }
     }
 }

@@ -11,7 +11,7 @@ use crate::report::document::{
 };
 use crate::report::explanation;
 use crate::report::plots::Plots;
-use checker::explain::Explanation;
+use checker::explain::{Explanation, headline};
 use checker::{Validity, Verdict};
 use itertools::Itertools;
 use serde_json::{Map, Value};
@@ -35,50 +35,71 @@ pub(super) fn checks(results: &Results) -> Section {
         section.say_all(
             checks
                 .into_iter()
-                .map(|(name, verdict)| check(name, verdict, &results.run)),
+                .map(|(name, verdict)| check(name, verdict, results)),
         )
     }
 }
 
-fn check(name: &str, verdict: &Verdict, run: &Run) -> Card {
+fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
     let mut details = verdict.details.clone();
     // These have sections of their own.
     details.remove(Suspect::DETAIL);
     details.remove(BackupFigures::DETAIL);
+    details.remove(headline::DETAIL);
+    details.remove(headline::NODES_DETAIL);
     if details.remove(ClientError::DETAIL).is_some() {
         details.remove("errors");
     }
-    let blocks = match Explanation::of(verdict) {
+    let mut blocks = match Explanation::of(verdict) {
         None => pairs(&details),
         // The diagram presents the details, so the raw values are collapsed.
         Some(explanation) => {
             details.remove(checker::explain::DETAIL);
-            let asked = servers(&explanation, run);
+            let nodes = process_nodes(verdict, &explanation, &results.run);
+            let asked = servers(&nodes);
             let asked = asked.map(|servers| explained(format!("Nodes contacted: {servers}.")));
             let found = Block::folded("Checker details", pairs(&details));
-            [explanation::block(&explanation)]
+            [explanation::block(&explanation, &nodes)]
                 .into_iter()
                 .chain(asked)
                 .chain([found])
                 .collect()
         }
     };
+    // The report starts with the headline of one check, which is not repeated.
+    let said = if verdict.first_line() == results.reason {
+        verdict.reason.as_str()
+    } else {
+        blocks.splice(..0, verdict.second_line().map(Block::from));
+        verdict.first_line()
+    };
     Card {
         verdict: (verdict.valid.into(), verdict.valid.to_string()),
         name: name.to_owned(),
         // The description states what holds in a valid run, so it would contradict any other verdict.
         meaning: meanings::check(name).filter(|_| verdict.valid == Validity::Valid),
-        said: verdict.reason.as_str().into(),
+        said: said.into(),
         blocks,
     }
 }
 
+/// Returns the node that each process in the diagram contacted. Older results do not record this with the verdict.
+fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTreeMap<u64, String> {
+    let recorded = headline::process_nodes(verdict);
+    if !recorded.is_empty() {
+        return recorded;
+    }
+    let processes = explanation.operations.iter().map(|one| one.process);
+    processes
+        .filter_map(|process| Some((process, run.asked(process)?.to_owned())))
+        .collect()
+}
+
 /// Describes which node each process in the diagram contacted: `n2 by processes 17, 24; n3 by process 5`.
-fn servers(explanation: &Explanation, run: &Run) -> Option<String> {
+fn servers(nodes: &BTreeMap<u64, String>) -> Option<String> {
     let mut asked: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
-    for operation in &explanation.operations {
-        let node = run.asked(operation.process)?;
-        asked.entry(node).or_default().insert(operation.process);
+    for (process, node) in nodes {
+        asked.entry(node).or_default().insert(*process);
     }
     let mut formatted = asked.iter().map(|(node, processes)| {
         let word = if processes.len() == 1 {

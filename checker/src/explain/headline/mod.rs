@@ -1,0 +1,276 @@
+//! Writes the first line of a violation, which names the anomaly, the node and the fault in force:
+//!
+//! ```text
+//! Stale read on n2: key 0 returned 74 at 4.59 s, although 111 had been acknowledged at 4.52 s. Fault 1 (partition on n2) was in force.
+//! ```
+//!
+//! A checker's reason starts with the anomaly and a colon, so most headlines only add the node and the fault. A search for
+//! a linearization names no anomaly; `reads` recognizes the common ones. The node is the one that the client contacted.
+//! The fault is context: it is not known to be the cause.
+
+mod reads;
+#[cfg(test)]
+mod tests;
+
+use super::compose::hints;
+use super::{Explanation, faults, words};
+use crate::history::{Operation, elements};
+use crate::{Checker, History, Validity, Verdict};
+use serde_json::{Value as Json, json};
+use shakedown_text::shown::capital;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+/// The key of the headline in a verdict's details.
+pub const DETAIL: &str = "headline";
+/// The key of the node that each process of the explanation contacted, in a verdict's details.
+pub const NODES_DETAIL: &str = "process_nodes";
+
+/// A longer description is cut at the end of its first clause.
+const MAX_DESCRIPTION_BYTES: usize = 240;
+const SECOND: u64 = 1_000_000_000;
+
+/// An anomaly and a clause that describes this instance of it.
+struct Violation {
+    anomaly: String,
+    description: String,
+}
+
+/// Adds a headline to every invalid verdict from [`check_all`](crate::check_all). Call it after
+/// [`explain_all`](super::explain_all), so that the diagrams get their nodes too.
+///
+/// `node_of` returns the node that received the request with the given event index, if it is known.
+pub fn add_all<'n>(
+    history: &History,
+    checkers: &[Box<dyn Checker>],
+    verdicts: &mut BTreeMap<String, Verdict>,
+    node_of: &dyn Fn(u64) -> Option<&'n str>,
+) {
+    let mut operations = None;
+    for (name, checker) in crate::check::named(checkers) {
+        let verdict = verdicts.get_mut(&name);
+        let Some(verdict) = verdict.filter(|verdict| verdict.valid == Validity::Invalid) else {
+            continue;
+        };
+        let operations = operations.get_or_insert_with(|| history.operations().unwrap_or_default());
+        let headline = compose(history, operations, checker, verdict, node_of);
+        let drawn = Explanation::of(verdict).map_or(Vec::new(), |found| found.operations);
+        let nodes: BTreeMap<String, &str> = drawn
+            .iter()
+            .filter_map(|one| Some((one.process.to_string(), node_of(one.index)?)))
+            .collect();
+        if !nodes.is_empty() {
+            verdict.details.insert(NODES_DETAIL.into(), json!(nodes));
+        }
+        verdict.details.insert(DETAIL.into(), headline.into());
+        elements::restore(verdict);
+    }
+}
+
+/// Adds the headline of a violation that was observed on a server instead of in the history. `statement` names the
+/// anomaly and the node, and `during` is in nanoseconds since the start of the history.
+pub fn add(verdict: &mut Verdict, statement: &str, history: &History, during: RangeInclusive<u64>) {
+    let context = fault_context(history, *during.start(), during);
+    let headline = sentences(statement, context);
+    verdict.details.insert(DETAIL.into(), headline.into());
+}
+
+/// Returns the node that each process of a verdict's explanation contacted, as far as it is known.
+pub fn process_nodes(verdict: &Verdict) -> BTreeMap<u64, String> {
+    let stored = verdict.details.get(NODES_DETAIL).and_then(Json::as_object);
+    let entries = stored.into_iter().flatten();
+    entries
+        .filter_map(|(process, node)| Some((process.parse().ok()?, node.as_str()?.to_owned())))
+        .collect()
+}
+
+impl Verdict {
+    /// Returns the line that names the anomaly, the node and the fault in force, if one has been [added](add_all).
+    pub fn headline(&self) -> Option<&str> {
+        self.details.get(DETAIL)?.as_str()
+    }
+
+    /// Returns the text to quote where there is room for one line: the headline, or else the reason.
+    pub fn first_line(&self) -> &str {
+        self.headline().unwrap_or(&self.reason)
+    }
+
+    /// Returns the reason if it adds anything to the [first line](Self::first_line).
+    pub fn second_line(&self) -> Option<&str> {
+        let reason = self.reason.as_str();
+        let description = reason.split_once(": ").map_or(reason, |(_, rest)| rest);
+        (!self.first_line().contains(description)).then_some(reason)
+    }
+}
+
+fn compose<'n>(
+    history: &History,
+    operations: &[Operation<'_>],
+    checker: &dyn Checker,
+    verdict: &Verdict,
+    node_of: &dyn Fn(u64) -> Option<&'n str>,
+) -> String {
+    let indices = BTreeSet::from_iter(hints(verdict, operations).operations);
+    let named = operations.iter();
+    let named = Vec::from_iter(named.filter(|one| indices.contains(&one.invocation.index)));
+    let (violation, witnesses) = match (checker.object(), culprit(verdict, operations)) {
+        (Some(object), Some(culprit)) => {
+            let recognized = reads::recognize(object, operations, culprit);
+            let violation = recognized.unwrap_or_else(|| not_linearizable(culprit));
+            (violation, vec![culprit])
+        }
+        _ => (from_reason(checker, verdict), witnesses(verdict, &named)),
+    };
+
+    let nodes = witnesses.iter();
+    let nodes = BTreeSet::from_iter(nodes.filter_map(|one| node_of(one.invocation.index)));
+    let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
+    let statement = format!(
+        "{}{location}: {}",
+        capital(&violation.anomaly),
+        violation.description
+    );
+
+    let last = witnesses.iter().max_by_key(|one| end_time(one));
+    let context = last.and_then(|last| {
+        let begins = named.iter().chain([last]).map(|one| one.invocation.time);
+        let during = last.invocation.time..=end_time(last);
+        fault_context(history, begins.min()?, during)
+    });
+    sentences(&statement, context)
+}
+
+/// Returns the operation that a search for a linearization could not order.
+fn culprit<'o, 'h>(
+    verdict: &Verdict,
+    operations: &'o [Operation<'h>],
+) -> Option<&'o Operation<'h>> {
+    let index = verdict.details.get("operation")?.get("index")?.as_u64()?;
+    let mut operations = operations.iter();
+    operations.find(|one| one.completion.is_some_and(|event| event.index == index))
+}
+
+/// Returns those of the named operations whose results show the violation: the reads, if there are any. No single
+/// transaction of a dependency cycle does.
+fn witnesses<'o, 'h>(verdict: &Verdict, named: &[&'o Operation<'h>]) -> Vec<&'o Operation<'h>> {
+    let reads = Vec::from_iter(named.iter().copied().filter(|one| one.op().is_read_only()));
+    if reads.is_empty() || verdict.details.contains_key("anomalies") {
+        named.to_vec()
+    } else {
+        reads
+    }
+}
+
+fn not_linearizable(culprit: &Operation<'_>) -> Violation {
+    let key = culprit.op().key();
+    Violation {
+        anomaly: "linearizability violation".into(),
+        description: format!(
+            "process {} {}{} at {}, which no order of the operations allows",
+            culprit.invocation.process,
+            words::did(culprit),
+            key.map_or(String::new(), |key| format!(" (key {key})")),
+            completed(culprit, 2)
+        ),
+    }
+}
+
+/// Splits a reason into the anomaly and its description.
+fn from_reason(checker: &dyn Checker, verdict: &Verdict) -> Violation {
+    let unnamed = format!("{} violation", checker.name());
+    let reason = verdict.reason.as_str();
+    let mut parts = reason.split_once(": ").unwrap_or((&unnamed, reason));
+    // The checkers of transactions name the isolation level first, and then the anomaly.
+    let listed = verdict.details.get("anomalies").and_then(Json::as_array);
+    let is_listed = |name: &str| listed.into_iter().flatten().any(|one| one["name"] == name);
+    if let Some(inner) = parts.1.split_once(": ").filter(|(name, _)| is_listed(name)) {
+        parts = inner;
+    }
+    let (anomaly, description) = parts;
+    let description = match description.split_once("; ") {
+        Some((first, _)) if description.len() > MAX_DESCRIPTION_BYTES => format!("{first}; ..."),
+        _ => description.to_owned(),
+    };
+    Violation {
+        anomaly: anomaly.to_owned(),
+        description,
+    }
+}
+
+/// Names the faults that were in force `during` the observation. Without any, it names the first that was in force since
+/// the earliest operation involved, which began at `since`, or else the last one before that.
+fn fault_context(history: &History, since: u64, during: RangeInclusive<u64>) -> Option<String> {
+    let mut faults = faults::all(history);
+    // Other tools do not number their faults, and the ends of theirs cannot be identified reliably.
+    faults.retain(|fault| fault.id.is_u64() && fault.span.from <= *during.end());
+    let name = |fault: &faults::Fault| match fault.targets.as_slice() {
+        [] => format!("{} ({})", fault.id, fault.span.kind),
+        targets => format!(
+            "{} ({} on {})",
+            fault.id,
+            fault.span.kind,
+            targets.join(", ")
+        ),
+    };
+    let lasted_until = |time: u64| {
+        let faults = faults.iter();
+        Vec::from_iter(faults.filter(|fault| fault.span.to.is_none_or(|to| to >= time)))
+    };
+    let in_force = lasted_until(*during.start());
+    if let Some(names) = join(in_force.iter().map(|fault| name(fault))) {
+        return Some(match in_force.len() {
+            1 => format!("Fault {names} was in force"),
+            _ => format!("Faults {names} were in force"),
+        });
+    }
+    let between = lasted_until(since);
+    let fault = between.first().copied().or(faults.last())?;
+    let (name, healed) = (name(fault), time(fault.span.to?, 2));
+    Some(match between.len() {
+        0 | 1 => format!("Fault {name} had been healed at {healed}"),
+        count => format!(
+            "Fault {name} and {} more were in force between these operations",
+            count - 1
+        ),
+    })
+}
+
+fn sentences(statement: &str, context: Option<String>) -> String {
+    let period = if statement.ends_with('.') { "" } else { "." };
+    match context {
+        Some(context) => format!("{statement}{period} {context}."),
+        None => format!("{statement}{period}"),
+    }
+}
+
+/// Joins items as `a, b and c`. Returns `None` if there are none.
+fn join(items: impl IntoIterator<Item = impl Into<String>>) -> Option<String> {
+    let mut items: Vec<String> = items.into_iter().map(Into::into).collect();
+    let last = items.pop()?;
+    Some(if items.is_empty() {
+        last
+    } else {
+        format!("{} and {last}", items.join(", "))
+    })
+}
+
+fn end_time(operation: &Operation<'_>) -> u64 {
+    operation.completion.unwrap_or(operation.invocation).time
+}
+
+/// Formats the time of an operation's completion, or its index if the history has no meaningful times.
+fn completed(operation: &Operation<'_>, decimals: usize) -> String {
+    let event = operation.completion.unwrap_or(operation.invocation);
+    match event.time {
+        0..1_000 => format!("index {}", event.index),
+        nanoseconds => time(nanoseconds, decimals),
+    }
+}
+
+fn time(nanoseconds: u64, decimals: usize) -> String {
+    if nanoseconds < SECOND {
+        words::moment(nanoseconds)
+    } else {
+        format!("{:.decimals$} s", nanoseconds as f64 / 1e9)
+    }
+}

@@ -1,0 +1,159 @@
+//! Recognizes the anomalies of a read that is not linearizable: a stale value, or one that no write can have stored.
+//!
+//! Each is established from its definition, against all operations on the object. A read that fits none of them gets no
+//! name.
+
+use super::{Violation, completed};
+use crate::explain::sequential::Sequential;
+use crate::explain::verify::{Limits, Refutation};
+use crate::findings::registers::written;
+use crate::history::Operation;
+use crate::{Key, Op, Ret, Value};
+use std::collections::HashSet;
+use std::time::Instant;
+
+pub(super) fn recognize(
+    object: &dyn Sequential,
+    all: &[Operation<'_>],
+    read: &Operation<'_>,
+) -> Option<Violation> {
+    let key = read.op().key()?;
+    let partition = object.partition(read.op());
+    // An operation without a key, such as a transaction, may access this one.
+    let may_access = |one: &&Operation<'_>| {
+        let op = one.op();
+        op.key().is_none_or(|other| other == key)
+            && object.owns(op)
+            && object.partition(op) == partition
+    };
+    let began_in_time = |one: &&Operation<'_>| Some(one.invoked_at) < read.completed_at;
+    let operations = Vec::from_iter(all.iter().take_while(began_in_time).filter(may_access));
+    let only = |known: fn(&Op) -> bool| operations.iter().all(|one| known(one.op()));
+    match (read.op(), read.ret()?) {
+        (Op::Read { .. }, Ret::Value(value)) if only(is_on_register) => {
+            register(object, &operations, read, (key, value))
+        }
+        (Op::List { .. }, Ret::List(items)) if only(is_on_collection) => {
+            collection(&operations, read, (key, items))
+        }
+        _ => None,
+    }
+}
+
+fn is_on_register(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::Read { .. } | Op::Write { .. } | Op::Cas { .. } | Op::Delete { .. }
+    )
+}
+
+fn is_on_collection(op: &Op) -> bool {
+    matches!(
+        op,
+        Op::List { .. } | Op::Append { .. } | Op::Add { .. } | Op::Remove { .. }
+    )
+}
+
+fn register(
+    object: &dyn Sequential,
+    operations: &[&Operation<'_>],
+    read: &Operation<'_>,
+    (key, value): (&Key, &Value),
+) -> Option<Violation> {
+    let writes = operations.iter().copied();
+    let writes = writes.filter(|one| stored(one) == Some(value));
+    let (failed, sources): (Vec<&Operation<'_>>, Vec<_>) =
+        writes.partition(|one| one.failure().is_some());
+    if sources.is_empty() && !is_initial(object, read) {
+        let (anomaly, why) = if failed.is_empty() {
+            ("read of an unwritten value", "it had not been written")
+        } else {
+            ("read of a failed write", "every write of it had failed")
+        };
+        let at = completed(read, 2);
+        return Some(Violation {
+            anomaly: anomaly.into(),
+            description: format!("key {key} returned {value} at {at}, although {why}"),
+        });
+    }
+
+    // The value is stale if another one was seen after all of its writes had completed, and before the read began.
+    let ends = sources.iter().map(|source| source.succeeded_at());
+    let last_written = ends.collect::<Option<Vec<_>>>()?.into_iter().max();
+    let between = operations.iter().copied();
+    let between = between.filter(|one| last_written < Some(one.invoked_at) && one.precedes(read));
+    let newer = between.filter_map(|one| match (stored(one), one.ret()) {
+        (Some(newer), _) => Some((one, newer, true)),
+        (None, Some(Ret::Value(newer))) => Some((one, newer, false)),
+        _ => None,
+    });
+    let (evidence, newer, is_write) = newer
+        .filter(|(_, newer, _)| *newer != value)
+        .max_by_key(|(one, _, is_write)| (*is_write, one.completed_at))?;
+    let event = match evidence.op() {
+        Op::Delete { .. } => "its deletion had been acknowledged".to_owned(),
+        _ if is_write => format!("{newer} had been acknowledged"),
+        _ => format!("{newer} had already been read"),
+    };
+    Some(stale(
+        read,
+        &format!("key {key} returned {value}"),
+        evidence,
+        &event,
+    ))
+}
+
+/// Finds an element that the read lacks, although it was acknowledged earlier and nothing tried to remove it.
+fn collection(
+    operations: &[&Operation<'_>],
+    read: &Operation<'_>,
+    (key, items): (&Key, &[i64]),
+) -> Option<Violation> {
+    let removed = operations.iter().filter_map(|one| match one.op() {
+        Op::Remove { value, .. } => Some(*value),
+        _ => None,
+    });
+    let accounted_for: HashSet<i64> = items.iter().copied().chain(removed).collect();
+    operations.iter().find_map(|one| match one.op() {
+        Op::Append { value, .. } | Op::Add { value, .. }
+            if one.precedes(read) && !accounted_for.contains(value) =>
+        {
+            Some(stale(
+                read,
+                &format!("key {key} was read without {value}"),
+                one,
+                "that element had been acknowledged",
+            ))
+        }
+        _ => None,
+    })
+}
+
+fn stale(read: &Operation<'_>, result: &str, earlier: &Operation<'_>, event: &str) -> Violation {
+    // Print as many decimals as it takes to show the order of the two times.
+    let differ = |decimals: &usize| completed(read, *decimals) != completed(earlier, *decimals);
+    let decimals = (2..6).find(differ).unwrap_or(6);
+    Violation {
+        anomaly: "stale read".into(),
+        description: format!(
+            "{result} at {}, although {event} at {}",
+            completed(read, decimals),
+            completed(earlier, decimals)
+        ),
+    }
+}
+
+/// Returns the value that an operation leaves in a register if it takes effect.
+fn stored<'a>(operation: &Operation<'a>) -> Option<&'a Value> {
+    written(operation.op()).first().map(|(_, value)| *value)
+}
+
+/// Returns whether the read is legal in the initial state.
+fn is_initial(object: &dyn Sequential, read: &Operation<'_>) -> bool {
+    // The limits apply only to searches over many operations.
+    let limits = Limits {
+        deadline: Instant::now() + crate::explain::TIME,
+        configurations: 1,
+    };
+    !matches!(object.refute(&[*read], limits), Refutation::Proven(_))
+}

@@ -1,0 +1,213 @@
+//! Attributes the failure of a run to the store, the test or the machine.
+//!
+//! The suite runner determines the cause from the run's checks and gates, and records the result. The wording of a reason
+//! matters only for old records, which have nothing else.
+
+use super::reds::NOT_FOUND;
+use super::summary::{Outcome, outcome_of};
+use crate::analysis::measure::{Results, deciding_check};
+use crate::records::suite::{Blame, Ended, Run};
+use checker::{Validity, Verdict};
+
+/// Checks that a correct store can fail on an unhealthy machine. All others check responses, which no machine problem
+/// excuses.
+const HEALTH_CHECKS: [&str; 3] = ["availability", "crashes", "log-patterns"];
+
+/// The `strerror` messages that indicate a problem with the machine. Servers and other programs report errors only as text.
+const OS_ERRORS: [&str; 6] = [
+    "no space left",
+    "quota exceeded",
+    "too many open files",
+    "cannot allocate memory",
+    "address already in use",
+    "read-only file system",
+];
+
+/// Phrases in the reasons of old records. The first one that occurs decides.
+const OLD_PHRASES: [(&str, Blame); 9] = [
+    ("helper", Blame::Machine),
+    ("with its machine", Blame::Machine),
+    ("logs could not be downloaded", Blame::Machine),
+    ("from their machines", Blame::Machine),
+    ("the run was cut short", Blame::Machine),
+    ("nobody asked", Blame::Test),
+    ("availability: ", Blame::Store),
+    ("every-fault-healed: ", Blame::Store),
+    ("ever succeeded", Blame::Store),
+];
+
+impl Blame {
+    /// Returns the cause of an unknown verdict, if the check or gate that decided it indicates one.
+    pub fn for_inconclusive(results: &Results) -> Option<Self> {
+        if results.valid != Validity::Unknown {
+            return None;
+        }
+        if let Some((check, verdict)) = deciding_check(&results.checks, Validity::Unknown) {
+            return Self::for_unknown_check(check, verdict, results);
+        }
+        let (name, gate) = results.gates.iter().find(|(_, gate)| !gate.passed)?;
+        Self::for_os_error(&gate.reason).or((name == "every-fault-healed").then_some(Self::Store))
+    }
+
+    /// Returns the cause of one check's unknown verdict, if it indicates one.
+    pub fn for_unknown_check(check: &str, verdict: &Verdict, results: &Results) -> Option<Self> {
+        let run = &results.run;
+        let has = |count: &str| verdict.details.get(count).and_then(|n| n.as_u64()) > Some(0);
+        let cause = match check {
+            "helpers" | "history" => Some(Self::Machine),
+            // Servers were monitored, so one of them went down with its host.
+            "crashes" if has("servers") => Some(Self::Machine),
+            "log-patterns" if !run.missing_logs.is_empty() => Some(Self::Machine),
+            "availability" if !run.failed_helpers.is_empty() => Some(Self::Machine),
+            "availability" if !has("attempts") => Some(Self::Test),
+            "availability" => Some(Self::Store),
+            // Operations were attempted, so some kind of them never succeeded.
+            "stats" if has("operations") => Some(Self::Store),
+            _ => None,
+        };
+        Self::for_os_error(&verdict.reason).or(cause)
+    }
+
+    /// Blames the machine if a message quotes an error of the operating system such as a full disk.
+    pub fn for_os_error(message: &str) -> Option<Self> {
+        let message = message.to_lowercase();
+        let is_quoted = OS_ERRORS.iter().any(|error| message.contains(error));
+        is_quoted.then_some(Self::Machine)
+    }
+}
+
+impl Run {
+    /// Returns the recorded blame, or infers it from the record. Returns `None` if the run passed.
+    pub fn blamed(&self) -> Option<Blame> {
+        self.blame.or_else(|| self.blame_or(Blame::Machine))
+    }
+
+    /// Returns the blame, or `None` if the run passed. `cause` is the known cause of a run that was inconclusive or could not
+    /// be executed, or [`Blame::Test`] if the run missed the violation that it had to find.
+    pub fn blame_given(&self, cause: Option<Blame>) -> Option<Blame> {
+        let wrong_response = self
+            .checks
+            .iter()
+            .any(|check| !HEALTH_CHECKS.contains(&check.as_str()));
+        Some(match self.ended {
+            _ if outcome_of(self) == Outcome::Valid => return None,
+            Ended::Invalid if cause == Some(Blame::Test) => Blame::Test,
+            Ended::Invalid if wrong_response => Blame::Store,
+            _ if !self.trouble.is_empty() => Blame::Machine,
+            Ended::Invalid => Blame::Store,
+            Ended::Broken => cause.unwrap_or(Blame::Machine),
+            Ended::Unknown if cause.is_some() => return cause,
+            _ if self.missed().any(|gate| gate.found.is_some()) => Blame::Store,
+            // The test has a threshold on a metric that it does not measure, or did too little to be conclusive.
+            Ended::Valid | Ended::Unknown => Blame::Test,
+        })
+    }
+
+    /// Infers the blame from the reason, for records written before the blame was stored. `fallback` applies if the run could
+    /// not be executed and its reason does not indicate a cause.
+    pub fn blame_or(&self, fallback: Blame) -> Option<Blame> {
+        let reason = self.reason.to_lowercase();
+        let mut phrases = OLD_PHRASES.into_iter();
+        let phrase = phrases.find(|(phrase, _)| reason.contains(phrase));
+        let cause = Blame::for_os_error(&reason).or(phrase.map(|(_, blame)| blame));
+        self.blame_given(match self.ended {
+            Ended::Invalid => reason.ends_with(NOT_FOUND).then_some(Blame::Test),
+            Ended::Broken => cause.or(Some(fallback)),
+            Ended::Valid | Ended::Unknown => cause,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::suite::Gate;
+    use crate::{Recorded, measure};
+
+    #[test]
+    fn a_stored_failure_is_attributed_to_the_store_the_test_or_the_machine() {
+        use {Blame::*, Ended::*};
+        let full = "the disk is full";
+        for (ended, reason, trouble, found, blame) in [
+            (Valid, "6 checks passed", full, None, None),
+            (Invalid, "ledger: 3 lost", full, None, Some(Store)),
+            (Invalid, "crashes: n1 ended", full, None, Some(Machine)),
+            // This happens under the fault that fills a server's disk.
+            (Invalid, "crashes: No space left", "", None, Some(Store)),
+            (Invalid, NOT_FOUND, "", None, Some(Test)),
+            (Unknown, "enough-operations: 3", "", None, Some(Test)),
+            (Unknown, "availability: not back", "", None, Some(Store)),
+            (
+                Unknown,
+                "helpers: ended",
+                "",
+                Some(Some(1.0)),
+                Some(Machine),
+            ),
+            (
+                Broken,
+                "n1: No space left on device",
+                "",
+                None,
+                Some(Machine),
+            ),
+            (
+                Unknown,
+                "log-patterns: some logs could not be downloaded: n1",
+                "",
+                None,
+                Some(Machine),
+            ),
+            (Broken, "no leader", "", None, Some(Store)),
+            (Valid, "", "", Some(Some(1.0)), Some(Store)),
+            (Valid, "", full, Some(Some(1.0)), Some(Machine)),
+            (Valid, "", "", Some(None), Some(Test)),
+        ] {
+            let missed = |found| Gate {
+                metric: "rpo.lost".into(),
+                expected: "== 0".into(),
+                found,
+                at_least: false,
+                passed: false,
+            };
+            let run = Run {
+                ended,
+                reason: reason.into(),
+                checks: reason.split(':').take(1).map(str::to_owned).collect(),
+                trouble: trouble.into(),
+                gates: Vec::from_iter(found.map(missed)),
+                ..Run::default()
+            };
+            assert_eq!(run.blame_or(Store), blame, "{run:?}");
+        }
+    }
+
+    #[test]
+    fn an_inconclusive_run_is_attributed_by_its_check_and_not_by_its_wording() {
+        use Blame::*;
+        let unknown = || Verdict::unknown("availability: a helper never ever succeeded");
+        for (check, verdict, cause) in [
+            ("helpers", unknown(), Some(Machine)),
+            ("history", unknown(), Some(Machine)),
+            ("crashes", unknown().with("servers", 3), Some(Machine)),
+            ("crashes", unknown().with("servers", 0), None),
+            ("availability", unknown().with("attempts", 0), Some(Test)),
+            ("availability", unknown().with("attempts", 9), Some(Store)),
+            ("stats", unknown().with("operations", 9), Some(Store)),
+            ("stats", unknown().with("operations", 0), None),
+            ("log-patterns", unknown(), None),
+            ("linearizable", unknown(), None),
+            (
+                "recovery",
+                Verdict::unknown("n1: Too many open files"),
+                Some(Machine),
+            ),
+        ] {
+            let results = measure(&Recorded {
+                verdicts: [(check.to_owned(), verdict)].into(),
+                ..Recorded::default()
+            });
+            assert_eq!(Blame::for_inconclusive(&results), cause, "{check}");
+        }
+    }
+}
