@@ -81,7 +81,7 @@ tests:
     release: 3.4.23
     nodes: 1
     workloads: ["watch:removes=100:resumes=20"]
-    # Every second compaction falls on a deletion.
+    # Every second compaction is at the revision of a deletion.
     maintenance: true
     time: 55s
     rate: 20
@@ -93,7 +93,7 @@ tests:
     trade_off: serializable reads may be stale
     source: https://etcd.io/docs/v3.5/learning/api_guarantees/
     system: etcd
-    # All clients work on one register, and those of a follower that is cut off soon give up their writes.
+    # All clients use one register, and the writes sent to a partitioned follower time out quickly.
     workloads: &together ["register:threads-per-key=6:cas=0"]
     deadline: 300ms
     schedule: &follower-away [{kind: partition, variant: one, target: follower, start_ms: 2000, duration_ms: 2500, pause_ms: 0}]
@@ -139,12 +139,12 @@ tests:
     finds: linearizable
     control: {settings: {reads: leader}}
 
-  # No setting of Sentinel rules these two out.
+  # No Sentinel setting prevents these two.
   - name: redis-failover
     trade_off: a failover loses acknowledged writes
     source: &sentinel https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/
     system: redis-sentinel
-    # Until the old master is demoted.
+    # Long enough for the old master to be demoted.
     quiet_period: 13s
     schedule: [{kind: transfer, target: leader, start_ms: 1000, duration_ms: 1000, pause_ms: 1000}]
     finds: ledger
@@ -171,7 +171,7 @@ tests:
     source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
     system: redis-sentinel
     nodes: 1
-    # Now and then the power goes right after a sync: hardly ever twice.
+    # A power loss may come right after a sync and lose nothing, but rarely twice.
     schedule:
       - {kind: power-loss, target: all, start_ms: 1500, duration_ms: 200, pause_ms: 500}
       - {kind: power-loss, target: all, start_ms: 3500, duration_ms: 200, pause_ms: 500}

@@ -1,5 +1,5 @@
-# Stores whose faults are known: a harness that does not find them is broken. Each has a setting beside it that must be
-# valid. Systems that are not installed are left out (`shakedown doctor`).
+# Stores with known anomalies, which a working harness must find. Each test has a control with a setting that must be valid.
+# Systems that are not installed are skipped (see `shakedown doctor`).
 name: known-answers
 only_installed: true
 seed: 20261220
@@ -17,7 +17,7 @@ defaults:
   nemesis: []
 
 tests:
-  # https://etcd.io/docs/v3.5/learning/api_guarantees: serializable reads may be old.
+  # https://etcd.io/docs/v3.5/learning/api_guarantees: serializable reads may be stale.
   - name: etcd-serializable
     system: etcd
     # All clients work on one register, so that reads come soon after writes.
@@ -31,7 +31,7 @@ tests:
     system: etcd
     nemesis: [kill]
 
-  # Replication is asynchronous: what the old master acknowledged last is gone after a failover.
+  # Replication is asynchronous, so a failover loses the last writes that the old master acknowledged.
   - name: redis-failover
     system: redis-sentinel
     workloads: [ledger]
@@ -39,7 +39,7 @@ tests:
     finds: ledger
   - name: redis-calm
     system: redis-sentinel
-  # What was acknowledged in the last second is asked of a replica: the window is smaller, and not closed.
+  # A pause or a kill of the master can lose writes as well, because replicas may lag behind it.
   - name: redis-master-paused
     system: redis-sentinel
     workloads: [ledger]
@@ -55,7 +55,7 @@ tests:
   - name: postgresql-repeatable-read
     system: postgresql
     workloads: [list-append]
-    # Two transactions must read at the same moment what the other one writes.
+    # Two concurrent transactions must each read what the other one writes.
     rate: 1000
     settings: {isolation: repeatable read}
     finds: list-append
@@ -63,7 +63,7 @@ tests:
     system: postgresql
     workloads: [list-append]
     rate: 1000
-  # A standby answers from what it has received so far.
+  # A standby serves reads from the data that it has received so far.
   - name: postgresql-standby
     system: postgresql
     workloads: [*together]
@@ -73,7 +73,7 @@ tests:
     settings: {reads: any, isolation: repeatable read}
     finds: linearizable
 
-  # https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html: a read without sync may be old.
+  # https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html: a read without sync may be stale.
   - name: zookeeper-local
     system: zookeeper
     workloads: [*together]
@@ -100,14 +100,14 @@ tests:
     system: nats
     workloads: ["register:cas=0"]
 
-  # https://jepsen.io/analyses/nats-2.12.1: it syncs every 2 minutes, and acknowledges before. From 2.10 on there is `sync: always`.
+  # https://jepsen.io/analyses/nats-2.12.1: it acknowledges writes at once and syncs every 2 minutes. 2.10 added `sync: always`.
   - name: nats-power-loss
     system: nats
     workloads: [ledger]
     schedule: &power-loss [{kind: power-loss, target: all, start_ms: 5000, duration_ms: 500, pause_ms: 1000}]
     finds: ledger
-  # With `appendfsync everysec`, the default, up to a second of writes is lost. Now and then the power goes right after a sync:
-  # hardly ever twice.
+  # With `appendfsync everysec`, the default, up to a second of writes is lost. A power loss may come right after a sync and
+  # lose nothing, but rarely twice.
   - name: redis-power-loss
     system: redis-sentinel
     workloads: [ledger]
@@ -121,7 +121,7 @@ tests:
     time: 15s
     schedule: *power-loss
 
-  # https://redis.io/topics/cluster-spec: a master that is cut off from most others acknowledges for a while.
+  # https://redis.io/topics/cluster-spec: a master in a minority partition keeps acknowledging writes for a while.
   - name: redis-cluster-cut-off
     system: redis-cluster
     workloads: [ledger]
@@ -133,7 +133,7 @@ tests:
     settings: {wait: 1}
     schedule: *cut-off
 
-  # Jepsen's analysis of MariaDB Galera Cluster 12.1.2: lost updates and old reads, without any fault.
+  # Jepsen's analysis of MariaDB Galera Cluster 12.1.2: lost updates and stale reads, without any fault.
   - name: galera-lost-updates
     system: galera
     workloads: ["rw-register:keys=1"]
@@ -167,7 +167,7 @@ tests:
     status_every: 500ms
     settings: {consistency: quorum, sync: batch}
     schedule: *power-loss
-  # Of plain writes the one with the later timestamp wins, and clients set it.
+  # Among plain writes, the later timestamp wins, and clients set the timestamps.
   - name: cassandra-clocks-apart
     system: cassandra
     workloads: ["register:cas=0"]
@@ -185,7 +185,7 @@ tests:
     nemesis: [kill, partition]
     fault_time_scale: 5
 
-  # A leader that is cut off goes on acknowledging alone, and drops those records when it is back.
+  # A partitioned leader keeps acknowledging records by itself, and drops them when it rejoins.
   - name: kafka-acks-1
     system: kafka
     workloads: [kafka]
@@ -214,7 +214,7 @@ tests:
     settings: {sync.records: 1}
     schedule: *power-loss
 
-  # A job goes back to its last checkpoint. What came after it is lost, unless the input is read again.
+  # A job restarts from its last checkpoint. Later updates are lost unless the input is replayed.
   - name: flink-at-most-once
     system: flink
     workloads: [ledger]

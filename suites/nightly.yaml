@@ -1,10 +1,10 @@
-# A night's work on strata: every fault by itself and all together, every way of checkpointing under the faults that
-# need checkpoints, and workloads that see what registers don't.
+# The nightly suite for strata: each fault alone and all faults together, every checkpoint mode under the faults that need
+# checkpoints, and workloads that detect anomalies that registers cannot.
 #
-#   shakedown suite suites/nightly.yaml              every test once
-#   shakedown suite suites/nightly.yaml --for 6h     as often as the time allows, what was run least first
+#   shakedown suite suites/nightly.yaml              runs every test once
+#   shakedown suite suites/nightly.yaml --for 6h     repeats them for that long, least-run tests first
 name: nightly
-# No seed: other seeds every night. Seeds that failed are kept and run first.
+# There is no seed, so every suite run uses new ones. Seeds that failed are saved and run first.
 reruns: 5
 corpus: 10
 
@@ -19,7 +19,7 @@ expect:
   rto.first_success_p95: "< 10s"
 
 tests:
-  # The control: what the store does when nothing is broken.
+  # The control: the store's behaviour without faults.
   - name: calm
     nemesis: []
     expect:
@@ -33,7 +33,7 @@ tests:
     nemesis: [kill, pause, partition, lag, transfer, members]
     time: 120s
 
-  # Thresholds on recovery times would be missed where a fault never takes the service away.
+  # Thresholds on recovery times would count as missed for faults that never cause an outage.
   - name: fault
     expect: {rto.first_success_p50: no regression}
     vary:
@@ -43,19 +43,19 @@ tests:
     vary:
       nemesis: [[lag], [transfer], [members]]
 
-  # What is not synced is gone, on all servers at once: what was acknowledged must be there all the same.
+  # All servers lose their unsynced data at once. Acknowledged writes must survive.
   - name: power-loss
     nemesis: [power-loss]
     settings: {disk: power-loss, sync: always}
 
-  # Servers come back from checkpoints and installed images all the time.
+  # Servers constantly recover from checkpoints and installed snapshots.
   - name: checkpoints
     nemesis: [kill, lag]
     settings: {checkpoint.every: 100}
     vary:
       settings.checkpoint.mode: [full, incremental, levels]
 
-  # What a stale read or a half-done transaction looks like to other data types. No ledger: no RPO.
+  # Detects stale reads and partial transactions with other data types. There is no ledger, and therefore no RPO.
   - name: data
     nemesis: [kill, partition]
     expect: {rpo.lost: ~, rpo.lost_seconds: ~}

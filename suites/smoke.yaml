@@ -1,6 +1,6 @@
-# Short enough for every build: less than 90 s in all.
+# A smoke test that is short enough for every build: less than 90 s in total.
 name: smoke
-# The same runs every time; leave it out to explore.
+# A fixed seed gives the same runs every time. Remove it to get new ones.
 seed: 20260101
 reruns: 3
 shrink: 1m
@@ -18,7 +18,7 @@ expect:
   rpo.lost: 0
 
 tests:
-  # Nothing is broken: what the rest is measured against.
+  # The baseline, without faults.
   - name: calm
     nemesis: []
     expect: {throughput.ok: ">= 50/s", outage.longest: "< 2s"}
@@ -28,7 +28,7 @@ tests:
     time: 12s
     expect: {rto.first_success_p95: "< 10s"}
 
-  # A follower that is away for longer than the log reaches back comes home by a snapshot.
+  # A follower falls behind the compacted log and must catch up from a snapshot.
   - name: lag
     nemesis: [lag]
     time: 20s

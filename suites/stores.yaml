@@ -1,5 +1,5 @@
-# The same faults on every store that is installed (`shakedown doctor`), one page beside each other: availability, recovery
-# time, lost writes. Each store keeps its own promises only: Redis loses writes, as documented, and so the suite ends as invalid.
+# Injects the same faults into every installed store (see `shakedown doctor`), and compares availability, recovery time and
+# lost writes on one page. Redis loses writes, as documented, so the suite ends as invalid.
 name: stores
 only_installed: true
 reruns: 0

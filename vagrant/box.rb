@@ -1,4 +1,4 @@
-# Goes into the box that `make-box` makes: its disk has no boot loader, its kernel lies beside it.
+# Part of the box that `make-box` builds. Its disk has no boot loader, so the kernel is a separate file.
 Vagrant.configure("2") do |config|
   config.vm.provider "libvirt" do |libvirt|
     libvirt.kernel = File.join(__dir__, "vmlinuz")

@@ -21,8 +21,8 @@ pub fn parse(format: Format, bytes: &[u8]) {
     };
     history
         .operations()
-        .expect("what is read is made of operations");
-    let again = read(Format::Jsonl, &written(&history)).expect("what is written can be read");
+        .expect("a parsed history is well formed");
+    let again = read(Format::Jsonl, &written(&history)).expect("a written history can be parsed");
     assert_eq!(again.events, history.events);
     assert_eq!(again.nemesis.len(), history.nemesis.len());
     if format == Format::Jsonl {
@@ -35,11 +35,14 @@ pub fn parse(format: Format, bytes: &[u8]) {
 /// Checks that the linearizability search agrees with brute force.
 pub fn judge(bytes: &[u8]) {
     let history = history(bytes);
-    let operations = history.operations().expect("it was made of operations");
+    let operations = history
+        .operations()
+        .expect("the generated history is well formed");
     let verdict = Linearizable::cas_register().check(&history, Budget::default());
-    let expected = match brute_force(&operations) {
-        true => Validity::Valid,
-        false => Validity::Invalid,
+    let expected = if brute_force(&operations) {
+        Validity::Valid
+    } else {
+        Validity::Invalid
     };
     // A history without a successful operation proves nothing.
     if operations.iter().any(Operation::is_ok) {
@@ -155,9 +158,12 @@ fn brute_force(operations: &[Operation<'_>]) -> bool {
         if (0..happened.len()).all(|at| !is_left(at) || happened[at].is_unknown()) {
             return true;
         }
-        let ended = |operation: &Operation<'_>| match operation.is_ok() {
-            true => operation.completed_at.unwrap_or(usize::MAX),
-            false => usize::MAX,
+        let ended = |operation: &Operation<'_>| {
+            if operation.is_ok() {
+                operation.completed_at.unwrap_or(usize::MAX)
+            } else {
+                usize::MAX
+            }
         };
         let first_end = (0..happened.len())
             .filter(|at| is_left(*at))

@@ -170,7 +170,7 @@ impl Supervisor {
         Ok(journaled)
     }
 
-    /// Returns the exit if it is to be journaled.
+    /// Returns the exit if it must be journaled.
     async fn note_exit(&self, ctx: &Context, process: Process) -> Option<UnexpectedExit> {
         let exit = describe_exit(ctx, &process).await;
         let start_timeout = ctx

@@ -1,4 +1,4 @@
-//! What a sweep keeps of a run, shown on a run whose recoveries are known by construction.
+//! Tests the record that a sweep extracts from a run, using a synthetic run with known recovery times.
 
 mod specimen;
 
@@ -18,7 +18,7 @@ fn ms(waited: Option<Waited>) -> f64 {
 }
 
 #[test]
-fn the_service_counts_from_the_fault_and_the_restart_from_its_beginning() {
+fn service_time_counts_from_the_fault_and_restart_time_from_the_restart() {
     let repeat = repeat(Scenario::KillLeader);
     assert_eq!(repeat.recoveries.len(), 5);
     let first = &repeat.recoveries[0];
@@ -31,15 +31,15 @@ fn the_service_counts_from_the_fault_and_the_restart_from_its_beginning() {
 }
 
 #[test]
-fn where_all_are_hit_the_service_counts_from_their_restart() {
+fn service_time_counts_from_the_restart_if_all_servers_are_hit() {
     let last = repeat(Scenario::KillAll).recoveries.pop().unwrap();
-    // Killed at 50 s, served again 4 s later, started again after 3 s.
+    // The servers are killed at 50 s, restarted at 53 s, and serve again at 54 s.
     let service = ms(last.service);
     assert!((1_000.0..1_025.0).contains(&service), "{service}");
 }
 
 #[test]
-fn a_scenario_that_takes_no_service_away_has_no_service_to_wait_for() {
+fn a_scenario_without_an_outage_has_no_service_time() {
     let lag = &repeat(Scenario::Lag).recoveries[3];
     assert_eq!(lag.service, None);
     assert!(ms(lag.restart) >= 1_000.0);
@@ -47,15 +47,15 @@ fn a_scenario_that_takes_no_service_away_has_no_service_to_wait_for() {
 }
 
 #[test]
-fn the_age_of_the_checkpoint_is_that_at_the_fault() {
+fn the_checkpoint_age_is_measured_at_the_fault() {
     let first = &repeat(Scenario::KillLeader).recoveries[0];
-    // 2 entries a millisecond, a checkpoint every 1,000: at 10 s the newest has just been seen.
+    // The log grows by 2 entries per millisecond with a checkpoint every 1,000, so the newest one is recent at 10 s.
     let (entries, ms) = (first.age_entries.unwrap(), first.age_ms.unwrap());
     assert!(entries <= 1_000 && ms <= 500.0, "{entries} {ms}");
 }
 
 #[test]
-fn the_cost_is_that_of_the_time_under_load() {
+fn the_cost_covers_the_load_phase() {
     let cost = repeat(Scenario::Control).cost;
     assert!((cost.entries_per_s - 2_000.0).abs() < 20.0, "{cost:?}");
     assert!(cost.p99_ms.unwrap() >= cost.p50_ms.unwrap());

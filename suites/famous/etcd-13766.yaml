@@ -1,4 +1,4 @@
-# etcd #13766: 3.5.0 notes an entry as applied before its effect is stored, so a member that is killed in between skips it.
+# etcd #13766: 3.5.0 marks an entry as applied before its effect is stored, so a member that is killed in between skips it.
 name: etcd-13766
 system: stores/etcd-guarded.yaml
 nodes: 3

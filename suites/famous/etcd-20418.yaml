@@ -19,12 +19,12 @@ load:
   - {servers: hit, during: 5, rate: 10, read_percent: 100}
   - {servers: all, rate: 0}
 schedule:
-  # n2 asks the leader for a read, hears nothing for 500 ms, and asks again.
+  # n2 sends a read request to the leader, gets no response for 500 ms, and retries.
   - {kind: hold, variant: incoming, target: n2, peers: n1, led_by: n1, start_ms: 1000, duration_ms: 700}
-  # The repeated request is held, and behind it n2's acknowledgement of the first.
+  # The retry is held, followed by n2's acknowledgement of the first request.
   - {kind: hold, variant: outgoing, target: n2, peers: n1, start_ms: 1200, duration_ms: 3600}
   # The others elect a leader, and n3 writes.
   - {kind: pause, target: n1, start_ms: 1750, duration_ms: 2750}
   - {kind: hold, variant: both-ways, target: n3, peers: n1, start_ms: 1800, duration_ms: 4200}
-  # n1 wakes up, is asked for a read, and then gets what n2 had sent.
+  # n1 resumes, receives a read request, and then receives the held packets from n2.
   - {kind: hold, variant: outgoing, target: n1, peers: n2, start_ms: 4300, duration_ms: 1700}

@@ -1,5 +1,5 @@
-# NATS #7549: two of five servers find wrong bits in the stream's blocks. They drop those messages and go on as full
-# replicas, without asking the others for them.
+# NATS #7549: two of five servers find flipped bits in the stream's blocks. They drop those messages and continue as full
+# replicas, without fetching the messages from their peers.
 name: nats-7549
 system: nats
 settings: {lists: messages}
@@ -9,7 +9,7 @@ prefill: 0B
 rate: 20
 clients: 5
 deadline: 5s
-# Fills blocks: damage to the last one is repaired from the Raft log.
+# Fills several blocks, because damage to the last one is repaired from the Raft log.
 background: {rate: 2, clients: 1, value: 512KiB, keys: 1}
 probe_every: 1s
 status_every: 500ms

@@ -1,5 +1,5 @@
-# NATS #7567: n3 acknowledges writes that it has not synced and loses its power. With n1 and n2, which were paused, it then
-# forms a majority that lacks them, while n4 and n5 keep theirs for good. The control is `--set sync=always`.
+# NATS #7567: n3 acknowledges writes that it has not synced, and loses power. With n1 and n2, which were paused, it then
+# forms a majority that lacks those writes, while n4 and n5 keep them permanently. The control is `--set sync=always`.
 name: nats-7567
 system: nats
 nodes: 5

@@ -25,10 +25,10 @@ import org.apache.flink.streaming.api.functions.sink.legacy.SinkFunction;
 import org.apache.flink.streaming.api.functions.source.legacy.SourceFunction;
 
 /**
- * Applies the requests of a file to keyed state, and writes an answer for each. Arguments: that file, the folder for answers,
+ * Applies the requests of a file to keyed state, and writes a response for each. Arguments: that file, the response directory,
  * the guarantee.
  *
- * <p>A request is a line of key, id, operation and values; an answer one of id and value. Tabs separate them, values are JSON.
+ * <p>A request is a line of key, id, operation and values; a response is a line of id and value. Tabs separate them, values are JSON.
  */
 public class FlinkJob {
     public static void main(String[] args) throws Exception {

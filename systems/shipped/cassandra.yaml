@@ -7,15 +7,15 @@ port: 9042
 defaults: {nodes: 3, time: 90s, fault_time_scale: 5, rate: 50, clients: 10, min_ops: 200, prefill: 64KiB, status_every: 500ms}
 
 settings:
-  home: {default: /opt/cassandra, variable: CASSANDRA_HOME, help: "the folder that has Cassandra's lib/; CASSANDRA_HOME if that is set"}
+  home: {default: /opt/cassandra, variable: CASSANDRA_HOME, help: "the directory that contains Cassandra's lib/; CASSANDRA_HOME if that is set"}
   consistency:
     default: serial
     one-of: [serial, quorum, one]
     help: "serial: lightweight transactions; else plain reads and writes, of which the latest timestamp wins (cas is always a transaction)"
   sync: {default: periodic, one-of: [periodic, batch], help: "the commit log is synced every 10 s, or before each acknowledgement"}
   commitlog.bytes: {default: 67108864, from: 4194304, to: 68719476736, means: interval-bytes, help: size of the commit log at which memtables are flushed}
-  flush.seconds: {default: 3600, from: 1, to: 86400, means: interval-seconds, help: between two flushes of a table's memtable}
-  heap.mib: {default: 512, from: 256, to: 1000000, help: of each server}
+  flush.seconds: {default: 3600, from: 1, to: 86400, means: interval-seconds, help: seconds between two flushes of a table's memtable}
+  heap.mib: {default: 512, from: 256, to: 1000000, help: heap size of each server}
   # Each backup starts Java on every node, and each restore starts the cluster.
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
   backup.verify: {default: last, one-of: [all, last], help: "the backups that are restored after the run: all, or the last one and those that faults have used"}
@@ -107,14 +107,15 @@ server:
   startup-timeout: 4m
   slow-response-threshold: 1s
 
-# As the manual replaces a dead node: its successor takes over the token and streams the data from the other replicas.
+# Replaces a dead node as the manual describes: its successor takes over the token and streams the data from the other
+# replicas.
 wipe:
   prepare:
     # A seed does not bootstrap.
     - command: [sed, -i, 's/- seeds: .*/- seeds: "{other-seeds}"/', conf/cassandra.yaml]
     # With the shorter delay, it may bootstrap before it has the schema, and stream nothing.
     - command: [sh, -c, "echo -Dcassandra.ring_delay_ms=10000 >> java.args"]
-    # A node that joins late has never run, so it replaces nobody.
+    # A node that joins late has never run, so it replaces no other node.
     - command: [sh, -c, "! grep -qs CassandraDaemon *.log || echo -Dcassandra.replace_address_first_boot={addr} >> java.args"]
   finish:
     - client: [ready, "{count}"]

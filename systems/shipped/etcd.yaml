@@ -1,4 +1,4 @@
-# etcd, spoken to through its JSON gateway.
+# etcd, through its JSON gateway.
 system: etcd
 about: a key-value store on Raft, as Kubernetes uses it
 written-for: "3.4, 3.5"
@@ -10,14 +10,14 @@ settings:
     default: 1000
     from: 100
     to: 1000000
-    help: log entries between two snapshots; etcd keeps 5,000 entries more, and from 3.6 on about 5,100 whatever this says
+    help: log entries between two snapshots; etcd keeps 5,000 entries more, and from 3.6 on about 5,100 regardless of this setting
     means: interval-entries
   serializable:
     default: false
     one-of: [false, true]
-    help: reads are answered from each server's own state, which may be old
-  heartbeat.ms: {default: 50, from: 1, to: 10000, help: between two heartbeats of the leader}
-  election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: without a heartbeat before a follower stands for election; etcd's own default is 1000}
+    help: reads are served from each server's own state, which may be stale
+  heartbeat.ms: {default: 50, from: 1, to: 10000, help: time between two heartbeats of the leader}
+  election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: time without a heartbeat before a follower starts an election; etcd's own default is 1000}
   quota.bytes: {default: 2147483648, from: 1048576, help: size of the database at which etcd refuses writes}
 
 server:
@@ -55,18 +55,18 @@ server:
         applied: json.raftAppliedIndex
     - get: /metrics
       reports:
-        # It appears with the first image.
+        # This metric appears with the first snapshot.
         snapshots-installed: metric.etcd_network_snapshot_receive_success|or-zero
         checkpoints-written: metric.etcd_debugging_snap_save_total_duration_seconds_count
-  # It does not say where its log begins: after a snapshot, 5,000 entries before it are kept.
+  # etcd does not report its first log index. It keeps the 5,000 entries before a snapshot.
   retained-entries: [5000, "{set.snapshot.count}"]
-  # Its log in memory is then cut every 100 entries.
+  # Its in-memory log is then compacted every 100 entries.
   retained-entries-since: {"3.6": 5100}
   transfer:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
 
-# As the manual replaces a member: remove it, add a learner, and promote that once it has caught up.
+# Replaces a member as the manual describes: remove it, add a learner, and promote the learner once it has caught up.
 members:
   list: {post: /v3/cluster/member/list, body: {}, value: json.members.*.peerURLs.0}
   remove:

@@ -9,16 +9,16 @@ port: 8081
 defaults: {nodes: 3, time: 120s, fault_time_scale: 8, rate: 20, clients: 30, min_ops: 100, prefill: 0B, status_every: 500ms}
 
 settings:
-  home: {default: /opt/flink, variable: FLINK_HOME, help: "the folder that has Flink's lib/; FLINK_HOME if that is set"}
+  home: {default: /opt/flink, variable: FLINK_HOME, help: "the directory that contains Flink's lib/; FLINK_HOME if that is set"}
   guarantee:
     default: exactly-once
     one-of: [exactly-once, at-least-once, at-most-once]
-    help: "at-least-once: output is written at once, not with a checkpoint; at-most-once: nor is the input read again after a failure"
-  checkpoint.seconds: {default: 1, from: 1, to: 3600, means: interval-seconds, help: between two checkpoints; exactly-once output waits for the next one}
+    help: "at-least-once: output is written at once, not with a checkpoint; at-most-once: in addition, the input is not replayed after a failure"
+  checkpoint.seconds: {default: 1, from: 1, to: 3600, means: interval-seconds, help: time between two checkpoints; exactly-once output waits for the next one}
   backend: {default: hashmap, one-of: [hashmap, rocksdb], try: [rocksdb], help: where the state is kept}
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
-  heartbeat.ms: {default: 1000, from: 100, to: 10000, help: "between two heartbeats; Flink's own default is 10000"}
-  heap.mib: {default: 256, from: 256, to: 1000000, help: of each job manager and task manager}
+  heartbeat.ms: {default: 1000, from: 100, to: 10000, help: "time between two heartbeats; Flink's own default is 10000"}
+  heap.mib: {default: 256, from: 256, to: 1000000, help: heap size of each job manager and task manager}
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
 
 server:

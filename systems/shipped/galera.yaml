@@ -44,7 +44,8 @@ server:
       wsrep_sync_wait={set.sync-wait}
       wsrep_notify_cmd={dir}/notify.sh
       wsrep_provider_options="gmcast.listen_addr=tcp://{addr:4567};ist.recv_addr={addr:4568};gcache.size=32M;evs.keepalive_period=PT0.3S;evs.inactive_check_period=PT0.3S;evs.suspect_timeout=PT2S;evs.inactive_timeout=PT4S"
-    # As if the cluster had lost power: its members gather, and all take over the data of the first, who alone has any.
+    # Starts as after a power loss of the cluster: the members reconnect, and all copy the data of the first, which alone has
+    # any.
     data/gvwstate.dat: |
       my_uuid: 1000000{number}-0000-11ee-8000-00000000000{number}
       #vwbeg
@@ -70,7 +71,7 @@ server:
         esac
         shift 2
       done
-      # Of those that serve, each names the first member.
+      # Every active member reports the first member as the leader.
       case $state in synced | donor) first=${{members#*/}} ;; esac
       echo "first=${{first%%/*}}" > {dir}/state/next
       echo "members=$(echo "$members" | tr , '\n' | grep -c /)" >> {dir}/state/next
@@ -87,12 +88,12 @@ server:
     - [mkdir, -p, "{dir}/state"]
     - [chmod, +x, "{dir}/notify.sh"]
     - [sh, -c, "if [ {state} = new ]; then {create}; fi"]
-  # It first asks the server how far its data go, without which one that was killed would count as empty.
+  # The script first recovers the server's position. Without that, a killed server would count as empty.
   start: [mariadbd-safe, "--defaults-file={dir}/my.cnf", "--log-error={dir}/mariadb.log"]
   helpers:
     state: [sh, -c, "rm -f {dir}/state/now; exec python3 -m http.server 8080 --bind {addr} --directory {dir}/state"]
   ready: {port: 8080, get: /now, ok: {field.first: "n*", field.members: "{count}"}}
-  # No server leads. The first member is taken for the leader, so that faults can aim at one.
+  # Galera has no leader. The first member is treated as one, so that faults can target it.
   status:
     port: 8080
     get: /now

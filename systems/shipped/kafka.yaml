@@ -1,4 +1,4 @@
-# Each node is broker and controller (KRaft). All partitions prefer the same broker, so that there is a leader to aim at.
+# Each node is broker and controller (KRaft). All partitions prefer the same broker, so that there is a leader for faults to target.
 system: kafka
 about: a replicated log
 written-for: "4.4"
@@ -8,13 +8,13 @@ port: 9092
 defaults: {nodes: 3, workloads: [kafka, ledger], time: 90s, fault_time_scale: 6, rate: 100, clients: 10, min_ops: 300, prefill: 64KiB, status_every: 250ms}
 
 settings:
-  home: {default: /opt/kafka, variable: KAFKA_HOME, help: "the folder that has Kafka's libs/; KAFKA_HOME if that is set"}
+  home: {default: /opt/kafka, variable: KAFKA_HOME, help: "the directory that contains Kafka's libs/; KAFKA_HOME if that is set"}
   acks: {default: all, one-of: [all, 1], help: "a record is acknowledged when all replicas in sync have it, a majority at least; or the leader alone"}
   unclean.election: {default: false, one-of: [false, true], help: a replica that is not in sync may become leader}
   log.segment.bytes: {default: 1073741824, from: 1048576, to: 2147483647, means: interval-bytes, help: "a full segment is synced, and is not checked again after a crash"}
   sync.records: {default: 1000000000, from: 1, to: 1000000000, means: interval-entries, help: "records of a partition between two syncs (log.flush.interval.messages); 1: each is synced"}
   session.ms: {default: 4000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
-  heap.mib: {default: 256, from: 128, to: 1000000, help: of each server}
+  heap.mib: {default: 256, from: 128, to: 1000000, help: heap size of each server}
 
 server:
   jar: ["{set.home}/libs/kafka_*.jar"]
@@ -64,7 +64,7 @@ snapshots:
   take: {client: [delete-records]}
   installed: ["Truncate fully and reset fetch offset for partition shakedown-0"]
 
-# As after the replacement of a disk: `prepare` formats it with the same cluster id.
+# Rejoins as after a disk replacement: `prepare` formats the new disk with the same cluster id.
 wipe:
   # The list of controllers is static.
   joins: false

@@ -5,7 +5,7 @@ package: nats-server python3
 port: 4222
 
 settings:
-  reads: {default: leader, one-of: [leader, any], help: "who answers from its own state; that of any server may be old, and that of a leader for the 10 s until it notices that it is cut off"}
+  reads: {default: leader, one-of: [leader, any], help: "which servers serve reads from their own state; any server may be stale, and a leader may be for the 10 s until it notices a partition"}
   lists: {default: value, one-of: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
   sync: {default: late, one-of: [late, always], help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
 

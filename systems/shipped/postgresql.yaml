@@ -6,10 +6,10 @@ package: patroni postgresql etcd-server
 port: 5432
 
 settings:
-  isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: of all transactions}
-  reads: {default: primary, one-of: [primary, any], help: "any: standbys answer too, from what they have received so far; not with isolation=serializable"}
+  isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
+  reads: {default: primary, one-of: [primary, any], help: "any: standbys serve reads too, from what they have received so far; not with isolation=serializable"}
   synchronous: {default: true, one-of: [true, false], help: a commit waits until a standby has it}
-  checkpoint.seconds: {default: 30, from: 30, to: 86400, help: between two checkpoints, means: interval-seconds}
+  checkpoint.seconds: {default: 30, from: 30, to: 86400, help: time between two checkpoints, means: interval-seconds}
 
 server:
   paths: ["/usr/lib/postgresql/*/bin"]
@@ -190,7 +190,7 @@ backup:
     - command: [sh, "{dir}/backup.sh", "{backup}", "{base}"]
   restore: {command: [sh, "{dir}/restore.sh", "{backup}"]}
 
-# Checkpoints come by `checkpoint.seconds`. Standbys refuse a vacuum, so it runs on the primary.
+# `checkpoint.seconds` triggers the checkpoints. Standbys reject a vacuum, so it runs on the primary.
 maintenance:
   vacuum: {every: 30s, command: [psql, "--host={addr}", --username=postgres, --command=VACUUM]}
 

@@ -7,7 +7,7 @@ port: 5672
 
 server:
   paths: [/usr/lib/rabbitmq/bin]
-  # rabbitmqctl would leave a name daemon behind.
+  # rabbitmqctl would leave an epmd process behind.
   version: [ls, /usr/lib/rabbitmq/lib]
   environment:
     HOME: "{data}"
@@ -33,7 +33,7 @@ server:
       log.file = false
       cluster_formation.peer_discovery_backend = classic_config
       {members}
-    # Servers on one network share the daemon that knows their ports; it is to listen on no address but theirs.
+    # Servers on one network share epmd, the port mapper. It must listen only on their addresses.
     environment.sh: |
       case {addr} in 127.*) export ERL_EPMD_ADDRESS={addresses} ;; esac
   lists:
@@ -47,7 +47,7 @@ server:
     get: /api/nodes?columns=running
     headers: {authorization: "Basic Z3Vlc3Q6Z3Vlc3Q="}
     ok: {text: "[{running}]"}
-  # Each queue has a leader of its own. That of the first queue is taken for the leader.
+  # Each queue has its own leader. The leader of the first queue is treated as the cluster's leader.
   status:
     - port: 15672
       get: /api/queues?disable_stats=true&columns=leader&sort=name&page=1&page_size=1

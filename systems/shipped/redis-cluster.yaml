@@ -6,14 +6,14 @@ package: redis-server python3
 port: 6379
 
 settings:
-  appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when what is written is synced}
-  node-timeout.ms: {default: 1000, from: 100, to: 600000, help: without an answer before a server is taken for down}
-  wait: {default: 0, from: 0, to: 1, help: "replicas that must have a write before the client takes it for done, by WAIT"}
+  appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
+  node-timeout.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a server is considered down}
+  wait: {default: 0, from: 0, to: 1, help: "replicas that must have a write before the client considers it successful, using WAIT"}
 
 server:
   version: [redis-server, --version]
   files:
-    # A replica whose disk is full ends itself. The test of its memory that it makes before can end in a segmentation fault.
+    # A replica exits when its disk is full. The memory test that it runs first can end in a segmentation fault.
     redis.conf: |
       bind {addr}
       protected-mode no
@@ -26,7 +26,7 @@ server:
       cluster-config-file nodes.conf
       cluster-node-timeout {set.node-timeout.ms}
       cluster-announce-ip {addr}
-    # The servers find the whole cluster in the file in which each remembers it, so nobody has to form it.
+    # Each server finds the whole cluster in its configuration file, so no command has to form the cluster.
     cluster.sh: |
       set -e
       cd {data}
@@ -57,7 +57,7 @@ server:
     - port: 6380
       redis: [INFO, replication]
       ok: {field.master_link_status: [up, null]}
-  # Of several masters, the one of the first keys is taken for the leader.
+  # There are several masters. The one with the first slots is treated as the leader.
   status:
     - redis: [CLUSTER, SLOTS]
       is-leader: {json.0.2.0: "{addr}"}

@@ -1,5 +1,5 @@
 # Redis or Valkey: one master, its replicas, and a Sentinel beside each server that watches over them.
-# Reads are asked of the master only: GETEX and scripts that may write are refused by replicas, whose values are old.
+# Reads go only to the master: they use GETEX and scripts that may write, which the possibly stale replicas reject.
 system: redis-sentinel
 about: Redis with replicas, failed over by Sentinel; replication is asynchronous, so a failover loses writes
 written-for: "7.0, Valkey 9.1"
@@ -7,8 +7,8 @@ package: redis-server
 port: 6379
 
 settings:
-  appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when what is written is synced}
-  save: {default: "", help: "when an image is written: SECONDS CHANGES, as in redis.conf; nothing: never", means: interval-seconds-changes}
+  appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
+  save: {default: "", help: "when an RDB snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
   auto-aof-rewrite-percentage:
     default: 100
     from: 0
@@ -17,17 +17,17 @@ settings:
     means: interval-percent
   auto-aof-rewrite-min-size: {default: 8mb, help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
   repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
-  down-after.ms: {default: 1000, from: 100, to: 600000, help: without an answer before a Sentinel takes a server for down}
+  down-after.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a Sentinel considers a server down}
   min-replicas-to-write:
     default: 0
     from: 0
     to: 8
-    help: replicas that must have answered within a second, or the master refuses writes
+    help: replicas that must have responded within a second, or the master refuses writes
 
 server:
   version: [redis-server, --version]
   files:
-    # A replica whose disk is full ends itself. The test of its memory that it makes before can end in a segmentation fault.
+    # A replica exits when its disk is full. The memory test that it runs first can end in a segmentation fault.
     redis.conf: |
       bind {addr}
       port 6379
@@ -81,7 +81,7 @@ server:
     port: 26379
     redis: [INFO, sentinel]
     ok:
-      # A Sentinel that was held up for two seconds fails nobody over for half a minute.
+      # A Sentinel that was stalled for two seconds enters TILT mode and starts no failover for half a minute.
       field.sentinel_tilt: 0
       field.master0: "name=main,status=ok,address=*,slaves={others},sentinels={count}"
   status:

@@ -13,11 +13,11 @@ settings:
     to: 1000000
     help: log entries between two snapshots; rqlite keeps 1.25 times as many, and its own default is 8192
     means: interval-entries
-  snapshot.check.ms: {default: 100, from: 1, to: 3600000, help: between two checks whether a snapshot is due; rqlite's own default is 10000}
+  snapshot.check.ms: {default: 100, from: 1, to: 3600000, help: time between two checks whether a snapshot is due; rqlite's own default is 10000}
   reads:
     default: strong
     one-of: [strong, linearizable, weak, none]
-    help: "strong: through the log; linearizable: the leader first contacts a quorum; weak (the leader's own state) and none (any server's) may be old"
+    help: "strong: through the log; linearizable: the leader first contacts a quorum; weak (the leader's own state) and none (any server's) may be stale"
   forward.timeout.ms: {default: 30000, from: 1, to: 3600000, help: how long a follower waits for the leader to respond to a forwarded request}
 
 server:

@@ -5,9 +5,9 @@ package: zookeeper default-jre-headless python3
 port: 2181
 
 settings:
-  reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be old; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
+  reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
   snap.count: {default: 1000, from: 2, to: 10000000, help: log entries after which a snapshot is written, means: interval-entries}
-  commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps at hand for followers; ZooKeeper takes anything below 500 as 500}
+  commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps in memory for followers; ZooKeeper raises anything below 500 to 500}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn every_listed_system_says_what_it_is() {
+    fn every_listed_system_has_a_description() {
         for system in list() {
             assert!(!system.description.is_empty(), "{}", system.name);
         }

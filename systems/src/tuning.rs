@@ -1,4 +1,4 @@
-//! What `shakedown tune` needs from a system to build a large state quickly and to measure its log.
+//! The interface that `shakedown tune` uses to build a large state quickly and to measure its log.
 
 use crate::{Error, Result};
 use async_trait::async_trait;
@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 use testbed::NodeId;
 
-/// What the files in a server's data directory reveal about its log. Unknown values are `None`.
+/// The state of a server's log, as read from its data directory. Unknown values are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LogFiles {

@@ -31,8 +31,8 @@ pub struct Explore {
     pub name: Option<String>,
     #[command(flatten)]
     pub deployment: Deployment,
-    /// Which creates, renames and unlinks a power loss undoes: as ext4 and xfs can, or all that no directory sync has
-    /// protected [default: ordered]
+    /// Which creates, renames and unlinks a power loss undoes: those that ext4 and xfs can lose, or all that no
+    /// directory sync protects [default: ordered]
     #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser())]
     pub filesystem: Option<Filesystem>,
     /// Workloads, separated by commas, with options: bank:accounts=4 (see `shakedown list`)
@@ -44,7 +44,7 @@ pub struct Explore {
     /// Faults that the store does not promise to survive, separated by commas: power-loss, disk-error, disk-full, disk-slow
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub without: Vec<String>,
-    /// Operations per second to aim at
+    /// Target rate, in operations per second
     #[arg(long)]
     pub rate: Option<u64>,
     /// Number of history clients
@@ -53,7 +53,7 @@ pub struct Explore {
     /// Timeout of one operation
     #[arg(long)]
     pub deadline: Option<Span>,
-    /// Fixes the workloads, the settings and the other faults of all rounds; printed and stored in any case
+    /// Fixes the workloads, the settings and the other faults of all rounds; the seed is always printed and stored
     #[arg(long)]
     pub seed: Option<u64>,
     /// Stop at the first finding
@@ -62,13 +62,13 @@ pub struct Explore {
     /// Report findings as they are, without the runs that confirm them and find their mildest conditions
     #[arg(long)]
     pub no_reduce: bool,
-    /// Start from the coverage of this earlier exploration, so that what it has not tried comes first
+    /// Start from the coverage of this earlier exploration, so that untried crash points come first
     #[arg(long = "continue", value_name = "DIR")]
     pub earlier: Option<PathBuf>,
-    /// Try one share of the crash points first, as 2/8; `shakedown merge` joins the parts
+    /// Try one part of the crash points first, such as 2/8; `shakedown merge` combines the parts
     #[arg(long, value_name = "I/N")]
     pub part: Option<Part>,
-    /// Program of the system; default: the strata that this program carries
+    /// Server program; default: the built-in strata
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]

@@ -10,6 +10,7 @@ use crate::flags::{Output, Pages, RunsFolder};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
+use results::amounts::several;
 use results::sweep::{self, Findings, Store, Sweep, Target};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 #[derive(Debug, Args)]
 pub struct SweepArgs {
     /// YAML file that defines the sweep, or the directory of a sweep to resume
-    #[arg(value_name = "SPEC|FOLDER")]
+    #[arg(value_name = "SPEC|DIR")]
     pub sweep: PathBuf,
     /// Print the grid and the estimated duration, and exit
     #[arg(long)]
@@ -88,9 +89,10 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
     }
     let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
     session::within(&grid.base, args.output.quiet, async |session| {
-        let store = match resumed {
-            true => Store::at(&args.sweep),
-            false => begin(args, spec, &grid, seed)?,
+        let store = if resumed {
+            Store::at(&args.sweep)
+        } else {
+            begin(args, spec, &grid, seed)?
         };
         let _held = campaigns::hold(store.path())?;
         let existing = Store::read(store.path())?;
@@ -130,7 +132,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
     if !resumed {
         if args.cell.is_some() || args.report {
             let flag = if args.report { "--report" } else { "--cell" };
-            let why = format!("{} is no folder of a sweep", args.sweep.display());
+            let why = format!("{} is not a sweep directory", args.sweep.display());
             return Err(Failure::usage(format!("{flag}: {why}")));
         }
         let spec = SweepSpec::read(&args.sweep)?;
@@ -153,14 +155,14 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
     ];
     if let Some((_, flag)) = settled.iter().find(|(given, _)| *given) {
         return Err(Failure::usage(format!(
-            "{flag}: {} is a sweep that has begun; its spec is settled",
+            "{flag}: the sweep in {} has already started, so its spec cannot change",
             args.sweep.display()
         )));
     }
     let path = Store::spec(&args.sweep);
     if !path.is_file() {
         return Err(Failure::usage(format!(
-            "{} is no folder of a sweep: it has no sweep.yaml",
+            "{} is not a sweep directory: it has no sweep.yaml",
             args.sweep.display()
         )));
     }
@@ -211,19 +213,22 @@ fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Res
             let cell = &point.cell;
             let title = grid::title(cell.scenario, &cell.settings);
             super::print_escaped(format_args!(
-                "{:>4}  {title:<50} {} runs",
+                "{:>4}  {title:<50} {}",
                 cell.number,
-                point.runs()
+                several(point.runs() as usize, "run")
             ));
         }
         for line in &grid.left_out {
-            super::print_escaped(format_args!("left out: {line}"));
+            super::print_escaped(format_args!("skipped: {line}"));
         }
         println!(
-            "{} cells, {} runs and {} for calibration, about {}",
-            grid.points.len(),
-            runs,
-            grid.cases.len() as u32 * spec.calibrations,
+            "{}, {} and {}, about {}",
+            several(grid.points.len(), "cell"),
+            several(runs, "run"),
+            several(
+                grid.cases.len() * spec.calibrations as usize,
+                "calibration run"
+            ),
             humantime::format_duration(estimate)
         );
     })?;

@@ -23,7 +23,7 @@ use systems::IntervalSetting;
 #[derive(Debug, Args)]
 pub struct TuneArgs {
     /// YAML file of a test that provides the system, settings and load, or the directory of a tuning to resume
-    #[arg(value_name = "SPEC|FOLDER")]
+    #[arg(value_name = "SPEC|DIR")]
     pub from: Option<PathBuf>,
     /// Recovery time objective: 95 % of recoveries must finish within this time
     #[arg(long, value_name = "TIME")]
@@ -133,7 +133,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
 fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
     if !Store::is_one(path) {
         return Err(Failure::usage(format!(
-            "{} is no folder of a tuning: it has no tune.json",
+            "{} is not a tuning directory: it has no tune.json",
             path.display()
         )));
     }
@@ -232,7 +232,7 @@ fn setting(
         let keys: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
         Failure::usage(match (wanted, keys.is_empty()) {
             (_, true) => format!(
-                "system: {name} has no setting for its checkpoint interval; a description names one by `means: \
+                "system: {name} has no setting for its checkpoint interval; mark one in its description with `means: \
                  interval-entries`"
             ),
             (Some(key), _) => format!(
@@ -248,7 +248,7 @@ fn setting(
 fn check_targets(args: &TuneArgs, checked: &Checked) -> Result<()> {
     if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
         return Err(Failure::usage(
-            "--rto is missing: the time that recoveries may take, for example --rto 2s",
+            "--rto is missing: pass the maximum recovery time, for example --rto 2s",
         ));
     }
     let lost = match checked.system.guarantees().durability {
@@ -258,7 +258,7 @@ fn check_targets(args: &TuneArgs, checked: &Checked) -> Result<()> {
     };
     match args.rpo {
         Some(rpo) if lost > rpo.0.as_secs_f64() => Err(Failure::usage(format!(
-            "--rpo {rpo}: the settings of {} may lose more at a loss of power; for strata that is --set sync=always, or \
+            "--rpo {rpo}: the settings of {} allow a power loss to lose more than that; for strata, pass --set sync=always, or \
              sync=interval={rpo}",
             checked.spec.system
         ))),
@@ -277,7 +277,7 @@ fn check_values(args: &TuneArgs, base: &Spec) -> Result<()> {
     match args.writes {
         Some(writes) if fixes_prefill(args) && writes < keys + keys / 10 => {
             Err(Failure::usage(format!(
-                "--writes {writes}: the prefill of {} takes {keys} already; a tenth more is needed at least",
+                "--writes {writes}: the prefill of {} already takes {keys} writes; pass at least 10 % more than that",
                 base.prefill
             )))
         }

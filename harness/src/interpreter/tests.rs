@@ -106,7 +106,7 @@ async fn a_full_disk_ends_the_run_with_the_file_named() {
         }
     }
     let failure = failure
-        .expect("a write fails before so many events")
+        .expect("a write fails before this many events")
         .to_string();
     assert!(failure.starts_with("/dev/full: No space left"), "{failure}");
 }

@@ -102,7 +102,7 @@ fn a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_rpo() 
     for plot in [
         "RPO against the backup interval",
         "RTO against the backup interval",
-        "Bytes of backups",
+        "Backup bytes per hour",
     ] {
         assert!(page.contains(plot), "{plot}");
     }

@@ -1,4 +1,4 @@
-//! Faults that hit at a file operation, in a toy store with and without mistakes, and in strata.
+//! Tests faults at crash points, in a toy store with and without planted bugs, and in strata.
 
 use crate::disk::{INVALID, UNKNOWN, VALID, spec};
 use crate::faults::can_have;
@@ -26,7 +26,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Runs a spec and checks the exit code. Returns `None` where there are no faulty disks.
+    /// Runs a spec and checks the exit code. Returns `None` if faulty disks are unavailable.
     fn new(spec: &str, args: &[&str], verdict: i32) -> Option<Self> {
         if !has(&["python3"]) || !can_have("power-loss") {
             return None;

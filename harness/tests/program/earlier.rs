@@ -216,7 +216,9 @@ fn assert_preserved(before: &Value, after: &Value, path: &str) {
         }
         // An explanation may be reworded.
         (Value::String(_), Value::String(_))
-            if path.ends_with("_reason") || path.ends_with(".reason") => {}
+            if path.ends_with("_reason")
+                || path.ends_with(".reason")
+                || path.contains("findings.remarks[") => {}
         // Without serde_json's `float_roundtrip`, parsing may change the last digit.
         (Value::Number(old), Value::Number(new)) if old.is_f64() => {
             let (old, new) = (old.as_f64().unwrap(), new.as_f64().unwrap());
@@ -303,8 +305,18 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
 
     let directory = format!("runs/{}", third::SWEEP);
     succeed(&place, &["sweep", &directory, "--report"]);
-    assert_preserved(&sweep, &results(&place, third::SWEEP), "sweep");
-    // A sweep refuses to resume with another version of strata, so forget which one began it. It has no runs left to make.
+    let regenerated = results(&place, third::SWEEP);
+    assert_preserved(&sweep, &regenerated, "sweep");
+    // The remarks were reworded, but they must still be about the same things.
+    let remarks = regenerated["findings"]["remarks"].to_string();
+    for subject in [
+        "at least 20 recoveries per cell, and this sweep requested 2.",
+        "Not calibrated: replay rate, load rate, write rate,",
+        "For 1 setting, the checkpoint bytes come from all runs",
+    ] {
+        assert!(remarks.contains(subject), "{subject}: {remarks}");
+    }
+    // A sweep refuses to resume with another version of strata, so forget which one started it. It has no runs left.
     let header = place.dir.path().join(&directory).join("sweep.json");
     let mut begun: Value = serde_json::from_slice(&fs::read(&header).unwrap()).unwrap();
     begun["program"] = Value::Null;

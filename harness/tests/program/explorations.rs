@@ -181,7 +181,7 @@ fn with_suite(mistake: &str) -> Option<Workplace> {
 }
 
 #[test]
-fn a_night_continues_the_coverage_of_the_night_before() {
+fn a_suite_run_continues_the_coverage_of_the_previous_one() {
     let Some(place) = with_suite("none") else {
         return;
     };
@@ -200,7 +200,7 @@ fn a_night_continues_the_coverage_of_the_night_before() {
 }
 
 #[test]
-fn a_finding_is_packed_as_evidence_and_fails_its_night() {
+fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
     let Some(place) = with_suite("index-apart") else {
         return;
     };
@@ -227,7 +227,7 @@ fn a_finding_is_packed_as_evidence_and_fails_its_night() {
         ],
     );
 
-    // Make it the exploration of a night that was killed just before its end.
+    // Make it the exploration of a suite run that was killed just before its end.
     let night = root.join("runs/suites/s/20250101T000000Z");
     let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
     write(&night.join("suite.json"), plan);

@@ -1,4 +1,4 @@
-//! `shakedown explore` on toy stores with and without mistakes, and on strata.
+//! Tests `shakedown explore` on toy stores with and without planted bugs, and on strata.
 
 use crate::disk::{INVALID, UNKNOWN, VALID};
 use crate::faults::can_have;
@@ -19,7 +19,7 @@ struct Explored {
 }
 
 impl Explored {
-    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` where there are no faulty disks.
+    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` if faulty disks are unavailable.
     fn new(toy: Option<&str>, flags: &str, verdict: i32) -> Option<Self> {
         if toy.is_some() && !has(&["python3"]) || !can_have("power-loss") {
             return None;
@@ -108,7 +108,7 @@ fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
 }
 
 #[test]
-fn what_cannot_be_explored_is_refused_with_the_reason() {
+fn unsupported_explorations_are_rejected_with_the_reason() {
     let place = Workplace::new();
     place.write(
         "spec.yaml",

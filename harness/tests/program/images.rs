@@ -143,7 +143,7 @@ fn registry(place: &Workplace, runtime: &tokio::runtime::Runtime) -> String {
 }
 
 #[test]
-fn an_image_is_the_same_in_each_form_and_one_that_is_wrong_is_refused() {
+fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() {
     if !has(&["umoci", "skopeo"]) {
         return;
     }

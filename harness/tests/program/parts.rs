@@ -63,7 +63,7 @@ fn the_same_part_twice_is_refused() {
     );
     let (code, _, stderr) = place.run(&["suite", "quick.yaml", "--part", "4/4"]);
     assert!(
-        code == 254 && stderr.contains("there are 3 tests, so this part has none"),
+        code == 254 && stderr.contains("there are fewer tests (3) than parts"),
         "{stderr}"
     );
 }
@@ -81,7 +81,7 @@ fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
     let first = folders.next().unwrap().unwrap().path();
     let (code, _, stderr) = place.run(&["sweep", first.to_str().unwrap(), "--cell", "2"]);
     assert!(
-        code == 254 && stderr.contains("there are the cells 1, 3"),
+        code == 254 && stderr.contains("the cells are 1, 3"),
         "{stderr}"
     );
     let (code, text, stderr) = place.run(&["merge", "one", "two", "--json"]);

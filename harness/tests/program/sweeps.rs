@@ -1,18 +1,18 @@
-//! Sweeps: what is asked for is made, once, whatever ends the program in between.
+//! Tests that a sweep executes each planned run exactly once, even if it is interrupted.
 
 use crate::workplace::Workplace;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Four runs of a second each, without servers.
+/// Returns the spec of a sweep with four runs of one second each and no servers.
 fn quick() -> String {
     let base = "base: {system: \"null\", quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}";
     let grid = "vary: {clients: [1, 2]}\nscenarios: []\ncontrols: 2\ncontrol_time: 1s";
     format!("name: quick\nseed: 7\n{base}\n{grid}\n")
 }
 
-/// The folder of the only sweep.
+/// Returns the directory of the only sweep.
 fn folder(place: &Workplace) -> Option<PathBuf> {
     let sweeps = std::fs::read_dir(place.dir.path().join("runs/sweep/quick")).ok()?;
     let mut found: Vec<PathBuf> = sweeps.map(|entry| entry.unwrap().path()).collect();
@@ -37,7 +37,7 @@ fn keys(repeats: &[Value]) -> Vec<String> {
 }
 
 #[test]
-fn a_sweep_makes_its_grid_and_says_what_follows() {
+fn a_sweep_runs_its_grid_and_writes_its_reports() {
     let place = Workplace::new();
     place.write("quick.yaml", &quick());
     let (code, plan, _) = place.run(&["sweep", "quick.yaml", "--plan"]);
@@ -65,7 +65,7 @@ fn a_sweep_makes_its_grid_and_says_what_follows() {
         assert!(folder.join(file).is_file(), "{file}");
     }
     let path = folder.display().to_string();
-    // Nothing is left to do, so nothing is done; one more run of a cell is.
+    // Resuming a complete sweep runs nothing, but `--cell` adds one run.
     assert_eq!(place.run(&["sweep", &path]).0, 0);
     assert_eq!(repeats(&folder).len(), 4);
     assert_eq!(place.run(&["sweep", &path, "--cell", "2"]).0, 0);
@@ -74,7 +74,7 @@ fn a_sweep_makes_its_grid_and_says_what_follows() {
 }
 
 #[test]
-fn a_killed_sweep_goes_on_with_the_runs_that_it_would_have_made() {
+fn a_killed_sweep_resumes_with_the_same_runs() {
     let whole = Workplace::new();
     whole.write("quick.yaml", &quick());
     assert_eq!(whole.run(&["sweep", "quick.yaml"]).0, 0);
@@ -91,7 +91,7 @@ fn a_killed_sweep_goes_on_with_the_runs_that_it_would_have_made() {
         assert!(Instant::now() < end, "no run has ended in a minute");
         std::thread::sleep(Duration::from_millis(20));
     }
-    // In the middle of the second run, as a rule.
+    // This usually kills the sweep in the middle of its second run.
     std::thread::sleep(Duration::from_millis(400));
     child.kill().unwrap();
     child.wait().unwrap();
@@ -108,12 +108,12 @@ fn a_killed_sweep_goes_on_with_the_runs_that_it_would_have_made() {
 }
 
 #[test]
-fn a_sweep_that_has_no_time_makes_no_run_and_says_how_to_go_on() {
+fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
     let place = Workplace::new();
     place.write("quick.yaml", &quick());
     let (code, text, _) = place.run(&["sweep", "quick.yaml", "--for", "1s"]);
     assert!(
-        code == 2 && text.contains("go on: shakedown sweep"),
+        code == 2 && text.contains("resume: shakedown sweep"),
         "{code}: {text}"
     );
     assert!(repeats(&folder(&place).unwrap()).is_empty());
@@ -131,7 +131,7 @@ fn a_target_that_nothing_meets_is_a_missed_threshold() {
 }
 
 #[test]
-fn what_is_wrong_is_named_before_anything_runs() {
+fn invalid_input_is_reported_before_anything_runs() {
     let place = Workplace::new();
     place.write("quick.yaml", &quick());
     place.write("ours.yaml", "base: {system: \"null\", time: 3s}\n");
@@ -146,7 +146,7 @@ fn what_is_wrong_is_named_before_anything_runs() {
             "vary: client: neither a setting of null",
         ),
         (&["sweep", "unknown.yaml"], "base: unknown field `nodse`"),
-        (&["sweep", "empty"], "empty is no folder of a sweep"),
+        (&["sweep", "empty"], "empty is not a sweep directory"),
         (
             &["sweep", "quick.yaml", "--cell", "1"],
             "--cell: quick.yaml",

@@ -1,4 +1,4 @@
-//! Tunings, and comparisons in turns.
+//! Tests tunings and interleaved A/B comparisons.
 
 use crate::runs::turn;
 use crate::tools::has;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 /// A store whose start takes 0.2 ms for each entry in its log and 0.3 ms for each key.
 const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/planted.yaml");
 
-/// Kills a command when a file in the one folder below `parent` has a text, and returns that folder.
+/// Kills a command as soon as `file` in the only directory below `parent` contains `text`, and returns that directory.
 fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &str) -> String {
     let mut child = place.command(args).stdout(Stdio::null()).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(300);
@@ -29,7 +29,7 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
     };
     child.kill().unwrap();
     child.wait().unwrap();
-    let folder = folder.expect("it got that far");
+    let folder = folder.expect("the command wrote the expected text");
     while results::hold::Hold::take(&folder).unwrap().is_none() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -38,7 +38,7 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
 
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
-fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
+fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     if !has(&["python3"]) {
         return;
     }
@@ -73,9 +73,9 @@ fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
     );
     let check = results["trials"].as_array().unwrap().last().unwrap();
     assert_eq!(check["purpose"]["is"], "check");
-    assert!(stderr.contains("no loss of power is tried"), "{stderr}");
+    assert!(stderr.contains("skipping the power loss"), "{stderr}");
     assert!(!std::path::Path::new(&folder).join("states").exists());
-    // Once for each of two states and for the run, and more often during their loads.
+    // Maintenance runs once for each of the two states and for the run, and again during their loads.
     assert!(
         std::fs::read_to_string(told)
             .unwrap()
@@ -86,7 +86,7 @@ fn slow_a_tuning_that_was_killed_goes_on_and_finds_the_setting_that_matters() {
 }
 
 #[test]
-#[ignore = "takes five minutes, and wants the machine for itself"]
+#[ignore = "takes five minutes, and needs an otherwise idle machine"]
 fn planted_effects_are_measured_within_a_fifth() {
     if !has(&["python3"]) {
         return;
@@ -147,7 +147,7 @@ fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
 }
 
 #[test]
-fn a_comparison_that_was_killed_goes_on_with_whole_pairs() {
+fn a_killed_comparison_resumes_with_complete_pairs() {
     let _turn = turn();
     let place = Workplace::new();
     let side = "--system null --nemesis none --time 1s --quiet-period 0s --min-ops 10";
@@ -181,7 +181,7 @@ fn a_comparison_that_was_killed_goes_on_with_whole_pairs() {
 
 #[test]
 fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
-    let place = begun_without_design(150.0);
+    let place = started_without_design(150.0);
     let (code, stdout, stderr) = place.run(&["tune", "begun", "--for", "2s", "--json"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert_eq!(
@@ -191,7 +191,7 @@ fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
 }
 
 #[test]
-fn what_can_not_be_looked_for_is_refused_by_name() {
+fn invalid_arguments_are_rejected_by_name() {
     let place = Workplace::new();
     std::fs::create_dir(place.dir.path().join("empty")).unwrap();
     for (args, named) in [
@@ -252,7 +252,7 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
         ),
         (
             &["tune", "--rto", "1s", "--rpo", "0", "--set", "sync=never"],
-            "may lose more at a loss of power",
+            "allow a power loss to lose more",
         ),
         (
             &[
@@ -270,9 +270,9 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
                 "--writes",
                 "5000",
             ],
-            "takes 8192 already",
+            "already takes 8192 writes",
         ),
-        (&["tune", "empty"], "no folder of a tuning"),
+        (&["tune", "empty"], "not a tuning directory"),
     ] {
         let (code, _, stderr) = place.run(args);
         assert!(code == 254 || code == 2, "{args:?}: {code}: {stderr}");
@@ -281,8 +281,8 @@ fn what_can_not_be_looked_for_is_refused_by_name() {
     assert!(!place.dir.path().join("runs").exists());
 }
 
-/// The folder `begun`, as earlier versions left it after one run of so many seconds.
-fn begun_without_design(seconds: f64) -> Workplace {
+/// Creates the directory `begun` as earlier versions left it after one run that took `seconds`.
+fn started_without_design(seconds: f64) -> Workplace {
     let place = Workplace::new();
     std::fs::create_dir(place.dir.path().join("begun")).unwrap();
     place.write(
@@ -301,11 +301,11 @@ fn begun_without_design(seconds: f64) -> Workplace {
 }
 
 #[test]
-fn a_tuning_without_a_design_goes_on_with_the_run_that_its_planner_asks_for() {
-    let place = begun_without_design(98.0);
+fn a_tuning_without_a_design_resumes_with_the_next_planned_run() {
+    let place = started_without_design(98.0);
     let (_, stdout, stderr) = place.run(&["tune", "begun", "--json"]);
     let said =
-        "22s left; run 2, what replaying takes, by a log that grows: kill-all, checkpoint.every=0";
+        "22s left; run 2, measuring replay time with a growing log: kill-all, checkpoint.every=0";
     assert!(stderr.contains(said), "{stderr}");
     let trial = &serde_json::from_str::<Value>(&stdout).unwrap()["trials"][1];
     assert_eq!(trial["cell"]["interval"], "never", "{trial}");

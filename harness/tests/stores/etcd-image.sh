@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes an image of the installed etcd in the current folder: `rootfs`, the OCI layout `etcd`, and `compose.yaml` for three
-# servers. Its entry point says how it finds itself run, and its data lie in a volume.
+# Builds an image of the installed etcd in the current directory: `rootfs`, the OCI layout `etcd`, and `compose.yaml` for
+# three servers. Its entry point logs how it was started, and its data is in a volume.
 set -eu
 etcd=$(command -v etcd)
 mkdir -p rootfs/bin rootfs/etc rootfs/opt/db rootfs/var/db

@@ -4,7 +4,7 @@ defaults: {nodes: 2, rate: 7, min_ops: 5, quiet: 0s}
 server:
   start: [sleep, 600]
   helpers: {worker: [sleep, 601], bystander: [sleep, 602]}
-  # What commands say is not held against the store.
+  # The output of commands is not checked for error patterns.
   prepare: [[echo, assertion failed]]
   # It would fail a second time.
   form: {command: [sh, -c, 'mkdir "$1" && cp "$0" "$1" && sync "$1"/* "$1" "$1/.."', "{here}/slow.yaml", "{shared}/formed"]}

@@ -1,4 +1,4 @@
-//! What can be done at a site, and the scheduled fault that does it.
+//! The actions that can be injected at a site, and the scheduled fault that implements each.
 
 use super::{Phase, Site};
 use crate::hold::Packets;
@@ -9,7 +9,7 @@ use crate::{Kind, PlannedFault, Stream, Target};
 
 /// Most crashed servers are restarted at once, before their peers have noticed. Some stay down for an election.
 const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
-/// Time for a server to react to an I/O error. It is mostly short, since the next snapshot may repair what the error has done.
+/// Time for a server to react to an I/O error. It is usually short, because the next snapshot may repair the damage.
 const ERRORS_MS: [u64; 3] = [50, 50, 300];
 const DELAYS_MS: [u64; 4] = [100, 300, 700, 1_500];
 const CUTS_MS: [u64; 3] = [300, 1_000, 2_500];
@@ -23,7 +23,7 @@ named! {
         PowerLoss = "power-loss",
         /// All nodes lose power when one of them is at the site.
         PowerLossAll = "power-loss-all",
-        /// A power loss that keeps a part of the unsynced data: their beginning, or any of their sectors.
+        /// A power loss that keeps part of the unsynced data: a prefix, or a random subset of sectors.
         TornWrite = "torn-write",
         IoError = "eio",
         NoSpace = "enospc",
@@ -38,7 +38,7 @@ named! {
 }
 
 impl Action {
-    /// Returns whether it makes sense at this site.
+    /// Returns whether the action applies at this site.
     pub fn applies_at(self, site: &Site) -> bool {
         let point = &site.point;
         site.phase != Phase::Start
@@ -74,7 +74,7 @@ impl Action {
         }
     }
 
-    /// Returns whether it ends the server that is at the site.
+    /// Returns whether the action kills the server that is at the site.
     pub fn is_crash(self) -> bool {
         self == Self::Kill || self.kind() == Kind::PowerLoss
     }

@@ -5,12 +5,13 @@
 
 use crate::Kind;
 
-/// Faults that tend to show the same bugs. Kills are not listed, since every site is to get one.
+/// Groups of faults that tend to expose the same bugs. Kills are not listed, because every site must get one.
 const GROUPS: [&[Kind]; 2] = [&[Kind::PowerLoss], &[Kind::DiskError, Kind::DiskFull]];
-/// A group masks others once so many of its episodes have failed, if that is at least one in `MAX_EPISODES_PER_FAILURE`.
+/// A group masks others once this many of its episodes have failed, if that is at least one in
+/// `MAX_EPISODES_PER_FAILURE`.
 const MIN_FAILURES: u32 = 2;
 const MAX_EPISODES_PER_FAILURE: u32 = 4;
-/// A masking group takes part in one of so many rounds.
+/// A masking group is enabled once in this many rounds.
 const PERIOD: u32 = 4;
 
 #[derive(Default)]

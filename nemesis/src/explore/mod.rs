@@ -98,7 +98,7 @@ pub struct Episode {
     pub is_verified: bool,
 }
 
-/// What happened in one round.
+/// The episodes and sites of one round.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RoundLog {
@@ -140,7 +140,7 @@ impl Explorer {
         }))
     }
 
-    /// The kinds of fault that a search can do without. Kills and network faults are needed to reach its phases.
+    /// The kinds of fault that can be excluded. Kills and network faults are needed to reach all phases.
     pub const EXCLUDABLE: [Kind; 4] = [
         Kind::PowerLoss,
         Kind::DiskError,
@@ -153,12 +153,12 @@ impl Explorer {
         self.state().masking.excluded.push(kind);
     }
 
-    /// Adds a site of an earlier search, with how often each action was tried there. Sites are to be added in their order.
+    /// Adds a site from an earlier search, with the number of tries of each action. Sites must be added in order.
     pub fn remember(&self, site: Site, tries: impl IntoIterator<Item = (Action, u32)>) {
         self.state().sites.remember(site, tries);
     }
 
-    /// Returns what has happened since the last call.
+    /// Returns the log of everything since the last call.
     pub fn take_round(&self) -> RoundLog {
         let mut state = self.state();
         let sites = state.sites.in_order();
@@ -183,7 +183,7 @@ impl Explorer {
         self.state().injections
     }
 
-    /// Returns the number of sites at which something was injected, and of those at which something can be.
+    /// Returns the number of sites that have had an injection, and the number of sites where one is possible.
     pub fn coverage(&self) -> (usize, usize) {
         self.state().sites.coverage()
     }

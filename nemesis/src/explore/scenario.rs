@@ -1,17 +1,18 @@
 //! Divides the time of a search among the kinds of episode.
 //!
-//! Shares are of time and not of episodes, because leaving a follower behind takes one store a second and another a minute.
+//! The shares apply to time and not to episodes, because making a follower lag takes a second in one store and a minute
+//! in another.
 
 use super::Phase;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a follower is first kept away from a store that does not tell when its log is compacted.
+/// Initial downtime of a follower, for a store that does not report when its log is compacted.
 const FIRST_ABSENCE: Duration = Duration::from_millis(1_500);
 const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
 /// A scenario's time is charged at this fraction while its sites lag behind those of the steady phase.
 const LAGGING_DISCOUNT: u32 = 4;
-/// Maximum time for which a follower is kept away.
+/// Maximum downtime of a follower.
 pub(crate) const MAX_ABSENCE: Duration = Duration::from_secs(24);
 
 /// How an episode begins.
@@ -27,14 +28,14 @@ pub(crate) enum Scenario {
     Membership,
     /// A follower is wiped, and reaches a site while it joins the cluster again.
     Rejoin,
-    /// A fault that is not aimed at any site.
+    /// A fault that does not target a site.
     OtherFault,
     /// The cluster is left alone for a while, so that slow timers fire. Only rare sites are armed.
     Idle,
 }
 
 impl Scenario {
-    /// Returns the phase that only this scenario brings about.
+    /// Returns the phase that only this scenario reaches.
     pub fn own_phase(self) -> Option<Phase> {
         match self {
             Self::CatchUp => Some(Phase::CatchUp),
@@ -58,9 +59,9 @@ impl Scenario {
 
 pub(crate) struct Scenarios {
     spent: BTreeMap<Scenario, Duration>,
-    /// How long the next follower is kept away, unless the store tells when that is long enough.
+    /// Downtime of the next follower, unless the store reports when it has fallen far enough behind.
     pub absence: Duration,
-    /// How long the last follower was away.
+    /// Downtime of the last follower.
     pub last_absence: Duration,
 }
 
@@ -80,7 +81,7 @@ impl Scenarios {
         self.last_absence >= COSTLY_ABSENCE
     }
 
-    /// Returns the one of these that is furthest behind its share.
+    /// Returns the candidate that is furthest behind its share.
     pub fn next(&self, possible: &[Scenario]) -> Scenario {
         // The head start makes the scenarios with the largest shares come first.
         let head_start = Duration::from_secs(2);

@@ -1,9 +1,9 @@
 //! The known sites, how often each action was tried at each, and which of them to arm next.
 //!
-//! All sites whose *cost* is at most a threshold are armed together, and the first that a server reaches is hit. The cost of a
-//! site grows with every try of the action, so the least-tried come first. A site that does not come when it is awaited stops
-//! holding the threshold down, but it stays armed, because that is free. Points that were never seen are armed too, so a rare
-//! one is hit at its first appearance.
+//! All sites whose *cost* is at most a threshold are armed together, and the first that a server reaches is hit. The
+//! cost of a site grows with every try of the action, so the least-tried sites come first. An awaited site that is not
+//! reached no longer holds the threshold down, but it stays armed, because that costs nothing. Points that were never
+//! seen are armed too, so a rare one is hit at its first appearance.
 
 mod cost;
 
@@ -16,7 +16,8 @@ use testbed::disk::Point;
 
 /// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
 const MAX_SITES: usize = 400;
-/// How often the power is cut because files of one name are unsynced. Many such files, like pid files, do not matter.
+/// Maximum number of power losses that unsynced files of one name trigger. Many such files, like pid files, do not
+/// matter.
 const MAX_LOSSES: u32 = 3;
 /// Maximum number of passes of a point that are let through.
 const MAX_SKIPS: u64 = 16;
@@ -28,7 +29,7 @@ pub(crate) struct Sites {
     known: BTreeMap<Site, Known>,
     /// In the order of the store's operations.
     order: Vec<Site>,
-    /// For how long the steady phase has been observed.
+    /// Total time for which the steady phase has been observed.
     steady_time: Duration,
     draws: BTreeMap<(Phase, Action), u32>,
     /// How often the files of each masked name were seen closed and unsynced.
@@ -39,9 +40,9 @@ pub(crate) struct Sites {
 #[derive(Default)]
 struct Known {
     passes: u64,
-    /// The most passes in one window.
+    /// Maximum number of passes in one window.
     max_passes: u64,
-    /// How often it was awaited in vain.
+    /// How often it was awaited but not reached.
     misses: u32,
     tries: BTreeMap<Action, u32>,
 }
@@ -63,7 +64,7 @@ pub(crate) struct Choice {
     phase: Phase,
     action: Action,
     armed: Vec<Site>,
-    /// The armed sites that are expected to come.
+    /// The armed sites that a server is expected to reach.
     awaited: Vec<Site>,
     /// How often a point is passed before it is hit.
     pub skips: u64,
@@ -120,8 +121,8 @@ impl Sites {
         self.in_phase(phase).map(|(_, known)| known.passes).sum()
     }
 
-    /// Returns the site of a point that is passed in this phase. A point that merely coincides with the phase belongs to the
-    /// one that it is known from.
+    /// Returns the site of a point that is passed in this phase. A point that merely coincides with this phase keeps
+    /// the phase in which it was first seen.
     pub fn site(&self, phase: Phase, role: Role, point: &Point) -> Site {
         let is_steady = self.is_known_in(Phase::Steady, point);
         let (phase, role) = match phase {
@@ -141,7 +142,7 @@ impl Sites {
         Site { phase, role, point }
     }
 
-    /// Records the points that one server has passed, in their order. A new site is placed behind its predecessor.
+    /// Records the points that one server has passed, in order. A new site is inserted after its predecessor.
     pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
         let (mut position, mut room) = (None, MAX_SITES.saturating_sub(self.count(phase, role)));
         for (point, count) in passed {
@@ -172,15 +173,15 @@ impl Sites {
         }
     }
 
-    /// Makes an action wait for a few turns after it has caused a violation, which it would most likely find again. Kills are
-    /// exempt, because every site is to get one.
+    /// Postpones an action after it has caused a violation, which it would most likely find again. Kills are exempt,
+    /// because every site must get one.
     pub fn note_violation(&mut self, action: Action) {
         for phase in Phase::ALL.into_iter().filter(|_| action != Action::Kill) {
             *self.draws.entry((phase, action)).or_default() += 2;
         }
     }
 
-    /// Records that none of the awaited sites came.
+    /// Records that none of the awaited sites was reached.
     pub fn note_miss(&mut self, choice: &Choice) {
         for site in &choice.awaited {
             let known = self.known.entry(site.clone()).or_default();

@@ -17,10 +17,10 @@ use systems::System;
 use testbed::NodeId;
 
 const KEYS: usize = 8;
-/// Writers of small values, where the number of log entries counts. Stores commit concurrent writes in batches.
+/// Number of writers of small values, for logs that are limited by entry count. Stores commit concurrent writes in batches.
 const SMALL_VALUE_WRITERS: usize = 32;
 const SMALL_VALUE_BYTES: u64 = 16;
-/// The load alone soon writes this many log entries.
+/// A retained log of up to this many entries needs no filler, because the load soon exceeds it.
 const FEW_ENTRIES: u64 = 500;
 /// Minimum and maximum length of a value. Every store that can be prefilled accepts the minimum.
 const VALUE_BYTES: (u64, u64) = (1 << 10, 32 << 10);
@@ -41,7 +41,7 @@ pub(crate) struct Amount {
 }
 
 impl Amount {
-    /// Returns what exceeds the log that a system retains, or `None` if it declares none or the load is enough.
+    /// Returns an amount that exceeds the system's retained log, or `None` if it declares none or the load is enough.
     pub fn beyond_retained_log(system: &dyn System) -> Option<Self> {
         let entries = system.monitor().and_then(|monitor| monitor.entries_kept());
         let retained_bytes = system
@@ -62,7 +62,7 @@ impl Amount {
 
     const MAX_WRITES: u64 = 1_000_000;
 
-    /// Returns a message if it is out of bounds.
+    /// Returns an error message if the amount is out of bounds.
     pub fn why_invalid(self) -> Option<String> {
         outside("filler.writes", Some(self.writes), 1, Self::MAX_WRITES).or(outside(
             "filler.bytes",

@@ -1,4 +1,4 @@
-//! From the lines of an exploration to its verdict, its coverage and its merged findings.
+//! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
 use crate::amounts::several;
 use crate::records::explore::{
@@ -32,7 +32,7 @@ pub struct Summary {
     pub snapshots_installed: Option<u64>,
     pub other_faults: BTreeMap<String, u32>,
     pub findings: Vec<MergedFinding>,
-    /// Without their injections.
+    /// The rounds, without their injections.
     pub rounds: Vec<Round>,
 }
 
@@ -47,7 +47,7 @@ pub struct MergedFinding {
 }
 
 impl Store {
-    /// Returns what the exploration has shown so far. It may still be running.
+    /// Summarizes the records so far. The exploration may still be running.
     pub fn summary(&self) -> Result<Summary> {
         Ok(Summary::new(&self.header()?, &self.lines()?))
     }
@@ -116,7 +116,8 @@ impl Summary {
         self.sites.iter().filter(is_tried).count()
     }
 
-    /// Returns the coverage that a later exploration starts from. What has failed counts as untried, so it is tried again early.
+    /// Returns the coverage that a later exploration starts from. Failed injections count as untried, so they are
+    /// repeated early.
     pub fn coverage_to_continue(&self) -> Vec<SiteCoverage> {
         let mut sites = self.sites.clone();
         let tallies = sites.iter_mut().flat_map(|site| site.actions.values_mut());
@@ -197,7 +198,7 @@ impl Summary {
     }
 }
 
-/// Adds sites in their order. Those of the first start that have since been seen in another phase are left out of later lists.
+/// Adds sites in order. Sites of the first start that were since seen in another phase are absent from later lists.
 fn add_sites(sites: &mut Vec<SiteCoverage>, known: &[(Site, Vec<String>)]) {
     sites.retain(|site| {
         !site.actions.is_empty() || known.iter().any(|(other, _)| *other == site.site)
@@ -212,7 +213,7 @@ fn add_sites(sites: &mut Vec<SiteCoverage>, known: &[(Site, Vec<String>)]) {
     }
 }
 
-/// Returns the position of a site. A new one is inserted behind its predecessor, or else at the end.
+/// Returns the index of a site. A new one is inserted after its predecessor, or else at the end.
 fn position_of(sites: &mut Vec<SiteCoverage>, site: &Site, predecessor: Option<usize>) -> usize {
     sites
         .iter()

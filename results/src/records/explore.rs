@@ -1,4 +1,5 @@
-//! What an exploration keeps: a header, and a line for each round, each finding and each change of the known sites.
+//! The stored records of an exploration: a header, and a line for each round, each finding and each change of the known
+//! sites.
 //!
 //! Phases, roles, points and actions are stored by their names, so a directory of a later release still opens.
 
@@ -12,7 +13,7 @@ use std::fmt;
 /// The directory of an exploration.
 pub type Store = Campaign<Exploration>;
 
-/// `explore.json`: what is settled before the first round.
+/// `explore.json`: the parameters that are fixed before the first round.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -28,15 +29,15 @@ pub struct Exploration {
     pub without: Vec<String>,
     /// The settings that the user has fixed.
     pub settings: BTreeMap<String, String>,
-    /// The release of shakedown, and when it began.
+    /// The version of shakedown, and the start time of the exploration.
     pub version: String,
     pub started: String,
-    /// For how long it is to search.
+    /// Time limit of the search.
     pub time_s: f64,
     pub fail_fast: bool,
     /// Whether findings are reduced to their mildest conditions.
     pub reduces: bool,
-    /// Present if it is one of several, as `2/8`.
+    /// The part, such as `2/8`, if the search is split across machines.
     pub part: Option<String>,
     pub program: Option<Program>,
     /// The phases that the store and the cluster allow.
@@ -111,13 +112,13 @@ impl fmt::Display for Site {
     }
 }
 
-/// What was injected at one site.
+/// The injections at one site.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SiteCoverage {
     #[serde(flatten)]
     pub site: Site,
-    /// Every action that applies there, also if it was never tried.
+    /// Every action that applies there, including those that were never tried.
     pub actions: BTreeMap<String, Tally>,
 }
 
@@ -142,7 +143,7 @@ impl Tally {
 #[non_exhaustive]
 pub struct Round {
     pub seed: u64,
-    /// Its directory, relative to that of the exploration; empty if the run could not be made.
+    /// Its directory, relative to that of the exploration; empty if the run failed to start.
     pub run: String,
     pub seconds: f64,
     /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
@@ -151,7 +152,7 @@ pub struct Round {
     /// The settings that were drawn for it.
     pub settings: BTreeMap<String, String>,
     pub injections: Vec<Injection>,
-    /// How many faults of each kind hit at no particular point.
+    /// Number of faults of each kind that did not target a crash point.
     pub other_faults: BTreeMap<String, u32>,
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
@@ -198,16 +199,16 @@ pub struct Finding {
     /// The last injection that is needed, or before a reduction the first of its episode. Absent if it had none.
     pub site: Option<Site>,
     pub action: Option<String>,
-    /// The faults that lead to it, a line each.
+    /// The faults that lead to it, one per line.
     pub steps: Vec<String>,
-    /// Whether these faults failed again on a fresh cluster. If that was tried in vain, `spec` repeats the whole round.
+    /// Whether these faults failed again on a fresh cluster. If they did not, `spec` repeats the whole round.
     pub is_reproduced: bool,
     /// False if the same faults fail at any moment; absent if that was not tried.
     pub needs_point: Option<bool>,
     /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
     /// `io-error`, or the kind of another fault.
     pub conditions: String,
-    /// The runs that were made to reduce it, and the time that they took.
+    /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,
     pub reduction_s: f64,
     /// The last file operations before the injection, oldest first, and the one at which it hit.

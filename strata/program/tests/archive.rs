@@ -388,7 +388,7 @@ fn the_commands_of_the_manual_work_as_they_stand() {
         .map(|rest| rest.split("```").next().unwrap().trim());
     let blocks: Vec<&str> = blocks.collect();
     let [look, restore, serve, check, join, verify, name, wait] = blocks[..] else {
-        panic!("each block of the page is to be run here: {blocks:?}");
+        panic!("this test must run every block of the page: {blocks:?}");
     };
     let (_dir, url) = temp_archive();
     let site = Site::after_loss(&url);

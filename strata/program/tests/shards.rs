@@ -203,7 +203,7 @@ fn a_peer_and_a_directory_with_a_different_layout_are_rejected() {
     servers.iter_mut().for_each(Server::start);
     let message = |server: &Server| std::fs::read_to_string(server.log()).unwrap();
     for server in &servers {
-        await_true("it refuses the other", || {
+        await_true("it rejects the other server", || {
             message(server).contains("it has a different shard layout")
         });
     }
@@ -259,7 +259,7 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
     servers.iter_mut().for_each(Server::start);
     await_leaders(&servers);
     // The archive is restorable as soon as it has all shards, without waiting for the next periodic snapshot.
-    await_true("there is a snapshot to go back to", || {
+    await_true("a snapshot is restorable", || {
         archived_snapshots(&servers).len() == KEYS.len()
     });
     for key in KEYS {
@@ -270,14 +270,14 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
         put(&servers[1], key, "after");
     }
     for server in &servers {
-        await_true("all shards know of it", || {
+        await_true("all shards have the snapshot", || {
             let status = server.status().unwrap_or_default();
             let shards = status["shards"].as_array().cloned().unwrap_or_default();
             let passed = |shard: &Value| shard["snapshot"].as_u64() >= Some(number);
             shards.len() == KEYS.len() && shards.iter().all(passed)
         });
     }
-    await_true("the archive has it of every shard", || {
+    await_true("the archive has the snapshot of every shard", || {
         // A new leader of a shard may request a newer snapshot.
         let archived = archived_snapshots(&servers);
         archived.len() == KEYS.len() && archived.iter().all(|snapshot| *snapshot >= number)

@@ -14,13 +14,13 @@ use std::collections::BTreeSet;
 /// The result of verifying an archive.
 #[derive(Debug, Default)]
 pub struct Verified {
-    /// The findings, good and bad.
+    /// The result for each item, whether it is intact or corrupt.
     pub findings: Vec<Finding>,
     /// The items that could not be fetched, with the error. Their condition is unknown.
     pub not_reached: Vec<(String, ArchiveError)>,
 }
 
-/// Returns all findings, good and bad. Fails if anything could not be fetched.
+/// Returns the result for each item. Fails if anything could not be fetched.
 pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
     let Verified {
         findings,

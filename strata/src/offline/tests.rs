@@ -127,7 +127,7 @@ fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
 }
 
 #[test]
-fn what_cannot_be_restored_is_refused_with_the_reason() {
+fn an_impossible_restore_is_rejected_with_the_reason() {
     let disk = directory(false);
     let refused = |point| restored(&disk, point).unwrap_err().to_string();
     assert!(refused(Point::Index(325)).contains("not known to be committed"));

@@ -19,7 +19,7 @@ pub struct Finding {
     pub state: Result<String, String>,
 }
 
-/// Verifies every file and returns all findings, good and bad. Fails only if the directory is unreadable or is not a
+/// Verifies every file and returns the result for each item. Fails only if the directory is unreadable or is not a
 /// data directory.
 pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineError> {
     let mut findings = Vec::new();

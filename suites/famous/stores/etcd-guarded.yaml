@@ -26,7 +26,7 @@ server:
     reports: {id: json.header.member_id, leader: json.leader, term: json.raftTerm, commit: json.raftIndex, applied: json.raftAppliedIndex}
 
 operations:
-  # Of the prefill, which gives the condition something to look at.
+  # Used by the prefill, whose keys the condition has to scan.
   write: {post: /v3/kv/put, body: {key: "{key|base64}", value: "{value|base64}"}}
   read: {post: /v3/kv/range, body: {key: "{key|base64}"}, value: json.kvs.0.value|unbase64}
   append:

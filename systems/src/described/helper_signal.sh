@@ -1,5 +1,5 @@
-# Signals one helper of a server and waits until that has had its effect; prints "done" and the helper's process.
-# Arguments: the server's process, the helper's file of starts, KILL or STOP or CONT.
+# Signals one helper of a server and waits for the signal to take effect. Prints "done" and the helper's pid. Arguments: the
+# server's pid, the file that records the helper's starts, and KILL, STOP or CONT.
 server=$1 starts=$2 signal=$3
 
 below() {
@@ -17,12 +17,12 @@ wait_for() {
 }
 running() {
     for process in $(below "$keeper"); do
-        # Between two starts there is only the keeper's pause.
+        # Between two starts, only the supervisor's sleep is running.
         [ "$(tr '\0' ' ' < /proc/"$process"/cmdline)" != "sleep 1 " ] && any_thread "$process" RSD && echo "$process"
     done 2>/dev/null
 }
 
-# The shell that starts it again and again has that file as an argument.
+# The shell that keeps restarting the helper has that file as an argument.
 for keeper in $(below "$server") ""; do
     grep -qszxF -- "$starts" /proc/"$keeper"/cmdline && break
 done

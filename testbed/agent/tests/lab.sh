@@ -1,22 +1,22 @@
 #!/bin/sh
-# Machines for tests: each an sshd in network, mount, process, host name and IPC namespaces of its own, over a view of
-# this machine's files that it can change for itself alone, with its own address and host key.
+# Creates machines for tests. Each is an sshd in its own network, mount, PID, UTS and IPC namespaces, with a private writable
+# view of this machine's files, and its own address and host key.
 #
 #   lab.sh COUNT COMMAND...
 #
-# runs COMMAND where the machines can be reached, as 10.77.0.11, 10.77.0.12, ... from 10.77.0.254, and ends with its exit
-# code. LAB is a folder with hosts.yaml (the inventory), key, other-key, known_hosts, and for each machine `n<i>`, where
-# a `stop` that is made switches it off and a `start` that is made switches it on again. One that reboots is on again by
-# itself, with all that it had written.
+# It runs COMMAND at 10.77.0.254, from where the machines are 10.77.0.11, 10.77.0.12, ..., and exits with its exit code. LAB
+# is a directory with hosts.yaml (the inventory), key, other-key, known_hosts, and a directory `n<i>` for each machine.
+# Creating the file `stop` there powers the machine off, and creating `start` powers it on again. A machine that reboots
+# restarts automatically and keeps its files.
 #
-# With LAB_IMAGE, a folder that vagrant/make-box has filled for the key in its file `key`, they are virtual machines
-# instead, emulated where the processor can't help: with kernels and clocks of their own, but slow.
+# If LAB_IMAGE is a directory that vagrant/make-box has filled for the key in its file `key`, the machines are virtual
+# machines instead, emulated without hardware support. They have their own kernels and clocks, but are slow.
 #
-# All of it is in namespaces whose first process is this script: when it ends, however it does, nothing is left.
+# Everything runs in namespaces whose init process is this script, so nothing is left however it exits.
 set -eu
 
 if [ "${LAB_STAGE:-}" = "" ]; then
-    # Becomes the one that takes all of it along when it ends.
+    # Become the init process, whose exit kills all others.
     LAB_STAGE=lab exec unshare --mount --net --pid --fork --kill-child --mount-proc -- "$0" "$@"
 fi
 
@@ -44,7 +44,7 @@ fi
 
 count=$1
 shift
-# Where this machine keeps nothing, and a mount of ours is seen by nobody else.
+# This directory is unused on the host, and the mount is private to the lab.
 lab=/mnt
 mount -t tmpfs -o mode=755 tmpfs "$lab"
 ip link set lo up
@@ -79,14 +79,14 @@ start_emulated() {
 
 start_namespaces() {
     name=n$1
-    # The processes of this one don't see those of the lab.
+    # The machine's processes cannot see those of the lab.
     LAB_STAGE=host unshare --mount --uts --ipc --net --pid --fork --kill-child -- \
         sh -c 'until ip link show eth0 > /dev/null 2>&1; do sleep 0.02; done; exec "$@"' \
         sh "$0" "$lab" "$name" "10.77.0.$((10 + $1))" < /dev/null >> "$lab/$name/log" 2>&1 &
     pid=$!
-    # It has a network of its own once its namespace is not ours.
+    # The machine's network is ready once its namespace differs from this one.
     while [ "$(readlink "/proc/$pid/ns/net")" = "$(readlink /proc/self/ns/net)" ]; do sleep 0.01; done
-    # That of the last time may still be going.
+    # The previous boot's interface may still be being removed.
     ip link delete "lab$1" 2> /dev/null || :
     ip link add "lab$1" type veth peer name eth0 netns "$pid"
     ip link set "lab$1" master lab0 up
@@ -129,7 +129,7 @@ AuthorizedKeysFile .ssh/authorized_keys
 MaxSessions 20
 MaxStartups 50
 EOF
-    # One who is not root, and whom sudo does not know.
+    # An unprivileged user without sudo rights.
     chroot "$root" sh -c 'id plain > /dev/null 2>&1 || useradd --no-create-home --home-dir /home/plain --shell /bin/sh plain; usermod -p "*" plain; usermod -p "*" root'
     for home in root home/plain; do
         rm -f "$root/$home/.bashrc" "$root/$home/.profile"
@@ -140,13 +140,13 @@ EOF
     start "$i"
 done
 
-# Whether nothing is left of a process but, at the most, its number.
+# Returns whether a process has exited or is a zombie.
 has_ended() {
     state=$(cut -d' ' -f3 "/proc/$1/stat" 2> /dev/null || :)
     [ "$state" = "" ] || [ "$state" = Z ]
 }
 
-# Machines that are switched off and on while the command runs.
+# Powers machines off and on while the command runs.
 (
     while :; do
         for i in $(seq "$count"); do

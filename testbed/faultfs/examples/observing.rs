@@ -1,4 +1,4 @@
-//! Measures what it costs to observe crash points: the throughput of one disk with and without it, in turns.
+//! Measures what it costs to observe crash points: the throughput of one disk with and without observation, alternating.
 //!
 //! ```sh
 //! sudo cargo run --release -p faultfs --example observing [SECONDS_PER_TURN]

@@ -74,7 +74,7 @@ pub enum Trouble {
     None,
     /// Creating a file, or growing one beyond its reserved space, fails.
     Full,
-    /// Reads and syncs fail. A failed sync drops the data that it was to write.
+    /// Reads and syncs fail. A failed sync drops the data that it should have written.
     Errors,
     /// Reads and syncs are delayed by this duration, or until the fault is cleared.
     Slow(Duration),

@@ -73,7 +73,7 @@ impl Tail {
 /// A range of the file whose current content is not on the disk.
 struct Extent {
     len: u64,
-    /// What the disk holds in this range. The rest of the range, if this is shorter, holds zeros.
+    /// The durable content of this range. If it is shorter than the range, the rest is zeros.
     on_disk: Vec<u8>,
     state: State,
 }
@@ -89,7 +89,7 @@ enum State {
 }
 
 impl Extent {
-    /// Returns what the disk holds in `len` bytes, starting `skip` bytes into the extent.
+    /// Returns the durable content of `len` bytes, starting `skip` bytes into the extent.
     fn disk_bytes(&self, skip: u64, len: u64) -> Vec<u8> {
         let rest = self.on_disk.get(skip as usize..).unwrap_or_default();
         let mut bytes = rest[..rest.len().min(len as usize)].to_vec();
@@ -146,7 +146,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Returns what the disk holds beyond `offset`, if anything. Fails if that is more than `max_bytes`.
+    /// Returns the durable content beyond `offset`, if anything. Fails if that is more than `max_bytes`.
     pub fn tail(&mut self, file: &File, offset: u64, max_bytes: u64) -> io::Result<Option<Tail>> {
         let pending = self.pending(file)?;
         let is_written_back = Arc::clone(&pending.is_written_back);
@@ -368,7 +368,7 @@ impl Unsynced {
         }
     }
 
-    /// Returns what the disk holds where the file, from offset `from` on, holds `now`.
+    /// Returns the durable content of the range that starts at `from` and currently holds `now`.
     fn disk_content(&self, from: u64, now: &[u8]) -> Vec<u8> {
         let (mut piece, to) = (now.to_vec(), from + now.len() as u64);
         for (start, extent) in self.overlapping(from, to) {

@@ -107,7 +107,7 @@ fn unshare_all() -> Result<()> {
     }
     unshare(CloneFlags::CLONE_NEWUSER | namespaces).map_err(|errno| {
         Error::Unsupported(format!(
-            "network namespaces: {}; `shakedown doctor` says what is missing",
+            "network namespaces: {}; `shakedown doctor` shows what is missing",
             errno.desc()
         ))
     })?;

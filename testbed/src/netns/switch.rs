@@ -148,7 +148,9 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
             }
         }
         let ready = |fd: &PollFd| fd.any().unwrap_or(true);
-        let (stopped, sockets) = watched.split_last().expect("it holds `stopped` at least");
+        let (stopped, sockets) = watched
+            .split_last()
+            .expect("the poll set contains at least `stopped`");
         if ready(stopped) {
             return;
         }

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_machine_and_remedy() {
+    fn a_missing_requirement_is_reported_with_its_machine_and_a_remedy() {
         let good = "uid 0\nfree_kib 1000000\nclock 1000003\n";
         validate(
             &login(),

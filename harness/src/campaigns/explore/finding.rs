@@ -10,8 +10,9 @@ use results::explore::Finding;
 /// Maximum number of files that the sentence about a missing sync names.
 const MAX_NAMED: usize = 3;
 
-/// Returns what a run that failed shows of a scenario. `is_mildest`: the shorter and milder variants have passed, so its last
-/// injection is needed. Otherwise the first is named, of which the others are consequences.
+/// Builds the finding for a scenario from the run in which it failed. If `is_mildest` is set, all shorter and milder
+/// variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the first,
+/// which led to the others.
 pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -> Finding {
     let mut finding = Finding::default();
     let (symptom, reason) = outcome::symptoms(&failed.results)
@@ -72,7 +73,7 @@ pub(super) fn repetitions(scenario: &Scenario, judged: &Judged) -> u32 {
     repetitions.unique().count() as u32
 }
 
-/// Names what the power loss took, given that the store survives the same crash without that loss.
+/// Names the sync whose absence caused the failure, given that the store survives the same crash if nothing is lost.
 fn missing_sync(finding: &Finding) -> Option<String> {
     let without_node = |line: &str| {
         line.split_once(": ")
@@ -97,7 +98,8 @@ fn missing_sync(finding: &Finding) -> Option<String> {
             (None, None) => None,
         },
         "ordered" | "posix" => {
-            // The newest operations may have been about to be synced, and a file that returns seldom does harm.
+            // The newest operations may have been about to be synced, and a deleted file that reappears is seldom
+            // harmful.
             let lost = || {
                 finding
                     .lost_operations
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn the_missing_sync_is_that_of_what_the_mildest_conditions_take() {
+    fn the_missing_sync_follows_from_the_mildest_failing_conditions() {
         let files = ["n1: log (open)", "n1: snap/7.db (closed)"];
         let starts =
             |conditions, files, start| missing(conditions, files).unwrap().starts_with(start);

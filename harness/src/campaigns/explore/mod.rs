@@ -6,10 +6,10 @@
 //! | module | job |
 //! |---|---|
 //! | `variation` | the settings, load and other faults that are drawn for a round |
-//! | `outcome` | from a checked round to its line, and to the episode that a violation is attributed to |
+//! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known, and when the others are reduced |
 //! | `scenario` | the faults of a finding, the spec that repeats them, and their milder variants |
-//! | `reduce` | the runs that find the mildest of those that still fails |
+//! | `reduce` | the runs that find the mildest variant that still fails |
 //! | `finding` | the bug report |
 
 mod finding;
@@ -40,8 +40,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::System;
 
-/// Length of a round's load, for a store without a `fault_time_scale`. A round is also at least so many times as long as it takes to
-/// deploy and check one.
+/// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
+/// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
 const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 4;
 /// No round begins with less time than this left.
@@ -52,7 +52,7 @@ pub(crate) struct Search<'a> {
     store: &'a Store,
     header: Exploration,
     spec: Spec,
-    /// The system's program, if not the one that this program carries.
+    /// The server program; `None` selects the built-in one.
     binary: Option<PathBuf>,
     session: &'a Session,
     explorer: Arc<Explorer>,
@@ -64,7 +64,7 @@ pub(crate) struct Search<'a> {
     overhead: Option<Duration>,
 }
 
-/// Returns the header of a new exploration. The caller adds what the user has asked for.
+/// Returns the header of a new exploration. The caller adds the user's options.
 pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration {
     use nemesis::explore::Phase;
     let is_possible = |phase: &Phase| match phase {
@@ -98,7 +98,7 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     header
 }
 
-/// Returns the kinds of fault to exclude as a header has them, or an error if the search cannot do without one.
+/// Returns the excluded fault kinds in the form that the header stores, or an error if one of them cannot be excluded.
 pub(crate) fn excluded_faults(names: &[String], spec: &Spec) -> Result<Vec<String>> {
     let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
     for name in names {
@@ -117,7 +117,7 @@ pub(crate) fn excluded_faults(names: &[String], spec: &Spec) -> Result<Vec<Strin
     Ok(names.iter().cloned().sorted().dedup().collect())
 }
 
-/// Runs or resumes the exploration in a directory that the caller holds, and publishes it.
+/// Runs or resumes the exploration in a directory that the caller has locked, and writes its reports.
 pub(crate) async fn search(
     store: &Store,
     binary: Option<PathBuf>,
@@ -158,7 +158,7 @@ pub(crate) fn publish(store: &Store, summary: &Summary) -> Result<Document> {
 }
 
 impl<'a> Search<'a> {
-    /// Continues from what the directory holds. The caller holds that directory.
+    /// Resumes from the records in the directory, which the caller must have locked.
     pub fn open(store: &'a Store, binary: Option<PathBuf>, session: &'a Session) -> Result<Self> {
         let (header, entries) = (store.header()?, store.lines()?);
         let part: Option<Part> = header
@@ -176,7 +176,7 @@ impl<'a> Search<'a> {
         }
         let summary = Summary::new(&header, &entries);
         for known in &summary.sites {
-            // What a later release has added is left to that release.
+            // Skip sites in a format of a later release.
             let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
                 continue;
             };
@@ -208,7 +208,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// Makes rounds until the time is over, and returns what they have shown.
+    /// Runs rounds until the time is up, and returns their summary.
     async fn run(mut self, is_done: &(dyn Fn(&Summary) -> bool + Sync)) -> Result<Summary> {
         let mut unmade = Unmade::default();
         loop {
@@ -236,7 +236,7 @@ impl<'a> Search<'a> {
                 Err(failure) => {
                     self.session
                         .progress()
-                        .note(&format!("a round could not be made: {failure}"));
+                        .note(&format!("a round failed to run: {failure}"));
                     let mut round = Round::default();
                     (round.seed, round.seconds) = (seed, began.elapsed().as_secs_f64());
                     round.reason = failure.to_string();
@@ -327,7 +327,7 @@ impl<'a> Search<'a> {
         self.reduce_findings(false).await
     }
 
-    /// Makes one run whose own progress is not shown.
+    /// Executes one run without showing its progress.
     async fn run_once(
         &self,
         spec: Spec,
@@ -359,7 +359,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Returns a path as the records have it.
+    /// Returns a path relative to the exploration's directory, as the records store it.
     fn relative(&self, path: &Path) -> String {
         let relative = path.strip_prefix(self.store.path()).unwrap_or(path);
         relative.display().to_string()

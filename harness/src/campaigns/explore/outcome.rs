@@ -1,4 +1,4 @@
-//! From a checked round to its line in the records, and to the episodes that may have caused its violation.
+//! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
 use crate::run::judge::Judged;
 use checker::Validity;
@@ -8,7 +8,7 @@ use results::diagnosis::Suspect;
 use results::explore::{Entry, Injection, Outcome, Round, Site};
 use results::suite::Blame;
 
-/// Maximum number of episodes that are suspected. Damage can take a few to show.
+/// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
 const MAX_SUSPECTS: usize = 3;
 
 /// Symptoms by the check that proves them, most specific first. All other checks are about data.
@@ -21,7 +21,7 @@ const SYMPTOMS: [(&str, Option<&str>); 6] = [
     ("outage", Some("availability")),
 ];
 const WRONG_DATA: &str = "wrong-data";
-/// Load average for each CPU from which an outage proves nothing. An exploration by itself causes about half as much.
+/// Load average per CPU at which an outage proves nothing. An exploration by itself causes about half as much.
 const OVERLOAD: f64 = 10.0;
 
 /// Returns the symptoms of a run, most specific first, each with the first line of a check that proves it.
@@ -41,8 +41,8 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     found.collect()
 }
 
-/// Makes a round undecided whose only symptom is an outage, if this machine was overloaded. Servers that get no CPU serve nobody,
-/// and an exploration runs long enough to meet such a moment.
+/// Marks a round as undecided if its only symptom is an outage and this machine was overloaded. Servers that are
+/// starved of CPU cannot serve requests, and an exploration runs long enough to encounter that.
 pub(super) fn excuse_outage(results: &mut Results, load_per_cpu: f64) {
     let is_only_outage = matches!(symptoms(results)[..], [("outage", _)]);
     if let Some(verdict) = results
@@ -51,7 +51,7 @@ pub(super) fn excuse_outage(results: &mut Results, load_per_cpu: f64) {
         .filter(|_| is_only_outage && load_per_cpu >= OVERLOAD)
     {
         verdict.reason += &format!(
-            "; but this machine was overloaded (a load average of {load_per_cpu:.0} for each CPU)"
+            "; but this machine was overloaded (a load average of {load_per_cpu:.0} per CPU)"
         );
         (verdict.valid, results.valid) = (Validity::Unknown, Validity::Unknown);
     }
@@ -61,7 +61,7 @@ pub(super) fn site(site: &nemesis::explore::Site) -> Site {
     Site::new(site.phase, site.role, &site.point)
 }
 
-/// Returns the line that lists the known sites.
+/// Returns the record that lists the known sites.
 pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
     let actions = explorer.actions();
     let with_actions = |known| {
@@ -93,10 +93,11 @@ pub(super) fn suspects(judged: &Judged, log: &RoundLog) -> Vec<usize> {
     (count.saturating_sub(MAX_SUSPECTS)..count).collect()
 }
 
-/// Returns the line of a round, given the position of the episode that its violation is attributed to.
+/// Returns the record of a round, given the index of the episode that its violation is attributed to.
 pub(super) fn round(judged: &Judged, log: &RoundLog, culprit: Option<usize>) -> Round {
     let results = &judged.results;
-    // The gates ask whether a planned run did what it was to. Here a fault without effect is simply not counted.
+    // Gates check that a planned run did what it planned. An exploration ignores them, and does not count a fault
+    // without effect.
     let undecided = results
         .checks
         .iter()

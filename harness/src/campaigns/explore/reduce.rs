@@ -1,4 +1,5 @@
-//! Reduces a violation to a finding: repeats the suspected episode on fresh clusters, with one thing milder each time.
+//! Reduces a violation to a finding by repeating the suspect episode on fresh clusters, with one condition relaxed each
+//! time.
 //!
 //! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
 //! sync is called missing only if a run in which nothing but that loss differed has passed.
@@ -13,8 +14,8 @@ use crate::spec::Spec;
 use results::explore::{Attempt, Finding};
 use std::time::{Duration, Instant};
 
-/// How long and how often a scenario is repeated: to confirm it, to try a variant, and in the spec of a finding. Runs end at
-/// their first violation, so the last is generous.
+/// The duration and the number of repetitions of a scenario: to confirm it, to try a variant, and in the spec of a
+/// finding. A run ends at its first violation, so the last can be generous.
 const CONFIRMATION: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT: (Duration, u32) = (Duration::from_secs(8), 3);
 const REPETITION: (Duration, u32) = (Duration::from_secs(60), 20);
@@ -26,11 +27,11 @@ struct Reduction<'a> {
     search: &'a Search<'a>,
     violation: &'a Violation,
     attempts: Vec<Attempt>,
-    /// After how many repetitions the scenario failed. A variant gets several times as many.
+    /// Number of repetitions after which the scenario failed. A variant gets several times as many.
     repetitions_needed: u32,
 }
 
-/// Returns the finding of a violation, with all that further runs show of it.
+/// Reduces a violation with further runs, and returns the resulting finding.
 pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<Finding> {
     let (began, suspects) = (Instant::now(), &violation.suspects[..]);
     let candidate = |change: &str, episodes| Variant {
@@ -68,7 +69,7 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
 }
 
 impl Search<'_> {
-    /// Writes the spec that repeats a scenario into the directory of a run that it failed, and returns its path.
+    /// Writes the spec that repeats a scenario into the directory of the run in which it failed, and returns its path.
     pub(super) fn keep_spec(
         &self,
         scenario: &Scenario,
@@ -106,7 +107,7 @@ impl Reduction<'_> {
         finding.spec = search.keep_spec(&scenario, &violation.round, &failed)?;
         finding.is_reproduced = true;
 
-        // The controls change what is claimed. The spec keeps its point, at which the violation is most likely.
+        // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
         if let Some(anywhere) = scenario.without_points() {
             let fails = self.first_failing(vec![anywhere], VARIANT).await?.is_some();
             finding.needs_point = (fails || is_complete()).then_some(!fails);

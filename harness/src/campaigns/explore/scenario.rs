@@ -68,7 +68,8 @@ impl Scenario {
         .to_owned()
     }
 
-    /// Returns a spec that injects the faults at least `min_repetitions` times, and for about this long, and how often that is.
+    /// Returns a spec that repeats the faults for about `time` and at least `min_repetitions` times, and the number of
+    /// repetitions.
     pub fn spec(&self, round: &Spec, time: Duration, min_repetitions: u32) -> (Spec, u32) {
         let mut spec = round.clone();
         spec.set_filesystem(self.filesystem.filter(|_| self.loses_power()));
@@ -84,8 +85,8 @@ impl Scenario {
         (spec, repetitions)
     }
 
-    /// Appends one repetition, and returns when the next may start. Faults that overlap or interrupt each other keep their
-    /// distances. The others follow after the pause.
+    /// Appends one repetition, and returns the earliest start of the next. Faults that overlap or interrupt each other
+    /// keep their relative timing. The others follow after the pause.
     fn append_to(&self, schedule: &mut Vec<PlannedFault>, mut free_ms: u64) -> u64 {
         let mut previous: Option<(&PlannedFault, u64)> = None;
         for (original, _) in &self.steps {
@@ -110,7 +111,7 @@ impl Scenario {
         free_ms.max(last.start_ms + last.duration_ms + last.pause_ms)
     }
 
-    /// Returns the scenarios with fewer faults, shortest first: each beginning that ends with an injection, and the last
+    /// Returns the scenarios with fewer faults, shortest first: each prefix that ends with an injection, and the last
     /// injection without the crashes that it interrupted.
     pub fn shorter(&self) -> Vec<Variant> {
         let pause_ms = self
@@ -141,8 +142,8 @@ impl Scenario {
         variants
     }
 
-    /// Returns the scenario in which a follower is left behind by a kill, if a network fault does that here. A kill needs no
-    /// namespaces, so the script of `evidence` can repeat it.
+    /// Returns a variant that makes the follower lag with a kill, if this scenario uses a network fault for that. A
+    /// kill needs no namespaces, so the script that `shakedown evidence` writes can reproduce it.
     pub fn without_network_faults(&self) -> Vec<Variant> {
         let mut scenario = self.clone();
         let [(absence, None), (_, Some(_)), ..] = &mut scenario.steps[..] else {

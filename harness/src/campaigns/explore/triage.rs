@@ -1,7 +1,8 @@
-//! Records violations, recognizes known ones, and decides when which of the others is reduced.
+//! Records violations, recognizes known ones, and schedules the reduction of the others.
 //!
-//! A reduction takes several runs, and one bug can show at many points. While the search goes on, reductions therefore get only
-//! a share of the time. The first finding of a symptom in a phase has priority, and is reduced afterwards if it has to wait.
+//! A reduction takes several runs, and one bug can appear at many points. During the search, reductions therefore get
+//! only a share of the time. The first finding of a symptom in a phase has priority, and is reduced after the search if
+//! necessary.
 
 use super::scenario::Scenario;
 use super::{Search, finding, outcome, reduce};
@@ -13,12 +14,13 @@ use nemesis::explore::Episode;
 use results::explore::{Entry, Finding, Round};
 use std::time::Duration;
 
-/// Maximum share of the time so far that reductions take: with that of a finding that resembles a reduced one, and of any.
+/// Maximum share of the elapsed time that reductions may take: for a finding that resembles a reduced one, and for a
+/// novel one.
 const MAX_SHARE: f64 = 0.15;
 const MAX_SHARE_FOR_NOVEL: f64 = 0.35;
-/// After the search, reductions begin for half of its time, and at least for this long.
+/// After the search, reductions may start for another half of its duration, and at least for this long.
 const MIN_OVERTIME: Duration = Duration::from_secs(120);
-/// A reduction usually has so many runs that fail, and takes this long for those that pass.
+/// Estimates for a reduction: the number of runs that fail, and the total time of those that pass.
 const FAILING_RUNS: u32 = 2;
 const PASSING_TIME: Duration = Duration::from_secs(20);
 
@@ -34,7 +36,8 @@ pub(super) struct Violation {
 }
 
 impl Violation {
-    /// Returns whether it is the known finding again. If that is by a later injection of its episode, it adopts the site.
+    /// Returns whether this violation duplicates a known finding. If any injection of its last episode matches, it
+    /// adopts that finding's site.
     fn repeats(&mut self, known: &Finding) -> bool {
         let point = known.site.as_ref().map(|site| site.point.clone());
         let mut hits = self
@@ -108,7 +111,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Reduces those of the waiting findings for which there is time.
+    /// Reduces as many pending findings as the time allows.
     pub(super) async fn reduce_findings(&mut self, is_search_over: bool) -> Result<()> {
         while !self.session.interrupt().happened() {
             let mut reduced = self.findings();

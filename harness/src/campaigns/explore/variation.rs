@@ -1,4 +1,5 @@
-//! What differs from round to round: checkpoint intervals, background writes and the kinds of other faults.
+//! Draws the parameters that vary between rounds: checkpoint intervals, background writes and the kinds of other
+//! faults.
 //!
 //! Each round leaves out some of what is possible, because features mask each other's bugs (Groce et al., "Swarm Testing",
 //! ISSTA 2012). Nothing that the user has set is changed.
@@ -15,7 +16,7 @@ use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 use testbed::disk::Filesystem;
 
-/// The other faults of a spec that names none. Those that damage data or need an archive are left to the user.
+/// The other faults, if the spec names none. Faults that damage data or need an archive must be requested explicitly.
 const OTHER_FAULTS: [Kind; 9] = [
     Kind::Kill,
     Kind::Pause,
@@ -27,15 +28,15 @@ const OTHER_FAULTS: [Kind; 9] = [
     Kind::Hold,
     Kind::Wipe,
 ];
-/// Seconds of writes between two snapshots, in tenths. Rounds take these in turn: short intervals reach the points of a
-/// snapshot sooner, and long ones keep damage from being repaired by the next.
+/// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the
+/// crash points of a snapshot sooner, and long ones keep the next snapshot from repairing the damage.
 const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
 const BACKGROUND_KEYS: u64 = 200;
 /// A server that recovers more slowly than this under load nearly always needs a snapshot.
 const SLOW_RECOVERY: Duration = Duration::from_secs(1);
 /// Interval between probes in rounds whose load pauses during recoveries. Probes write too.
 const QUIET_PROBE_INTERVAL: Span = Span(Duration::from_millis(120));
-/// A round is valid with this many operations, however its time was cut.
+/// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
 
 /// Returns the spec of an exploration without a spec file: a small cluster with a light load, which recovers quickly.
@@ -52,7 +53,7 @@ pub(crate) fn default_spec(system: Option<&str>) -> Result<Spec> {
     spec.with_defaults_of(system)
 }
 
-/// Returns what all rounds have in common, or an error if the spec cannot be explored.
+/// Returns the spec that all rounds derive from, or an error if the spec cannot be explored.
 pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
     if !spec.schedule.is_empty() {
         return Err(Failure::usage(
@@ -117,7 +118,7 @@ pub(super) fn draw(
         .map(Kind::to_string)
         .collect();
     if spec.nemesis == usual {
-        // That list stands for whichever of these are possible.
+        // The default list means "whichever of these are possible". Reordering it makes it an explicit list.
         spec.nemesis.reverse();
     }
 
@@ -169,7 +170,7 @@ fn set_unless_given(spec: &mut Spec, key: &str, value: String) {
         .or_insert(Setting(value));
 }
 
-/// Returns a value of the setting with which a snapshot is due after so many tenths of a second.
+/// Returns a value of the setting that triggers a snapshot after `tenths` tenths of a second.
 fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
     /// Roughly what one write adds to a log.
     const ENTRY_BYTES: u64 = 400;
@@ -190,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interval_is_low_but_within_what_the_setting_allows() {
+    fn an_interval_is_low_but_within_the_range_of_its_setting() {
         let value = |unit, from| {
             let (key, to, never) = ("interval", 1_000_000, None);
             low_value(

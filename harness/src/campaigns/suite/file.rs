@@ -311,7 +311,7 @@ impl File<'_> {
             });
             if tests.is_empty() {
                 return refuse(format!(
-                    "--part {part}: there are {all} tests, so this part has none"
+                    "--part {part}: this part is empty, because there are fewer tests ({all}) than parts"
                 ));
             }
         }

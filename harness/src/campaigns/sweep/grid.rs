@@ -46,11 +46,14 @@ impl Grid {
         found.ok_or_else(|| {
             // A part of a sweep has only some of the numbers.
             let numbers = self.points.iter().map(|point| point.cell.number);
-            let cells = match numbers.clone().eq(1..=self.points.len() as u32) {
-                true => format!("1 to {}", self.points.len()),
-                false => numbers.map(|number| number.to_string()).join(", "),
+            let cells = if numbers.clone().eq(1..=self.points.len() as u32) {
+                format!("1 to {}", self.points.len())
+            } else {
+                numbers.map(|number| number.to_string()).join(", ")
             };
-            Failure::usage(format!("--cell {number}: there are the cells {cells}"))
+            Failure::usage(format!(
+                "--cell {number}: no such cell; the cells are {cells}"
+            ))
         })
     }
 }
@@ -130,12 +133,13 @@ fn keep(part: Part, points: &mut Vec<Point>) -> Result<()> {
         let own = place.next().unwrap_or_default();
         part.has(control.unwrap_or(own))
     });
-    match points.is_empty() {
-        true => Err(Failure::usage(format!(
-            "--part {part}: there are {} settings, so this part has none",
+    if points.is_empty() {
+        Err(Failure::usage(format!(
+            "--part {part}: this part is empty, because there are fewer combinations of settings ({}) than parts",
             controls.len().max(1)
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 
@@ -183,7 +187,7 @@ impl Builder<'_> {
             .map_err(|error| error.of(format_args!("cell {title}")))?;
         if scenario == Scenario::Lag && point.cell.interval == Some(Interval::Never) {
             grid.left_out.push(format!(
-                "{title}: a log that is never compacted can't leave a follower behind."
+                "{title}: a log that is never compacted cannot force a snapshot transfer."
             ));
             return Ok(());
         }
@@ -210,9 +214,10 @@ impl Builder<'_> {
         spec.validate()?;
         let checked = prepare::check(spec.clone(), self.binary.clone())?;
         let guarantees = checked.system.guarantees();
-        let common = match self.sweep.is_shared() {
-            true => Common::of(&spec, scenario, checked.system.as_ref()),
-            false => None,
+        let common = if self.sweep.is_shared() {
+            Common::of(&spec, scenario, checked.system.as_ref())
+        } else {
+            None
         };
         let mut cell = Cell {
             number,
@@ -250,9 +255,10 @@ fn texts(with: &BTreeMap<String, crate::spec::Setting>) -> BTreeMap<String, Stri
 
 /// Formats a cell, as in `kill-leader, checkpoint.every=100 sync=always`.
 pub fn title(scenario: Scenario, settings: &BTreeMap<String, String>) -> String {
-    match settings.is_empty() {
-        true => scenario.to_string(),
-        false => format!("{scenario}, {}", results::amounts::assigned(settings, " ")),
+    if settings.is_empty() {
+        scenario.to_string()
+    } else {
+        format!("{scenario}, {}", results::amounts::assigned(settings, " "))
     }
 }
 
@@ -296,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scenario_may_vary_other_things_and_shares_controls() {
+    fn a_scenario_may_have_its_own_axes_and_shares_controls() {
         let grid = made(
             "vary: {checkpoint.every: [100]}\ncontrols: 1\nscenarios:\n  - kill-leader\n  \
              - {scenario: power-loss, with: {disk: power-loss}, vary: {sync: [always, never]}}",
@@ -322,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_run_would_refuse_is_refused_with_its_cell() {
+    fn an_invalid_run_is_rejected_with_the_name_of_its_cell() {
         for (text, named) in [
             (
                 "vary: {sync: [sometimes]}",

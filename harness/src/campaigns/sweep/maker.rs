@@ -126,7 +126,7 @@ impl Maker {
         Ok(Some(repeats.collect()))
     }
 
-    /// Extracts the record of each cell. `besides` is the time that the run took beyond its load.
+    /// Extracts the record of each cell. `overhead` is the time that the run took beyond its load.
     fn keep(
         &mut self,
         session: &Session,
@@ -137,7 +137,7 @@ impl Maker {
         self.unmade = Unmade::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
         let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
-        same_program(folder, &self.program, now, "this run is left out")
+        same_program(folder, &self.program, now, "this run is discarded")
             .map_err(Failure::harness)?;
         self.made += 1;
         self.overhead += overhead;
@@ -158,7 +158,7 @@ impl Maker {
         }
         let (valid, reason) = (judged.results.valid, &judged.results.reason);
         session.progress().note(&format!(
-            "{valid}: {reason}; {recoveries} of {faults} faults recovered from"
+            "{valid}: {reason}; recoveries measured: {recoveries} of {faults}"
         ));
         if valid != Validity::Invalid || is_allowed {
             remove_data(folder)?;

@@ -18,6 +18,7 @@ use grid::{Grid, Point};
 use maker::Maker;
 use queue::Task;
 use results::Program;
+use results::amounts::several;
 use results::sweep::{Calibrated, Calibration, Repeat, Store};
 use schedule::Schedule;
 use shared::{LONGEST, PlannedRun};
@@ -89,7 +90,7 @@ impl SweepEngine<'_> {
             let (runs, time) = (left.len(), Span::whole_seconds(time));
             session
                 .progress()
-                .note(&format!("sweep: {runs} runs left, {time}"));
+                .note(&format!("sweep: {} left, {time}", several(runs, "run")));
             session.progress().note(&format!(
                 "cell {} of {}, run {}: {}{}",
                 point.cell.number,
@@ -156,13 +157,12 @@ impl SweepEngine<'_> {
         next: &PlannedRun<'_>,
     ) -> Result<Option<Vec<Repeat>>> {
         let end = Instant::now() + maker.total(next.expected);
-        match session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
-            true => Ok(None),
-            false => {
-                maker
-                    .make_shared(session, next, next.pieces[0].task.seed)
-                    .await
-            }
+        if session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
+            Ok(None)
+        } else {
+            maker
+                .make_shared(session, next, next.pieces[0].task.seed)
+                .await
         }
     }
 
@@ -245,7 +245,7 @@ impl Planner<'_> {
 fn others(next: &PlannedRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
-        pieces => format!(", and {} others", pieces - 1),
+        pieces => format!(", and {}", several(pieces - 1, "other")),
     }
 }
 

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_done_is_not_planned_again_and_the_rest_keeps_its_order_and_seeds() {
+    fn finished_runs_are_not_planned_again_and_the_rest_keep_their_order_and_seeds() {
         let points = [point(1, 0, 3), point(2, 5, 12)];
         let all = planned(&points, &[], 42);
         assert_eq!(all.len(), 6);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_least_comes_first_and_what_is_known_well_enough_not_at_all() {
+    fn imprecise_cells_run_first_and_precise_ones_are_skipped() {
         let points = [point(1, 5, 20), point(2, 5, 20), point(3, 5, 20)];
         let after = |cell: u32, times: [f64; 5]| {
             let tasks = planned(&points, &[], 42);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_that_has_what_it_wants_gets_no_more() {
+    fn a_cell_with_enough_recoveries_gets_no_extra_runs() {
         let points = [point(1, 5, 10)];
         let finished: Vec<Repeat> = planned(&points, &[], 42)
             .iter()

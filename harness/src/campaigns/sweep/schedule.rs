@@ -50,9 +50,10 @@ pub fn schedule(
             time: sweep.control_time,
         };
     };
-    let (steady_within_ms, steady) = match sweep.is_shared() {
-        true => (Some(sweep.gap.millis()), STEADY),
-        false => (None, sweep.gap.0),
+    let (steady_within_ms, steady) = if sweep.is_shared() {
+        (Some(sweep.gap.millis()), STEADY)
+    } else {
+        (None, sweep.gap.0)
     };
     let mut rng = workloads::seed::stream(seed, "sweep");
     let mut random = || spread.mul_f64(rng.random());
@@ -61,9 +62,10 @@ pub fn schedule(
     let mut planned = Vec::new();
     for number in 1..=faults {
         // The pause starts after the recovery from the previous fault.
-        let random = match number == faults {
-            true => Duration::ZERO,
-            false => random(),
+        let random = if number == faults {
+            Duration::ZERO
+        } else {
+            random()
         };
         let pause = match steady_within_ms {
             Some(_) => random,
@@ -156,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_moments_and_another_one_others() {
+    fn the_seed_determines_the_fault_times() {
         let sweep = SweepSpec::default();
         let of = |seed| schedule(&sweep, Scenario::KillLeader, 5, sweep.spread.0, seed);
         assert_eq!(of(1), of(1));
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_lasts_until_its_last_recovery_was_watched() {
+    fn a_run_lasts_until_its_last_recovery_has_been_observed() {
         let sweep = SweepSpec::default();
         let all = schedule(&sweep, Scenario::KillAll, 3, Duration::ZERO, 7);
         assert_eq!(all.faults.len(), 3);
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn where_steadiness_ends_a_pause_a_run_is_expected_to_be_shorter_than_it_may_be() {
+    fn a_run_that_waits_for_a_steady_state_is_expected_to_end_before_its_limit() {
         let sweep = SweepSpec {
             shared: Some(true),
             ..SweepSpec::default()
@@ -192,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_differ_by_the_age_that_a_checkpoint_can_have() {
+    fn fault_times_are_spread_over_one_checkpoint_interval() {
         let sweep = SweepSpec::default();
         let of = |interval| spread(&sweep, interval, Some(1_000.0)).as_secs();
         assert_eq!(of(Some(Interval::Entries(4_000))), 4);

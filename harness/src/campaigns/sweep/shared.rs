@@ -24,7 +24,7 @@ pub const LONGEST: Duration = Duration::from_secs(240);
 /// Minimum range of the pauses between faults, in seconds, unless the checkpoint interval is even shorter.
 const MIN_SPREAD_S: f64 = 0.5;
 
-/// A planned run, with a piece for each cell that it serves.
+/// A planned run, with a segment for each cell that it serves.
 pub struct PlannedRun<'a> {
     pub pieces: Vec<Piece<'a>>,
     pub spec: Spec,
@@ -100,9 +100,10 @@ impl<'a> PlannedRun<'a> {
         }
         let (faults, expected) = layout.end();
         let first = groups.first()?.members.first()?.0;
-        let time = match faults.is_empty() {
-            true => expected,
-            false => expected.mul_f64(MARGIN),
+        let time = if faults.is_empty() {
+            expected
+        } else {
+            expected.mul_f64(MARGIN)
         };
         Some(Self {
             pieces,
@@ -119,19 +120,20 @@ impl<'a> PlannedRun<'a> {
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
     pub fn repeats(&self, judged: &Judged) -> Vec<Option<Repeat>> {
-        let of_piece = |piece: &Piece| match self.is_own {
-            true => {
+        let of_piece = |piece: &Piece| {
+            if self.is_own {
                 let scenario = piece.point.cell.scenario;
                 Some(repeat(scenario, &judged.recorded, &judged.results))
+            } else {
+                piece.repeat(judged)
             }
-            false => piece.repeat(judged),
         };
         self.pieces.iter().map(of_piece).collect()
     }
 }
 
 impl Piece<'_> {
-    /// Measures the piece as if it were a separate run.
+    /// Measures the segment as if it were a separate run.
     fn repeat(&self, judged: &Judged) -> Option<Repeat> {
         let Judged {
             recorded, results, ..
@@ -300,9 +302,10 @@ impl<R: RngExt> Layout<'_, R> {
                 changed_by,
                 first,
                 last: self.faults.len() as u32,
-                settling: match is_control {
-                    true => self.sweep.warmup.0,
-                    false => Duration::ZERO,
+                settling: if is_control {
+                    self.sweep.warmup.0
+                } else {
+                    Duration::ZERO
                 },
             });
         }

@@ -192,7 +192,7 @@ impl SweepSpec {
     pub fn base(&self) -> Result<Spec> {
         if let Some(field) = OURS.iter().find(|field| self.base.contains_key(**field)) {
             return Err(Failure::usage(format!(
-                "base.{field}: a sweep chooses this itself; see scenarios, control_time, seed and name of the sweep"
+                "base.{field}: a sweep sets this field itself; use the sweep's scenarios, control_time, seed or name instead"
             )));
         }
         let base = serde_yaml::Value::Mapping(self.base.clone());
@@ -242,18 +242,18 @@ impl SweepSpec {
         };
         if let Some(field) = OURS.iter().find(|field| used(field)) {
             return Err(Failure::usage(format!(
-                "vary: {field}: a sweep chooses this itself"
+                "vary: {field}: a sweep sets this field itself, so it cannot be varied"
             )));
         }
         if used("env") || used("system") {
             return Err(Failure::usage(
-                "vary: all runs of a sweep have one env and one system; make a sweep for each and compare them",
+                "vary: all runs of a sweep have one env and one system; run a sweep for each and compare them",
             ));
         }
         for planned in &self.scenarios {
             if planned.scenario == Scenario::Control {
                 return Err(Failure::usage(
-                    "scenarios: control: each combination has its controls already; see controls",
+                    "scenarios: control: control runs are added automatically; set their number with `controls`",
                 ));
             }
             let per_run = planned.per_run.unwrap_or(self.per_run);
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_stored_is_read_again_as_it_was() {
+    fn a_stored_spec_round_trips() {
         let text = "vary: {sync: [always, never], checkpoint.every: [100, 0]}\nscenarios: [lag]";
         let spec = SweepSpec::parse(text, "my.yaml").unwrap();
         let stored = serde_yaml::to_string(&spec).unwrap();
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_input_is_named() {
+    fn an_error_names_the_invalid_field() {
         for (text, named) in [
             ("recoverys: 3", "my.yaml:1:1: unknown field `recoverys`"),
             ("scenarios: [kil-all]", "unknown variant `kil-all`"),

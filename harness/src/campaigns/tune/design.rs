@@ -119,8 +119,8 @@ pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: 
         .unwrap_or(smallest)
 }
 
-/// Returns the number of writes that are sent. Elections and upkeep add a few entries, which must not trigger the next
-/// checkpoint.
+/// Returns the number of writes that are sent. Elections and maintenance add a few entries, which must not trigger the
+/// next checkpoint.
 pub fn writes_made(design: &Design) -> u64 {
     design.writes.saturating_sub((design.writes / 250).max(30))
 }
@@ -272,7 +272,7 @@ impl Layout<'_> {
             let long = today
                 .clone()
                 .filter(|value| number_of(setting, value).is_none());
-            // A percentage refers to the last checkpoint, which the upkeep after the prefill has written.
+            // A percentage refers to the last checkpoint, which maintenance wrote after the prefill.
             let longest = text(if setting.unit == Unit::Percent {
                 1
             } else {
@@ -333,9 +333,10 @@ impl Layout<'_> {
     /// Adds a variant with the same log over twice as many keys, or half as many if there are too few writes.
     fn state_size(&mut self, held: &Changes) {
         let bytes = self.design.prefill_bytes;
-        let other = match 2 * bytes / VALUE < writes_made(&self.design) {
-            true => 2 * bytes,
-            false => bytes / 2,
+        let other = if 2 * bytes / VALUE < writes_made(&self.design) {
+            2 * bytes
+        } else {
+            bytes / 2
         };
         self.choice(STATE_SIZE, &[Size(other).to_string()], held);
     }

@@ -46,7 +46,8 @@ const SHARE: f64 = 0.97;
 const WITHIN: f64 = 0.8;
 const AT_FIRST: f64 = 0.9;
 
-/// Returns the next run that fits into the time, or `None` if the tuning is done. `besides` is the overhead of a run.
+/// Returns the next run that fits into the time, or `None` if the tuning is done. `overhead` is the time that a run
+/// needs besides its load.
 pub fn next(tuning: &Tuning, besides: Duration) -> Option<PlannedTrial> {
     let planner = Planner {
         tuning,
@@ -79,13 +80,17 @@ impl Planner<'_> {
         };
         let cheaper = self.cheaper(model, number);
         let first = [
-            (number, 1, "the setting that should do"),
-            (cheaper, 1, "whether rarer checkpoints do, too"),
-            (number, ENOUGH, "the setting that should do, once more"),
+            (number, 1, "testing the candidate setting"),
+            (cheaper, 1, "testing a longer interval"),
+            (number, ENOUGH, "repeating the candidate setting"),
         ];
         let then = [
-            (number, SURE, "the setting that does, to be sure"),
-            (cheaper, ENOUGH, "what rarer checkpoints miss"),
+            (number, SURE, "confirming the candidate setting"),
+            (
+                cheaper,
+                ENOUGH,
+                "confirming that a longer interval misses the target",
+            ),
         ];
         let lacking = |steps: &[(u64, u64, &str)]| {
             let found = |number| self.tried(number).map_or(0, |one| one.waited.n);
@@ -139,7 +144,7 @@ impl Planner<'_> {
             faults,
             gap: gap - FAULT,
             spread: Duration::ZERO,
-            why: "what replaying takes, by a log that grows".into(),
+            why: "measuring replay time with a growing log".into(),
         })
     }
 
@@ -191,8 +196,12 @@ impl Planner<'_> {
         let near = |one: &&Tried| one.number <= least.saturating_mul(2);
         match self.answer.tried.first().filter(near) {
             Some(one) if one.waited.n >= ENOUGH => None,
-            Some(one) => self.attempt(model, one.number, "the least that can be had, to be sure"),
-            _ => self.attempt(model, least, "the least that can be had"),
+            Some(one) => self.attempt(
+                model,
+                one.number,
+                "confirming the fastest possible recovery",
+            ),
+            _ => self.attempt(model, least, "measuring the fastest possible recovery"),
         }
     }
 
@@ -230,7 +239,7 @@ impl Planner<'_> {
             faults: 1,
             gap: GAP,
             spread: Duration::from_secs(3),
-            why: "what a loss of power takes".into(),
+            why: "measuring the writes lost in a power loss".into(),
         })
     }
 }

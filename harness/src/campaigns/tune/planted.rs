@@ -1,4 +1,5 @@
-//! Tunes a store that is only a formula, on a machine whose speed drifts. The tuning must find the planted effects.
+//! Tunes a simulated store on a machine whose speed drifts. The tuning must find the effects that are planted in the
+//! store's formula.
 
 use super::design::{self, Candidates, Speed};
 use super::steps::{self, TuningStep};
@@ -181,7 +182,7 @@ fn a_tuning_of_the_idle_setting_is_indifferent_by_restarts_and_by_runs() {
 }
 
 #[test]
-fn a_limit_of_memory_bounds_the_interval_where_the_rto_does_not() {
+fn a_memory_limit_bounds_the_interval_if_the_rto_does_not() {
     let mut tuning = asked(1, 5_000.0);
     assert_eq!(chosen(&play(tuning.clone()).1), "every=25000");
     tuning.limits.memory_bytes = Some(56 << 20);
@@ -204,7 +205,7 @@ fn a_setting_whose_log_was_short_by_luck_is_not_kept() {
 }
 
 #[test]
-fn sentence_table_and_slider_have_one_estimate() {
+fn the_sentence_the_table_and_the_slider_show_the_same_estimate() {
     let (tuning, found) = play(asked(3, 500.0));
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Impossible);
@@ -246,7 +247,7 @@ fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
 }
 
 #[test]
-fn the_answer_does_not_follow_the_pilot_and_its_state_has_had_a_checkpoint() {
+fn the_result_is_independent_of_the_pilot_and_its_state_includes_a_checkpoint() {
     for most_per_s in [700.0, 1_200.0, 1_300.0, 2_600.0, 50_000.0] {
         let (tuning, found) = play_at(asked(5, 5_000.0), most_per_s);
         assert_eq!(

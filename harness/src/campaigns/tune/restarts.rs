@@ -545,8 +545,8 @@ fn overwrites(spec: &Spec, count: u64, seed: u64) -> Writes {
     }
 }
 
-/// Returns the time that the writes so far take at the write rate. Upkeep follows this clock, so that it runs after the same
-/// writes in all variants, whatever their speed.
+/// Returns the time that the writes so far take at the write rate. Maintenance follows this clock, so that it runs
+/// after the same writes in all variants, whatever their speed.
 fn nominal_time(writes: &Writes, design: &Design) -> Duration {
     Duration::from_secs_f64(writes.begun.load(Ordering::Relaxed) as f64 / design.writes_per_s)
 }

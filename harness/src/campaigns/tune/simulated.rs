@@ -106,7 +106,7 @@ impl Store {
             let number = tuning.trials.len() as u32 + 1;
             let trial = self.run(&tuning, &attempt, number, &mut rng);
             tuning.trials.push(trial);
-            assert!(number < 40, "it comes to no end");
+            assert!(number < 40, "the tuning does not terminate");
         }
         let answer = Answer::of(&tuning);
         (tuning, answer)
@@ -168,7 +168,7 @@ fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
 }
 
 #[test]
-fn a_target_below_what_an_empty_log_takes_is_impossible() {
+fn a_target_below_the_recovery_time_of_an_empty_log_is_impossible() {
     for seed in 1..=20 {
         let (_, answer) = QUICK.tune(300.0, 600.0, seed);
         assert_eq!(answer.outcome, Outcome::Impossible, "seed {seed}");
@@ -176,7 +176,7 @@ fn a_target_below_what_an_empty_log_takes_is_impossible() {
 }
 
 #[test]
-fn where_the_log_does_not_matter_checkpoints_are_as_rare_as_could_be_tried() {
+fn the_longest_tested_interval_is_chosen_if_the_log_has_no_effect() {
     let flat = Store {
         ms_per_entry: 0.0,
         ..QUICK
@@ -187,7 +187,7 @@ fn where_the_log_does_not_matter_checkpoints_are_as_rare_as_could_be_tried() {
 }
 
 #[test]
-fn two_minutes_are_enough_for_an_answer_that_holds() {
+fn two_minutes_are_enough_for_a_correct_recommendation() {
     for seed in 1..=10 {
         let (tuning, answer) = QUICK.tune(1_000.0, 120.0, seed);
         assert!(tuning.left_s() >= 0.0, "seed {seed}: over the time");

@@ -55,7 +55,7 @@ pub fn next(
     next_step(tuning, design, None, has_state)
 }
 
-/// Returns what the trials so far have shown.
+/// Analyzes the trials so far.
 pub(super) fn findings(tuning: &Tuning, design: &Design, sizing: Option<&Sizing>) -> Controlled {
     let sized = sizing.and_then(|sizing| Tradeoff::new(tuning, sizing).answer.controlled);
     sized.unwrap_or_else(|| Controlled::of(tuning, design))

@@ -213,7 +213,7 @@ impl Trials<'_> {
         self.engine.store.settle(&self.tuning)?;
         let mut names = self.design.factors.iter().map(|factor| &factor.name);
         self.note(&format!(
-            "screening {}, with {} writes at {} a second",
+            "screening {}, with {} writes at {} per second",
             names.join(", "),
             count(self.design.writes),
             count(self.design.writes_per_s as u64)
@@ -465,7 +465,7 @@ impl Trials<'_> {
                 .run(purpose, variant, Scenario::PowerLoss, CHECK_S, seed)
                 .await
             {
-                Err(Failure::Usage(why)) => self.note(&format!("no loss of power is tried: {why}")),
+                Err(Failure::Usage(why)) => self.note(&format!("skipping the power loss: {why}")),
                 made => return made,
             }
         }
@@ -485,9 +485,10 @@ impl Trials<'_> {
         load_s: f64,
         seed: u64,
     ) -> Result<()> {
-        let faults = match scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
-            true => 1,
-            false => ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS),
+        let faults = if scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
+            1
+        } else {
+            ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS)
         };
         let apart = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
         let mut checked = self.checked(variant)?;

@@ -1,45 +1,45 @@
-# How to run your store and how to speak to it. Try it before any run:
+# Describes how to run your store and how to send it requests. Validate it before the first test:
 #   shakedown system try mystore.yaml
 # then:
 #   shakedown test --system mystore.yaml
-# Names in braces stand for something else: {node} is n1, {addr} the node's address, {data} its data folder. A brace
-# itself is written twice. All fields are described in docs/your-store.md.
+# Names in braces are placeholders: {node} is n1, {addr} the node's address, {data} its data directory. Double a brace to
+# escape it. docs/your-store.md describes all fields.
 
 system: mystore
 about: what it is, in a few words
 
-# If it comes as a container image: a name to pull, or an archive of `docker save`. `start` then follows its entry point.
+# For a container image: a name to pull, or an archive from `docker save`. `start` then follows its entry point.
 # image: ./mystore.tar
 
-# Where servers listen for clients.
+# The port on which servers listen for clients.
 port: 8080
 
-# What `--set NAME=VALUE` changes; {set.NAME} is its value. Remove this if there is nothing to choose.
+# Settings for `--set NAME=VALUE`; {set.NAME} is the value. Remove this section if there are none.
 settings:
-  sync: {default: always, one-of: [always, never], help: when what is written is synced}
+  sync: {default: always, one-of: [always, never], help: when writes are synced}
 
 server:
-  # The program and its arguments: one server on each node. A path begins at this file's folder.
+  # The program and its arguments: one server on each node. Paths are relative to this file's directory.
   start:
     - ./mystore
     - --listen={addr}:{port}
     - --data={data}
     - --peers={peers}
     - --sync={set.sync}
-  # {peers}: a text for each server, joined by commas. {peer:8081} is where port 8081 of that server is reached.
+  # {peers} expands to one item per server, joined by commas. {peer:8081} is the address of that server's port 8081.
   lists:
     peers: {each: "{peer}={peer:8081}"}
-  # Asked of each server until it answers with a status from 200 to 299.
+  # Sent to each server until it responds with a status from 200 to 299.
   ready: {get: /health}
-  # What a server says of itself. Without it, faults can't be aimed at the leader.
+  # The server's status. Without it, faults cannot target the leader.
   status:
     get: /status
     is-leader: {json.role: leader}
     reports: {term: json.term, leader: json.leader}
 
-# One request for each operation that your store has; workloads that need others are refused by name.
-# An answer that matches neither `ok` nor `fail` leaves it unknown whether the operation happened. Only say `fail` where
-# it certainly did not, and never will.
+# One request for each operation that your store supports. Workloads that need other operations are rejected. A response that
+# matches neither `ok` nor `fail` has an unknown outcome. Use `fail` only if the operation did not take effect and never
+# will.
 operations:
   read:
     get: /kv/{key}

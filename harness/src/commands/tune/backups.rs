@@ -14,7 +14,7 @@ use systems::backups::INTERVAL_SETTING;
 
 /// The intervals that are tried, as shares of the RPO. The longest leaves a tenth for the backup itself.
 const SHARES_OF_RPO: [f64; 3] = [0.2, 0.5, 0.9];
-/// Stands for the RPO if only an RTO is given.
+/// Used in place of the RPO if only an RTO is given.
 const DEFAULT_RPO: Duration = Duration::from_secs(15);
 /// A loss waits for up to one interval, so at least this many of the longest interval must fit into the time.
 const MIN_INTERVALS_IN_TIME: f64 = 12.0;
@@ -57,7 +57,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
     }
     if args.rpo.or(args.rto).is_none() {
         return Err(Failure::usage(
-            "--rpo is missing: the time of writes that a loss may take, for example --rpo 30s",
+            "--rpo is missing: pass the maximum period of writes that may be lost, for example --rpo 30s",
         ));
     }
     let time = args.time.map_or(DEFAULT_TIME, |time| time.0);

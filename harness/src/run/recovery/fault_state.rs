@@ -76,8 +76,8 @@ impl FaultState {
         self.in_force.insert(record.fault, fault);
     }
 
-    /// Healing waits for the server, so it fails when the server does not recover. Such a fault is over all the same.
-    /// Where healing does more, such as adding a member, the failure may be ours, and the fault stays in force.
+    /// Healing waits for the server, so it fails when the server does not recover. Such a fault still counts as healed.
+    /// If healing does more, such as adding a member, the harness may be to blame, so the fault stays in force.
     fn fail(&mut self, record: &FaultRecord) {
         let Some(fault) = self.in_force.get(&record.fault) else {
             return;
@@ -108,7 +108,7 @@ impl FaultState {
         self.in_force.keys().next().copied()
     }
 
-    /// Returns the node whose removal from the cluster is committed and has not begun to be undone, with the fault's number.
+    /// Returns the node whose removal from the cluster is committed and is not being undone yet, with the fault's number.
     pub fn removed_member(&self) -> Option<(u32, &str)> {
         let is_out = |fault: &InForce| {
             fault.kind == Some(Kind::Members) && fault.is_effective && fault.heal_began.is_none()

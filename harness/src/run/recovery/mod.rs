@@ -1,17 +1,17 @@
 //! The checks `recovery` and `server-status`, and the comparison of replicas after each recovery.
 //!
-//! Whenever no fault is in force, every server must start, become ready and catch up. A task watches that beside the load,
-//! and writes what it concludes to `recovery.jsonl`, from which the run is checked afterwards.
+//! Whenever no fault is in force, every server must start, become ready and catch up. A task monitors this during the load,
+//! and writes its conclusions to `recovery.jsonl`, from which the run is checked afterwards.
 //!
 //! | module | job |
 //! |---|---|
-//! | [`task`] | the task, and what the run and the nemesis share with it |
+//! | [`task`] | the task, and the state that it shares with the run and the nemesis |
 //! | [`monitor`] | its loop: observes, postpones faults, and ends the run when a server is certain not to recover |
-//! | [`fault_state`] | whether a fault is in force, and what past faults excuse |
-//! | [`observer`] | what is measured on the servers |
-//! | [`progress`] | from the measurements of one server to recovered, advancing or stuck; no I/O |
+//! | [`fault_state`] | whether a fault is in force, and which failures past faults excuse |
+//! | [`observer`] | takes measurements on the servers |
+//! | [`progress`] | classifies a server as recovered, advancing or stuck; no I/O |
 //! | [`acknowledged`] | whether acknowledged writes have survived the last fault |
-//! | [`invariants`], [`membership`] | what a sequence of status reports must never show; no I/O |
+//! | [`invariants`], [`membership`] | invariants over a sequence of status reports; no I/O |
 //! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
 
 mod acknowledged;

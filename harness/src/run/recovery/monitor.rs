@@ -44,7 +44,7 @@ pub struct Monitor<'a> {
     reporter: &'a Reporter,
     observer: Observer,
     comparison: Option<LiveComparison>,
-    /// Present while acknowledged writes are to be read back after each recovery.
+    /// Present if acknowledged writes are read back after each recovery.
     ledgers: Option<Written>,
     servers: Vec<Server>,
     settings: Settings,

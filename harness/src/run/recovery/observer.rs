@@ -115,7 +115,7 @@ impl Observer {
         self.recent.leader().map(NodeId::new)
     }
 
-    /// Returns what a position counts, for messages.
+    /// Returns the name of a position's unit, for messages.
     pub fn position_name(&self) -> &'static str {
         if self.markers.is_some() {
             "marker write"

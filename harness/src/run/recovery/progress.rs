@@ -16,7 +16,7 @@ const SNAPSHOT_LOOP: u64 = 3;
 /// are reported late.
 const ADVANCES_AFTER_SNAPSHOT: u32 = 2;
 
-/// What was measured on a server at one time.
+/// The measurements of a server at one point in time.
 #[derive(Clone, Debug, Default)]
 pub struct Measurement {
     /// Whether it responds to status requests.
@@ -191,7 +191,7 @@ impl Progress {
         advanced_at.unwrap_or(0).max(self.worked_at).max(self.since)
     }
 
-    /// Returns what is wrong with a server that has not recovered. It proves a failure only once it has lasted.
+    /// Returns the symptom of a server that has not recovered. It proves a failure only if it persists.
     pub fn symptom(&self) -> Symptom {
         if self.snapshots >= SNAPSHOT_LOOP {
             Symptom::SnapshotLoop

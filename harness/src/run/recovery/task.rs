@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-/// What the monitor shares with the rest of the run.
+/// The state that the monitor shares with the rest of the run.
 #[derive(Default)]
 pub struct Control {
     pub supervisor: Supervisor,

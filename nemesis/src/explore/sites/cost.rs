@@ -1,6 +1,7 @@
-//! The heuristics that decide which sites and actions are tried first. They know file operations, and no store.
+//! The heuristics that decide which sites and actions are tried first. They depend on file operations, not on any
+//! particular store.
 //!
-//! The weights were chosen by trial, on strata's planted bugs and the test store's mistakes.
+//! The weights were tuned empirically on the planted bugs of strata and of the test store.
 
 use super::Sites;
 use crate::Kind;
@@ -17,7 +18,7 @@ const APPEND_REPEATS: u32 = 6;
 const FOREIGN: u32 = 4 * TRY;
 
 impl Sites {
-    /// Returns how long an action at a site has to wait for its turn.
+    /// Returns the cost of an action at a site. Cheaper sites are tried first.
     pub(super) fn cost(&self, site: &Site, action: Action) -> u32 {
         let tries = |site: &Site| self.known.get(site).map_or(0, |known| known.tries(action));
         let is_tried_in_other_role = Role::ALL.into_iter().any(|role| {
@@ -73,10 +74,11 @@ impl Sites {
     }
 }
 
-/// Returns how late a point comes among those that were tried equally often.
+/// Returns the rank of a point among those that were tried equally often. Lower ranks come first.
 ///
-/// A rename publishes a file and an unlink discards one, so a crash behind them is the likeliest to leave files that do not
-/// fit together. The state before an operation is mostly the one after its predecessor, so one side of each comes last.
+/// A rename publishes a file and an unlink discards one, so a crash after them is the most likely to leave inconsistent
+/// files. The state before an operation usually equals the state after its predecessor, so one side of each operation
+/// comes last.
 fn rank(point: &Point, action: Action) -> u32 {
     match (action, point.is_before(), point.operation()) {
         (Action::IoError | Action::NoSpace, _, "write" | "sync") => 1,

@@ -17,7 +17,7 @@ fn observed() -> Sites {
     sites
 }
 
-/// Plays one episode of a store that passes these points, and returns the one at which it is killed.
+/// Simulates one episode of a store that passes these points, and returns the point at which it is killed.
 fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
     let stream = &mut Stream::derive(1, "test");
     let choice = sites.choose(Phase::Steady, &[Role::Server], &[Action::Kill], stream);
@@ -47,7 +47,7 @@ fn renames_come_first_and_then_every_site_is_tried_equally_often() {
 }
 
 #[test]
-fn a_site_that_does_not_come_holds_up_no_other_and_is_hit_when_it_does() {
+fn an_unreached_site_blocks_no_other_and_is_hit_once_it_is_reached() {
     let mut sites = observed();
     let usual = &SEQUENCE[..3];
     let misses = (0..16).filter(|_| kill(&mut sites, usual).is_none());
@@ -64,7 +64,7 @@ fn a_new_point_is_hit_at_its_first_appearance() {
 }
 
 #[test]
-fn a_new_site_is_placed_behind_its_predecessor() {
+fn a_new_site_is_inserted_after_its_predecessor() {
     let mut sites = observed();
     sites.observe(
         Phase::Steady,
@@ -78,7 +78,7 @@ fn a_new_site_is_placed_behind_its_predecessor() {
 }
 
 #[test]
-fn a_point_belongs_to_the_phase_that_it_is_known_from() {
+fn a_point_keeps_the_phase_in_which_it_was_first_seen() {
     let mut sites = observed();
     sites.observe(
         Phase::Recovery,

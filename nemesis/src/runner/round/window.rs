@@ -27,7 +27,7 @@ pub(super) struct Window {
     pub nodes: Vec<(NodeId, Role)>,
     /// Whether only new and rare sites are armed.
     pub only_rare: bool,
-    /// Whether a member is out of the cluster, and its node is to be left alone.
+    /// Whether a member is out of the cluster, so that faults must avoid its node.
     pub is_degraded: bool,
     /// Whether the window's node is the target of the previous fault.
     pub is_on_victim: bool,
@@ -143,7 +143,7 @@ pub(super) fn roles(view: &View) -> Vec<(NodeId, Role)> {
 }
 
 impl Round<'_, '_> {
-    /// Opens a window, and returns what is to be injected in it.
+    /// Opens a window, and returns the injection to make in it.
     pub(super) async fn arm(&self, window: &mut Window, trap: &mut Trap<'_>) -> Result<Choice> {
         let (phase, roles) = (
             window.phase,

@@ -59,7 +59,7 @@ fn kills(summary: &Summary) -> Vec<(&str, u32)> {
 }
 
 #[test]
-fn a_new_site_is_placed_behind_its_predecessor() {
+fn a_new_site_is_inserted_after_its_predecessor() {
     let entries = [sites(&["a", "c"]), sites(&["a", "b", "c"])];
     let summary = Summary::new(&header(), &entries);
     assert_eq!(kills(&summary), [("a", 0), ("b", 0), ("c", 0)]);
@@ -135,7 +135,7 @@ fn lines_of_a_later_release_are_ignored() {
 }
 
 #[test]
-fn a_finding_that_is_reduced_later_keeps_its_place_and_its_time() {
+fn a_finding_that_is_reduced_later_keeps_its_position_and_its_time() {
     let found = |round, found_after_s, is_reproduced| {
         Entry::Finding(Box::new(Finding {
             found_after_s,

@@ -41,7 +41,7 @@ impl Sweep {
 }
 
 impl Repeat {
-    /// Replaces the figures of checkpoints by those of the run's backups, for a cell with a [backup
+    /// Replaces the checkpoint metrics with those of the run's backups, for a cell with a [backup
     /// interval](Cell::backup_interval_s).
     pub fn count_backups(&mut self, results: &Results) {
         let figures = BackupFigures::from_checks(&results.checks).unwrap_or_default();
@@ -60,7 +60,7 @@ impl Repeat {
 }
 
 impl<'a> BackupCell<'a> {
-    /// Returns those of a sweep, from the shortest interval.
+    /// Returns the backup cells of a sweep, shortest interval first.
     pub fn all(sweep: &'a Sweep) -> Vec<Self> {
         let cells = sweep
             .cells

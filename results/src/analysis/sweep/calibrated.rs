@@ -134,9 +134,10 @@ fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a R
             .is_some_and(|(own, longest)| times(own) <= longest)
     };
     let short: Vec<&Recovered> = faults.iter().copied().filter(is_short).collect();
-    match short.len() >= MIN_SHORT_LOGS {
-        true => short,
-        false => faults,
+    if short.len() >= MIN_SHORT_LOGS {
+        short
+    } else {
+        faults
     }
 }
 
@@ -148,9 +149,10 @@ fn all_ended<'a>(
 ) -> Option<Measured> {
     let faults: Vec<&Recovered> = faults.into_iter().collect();
     let is_censored = |one: &&Recovered| waited(one).is_some_and(|one| !one.reading().is_exact());
-    match faults.iter().any(is_censored) {
-        true => None,
-        false => measured(faults.into_iter().filter_map(value)),
+    if faults.iter().any(is_censored) {
+        None
+    } else {
+        measured(faults.into_iter().filter_map(value))
     }
 }
 
@@ -158,7 +160,7 @@ fn phase(one: &Recovered, name: &str) -> Option<f64> {
     one.phases_ms.get(name).copied()
 }
 
-/// Fits entries per second to pairs of entries and milliseconds. The range is that of the individual restarts.
+/// Fits a rate in entries per second to pairs of entries and milliseconds. The range covers the individual restarts.
 fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
     let points: Vec<(f64, f64)> = points.map(|(entries, ms)| (entries as f64, ms)).collect();
     let entries = points.iter().map(|(entries, _)| *entries);
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rate_of_replay_is_the_slope_and_the_rest_belongs_to_the_restart() {
+    fn the_replay_rate_is_the_slope_and_the_restart_time_is_the_intercept() {
         let runs = [killed(vec![
             restart(10_000, 0, 0.0),
             restart(50_000, 0, 0.0),
@@ -249,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_of_the_same_length_tell_no_rate() {
+    fn logs_of_the_same_length_yield_no_rate() {
         let alike =
             Calibration::of(&[killed(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
         assert_eq!((alike.replay_per_s, alike.restart_ms), (None, None));
@@ -258,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_restart_takes_besides_is_told_by_short_logs() {
+    fn the_constant_part_of_a_restart_is_estimated_from_short_logs() {
         let mut recoveries: Vec<Recovered> = (1..=3).map(|n| restart(n * 1_000, 0, 0.0)).collect();
         // One slow restart and one censored restart, neither of which may affect the constant part.
         let mut slow = restart(200_000, 0, 0.0);
@@ -272,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_that_did_not_end_tells_no_duration() {
+    fn a_censored_restart_yields_no_duration() {
         let mut open = restart(50_000, 0, 0.0);
         open.restart = Some(Waited::LongerThanMs(900.0));
         let calibration = Calibration::of(&[killed(vec![open])]);

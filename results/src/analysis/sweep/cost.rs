@@ -128,9 +128,10 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     }
     let alike = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
     let all = Vec::from_iter(alike.flat_map(|cell| made(sweep, cell)));
-    match checkpoints(&all) > 0.0 {
-        true => (ratio(&all), true),
-        false => (None, false),
+    if checkpoints(&all) > 0.0 {
+        (ratio(&all), true)
+    } else {
+        (None, false)
     }
 }
 

@@ -38,9 +38,10 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
         .iter()
         .find(is_alike)
         .filter(|base| base.number != cell.number)?;
-    let (measure, resolution) = match scenario.takes_service() {
-        true => (Measure::Service, sweep.probe_ms),
-        false => (Measure::Restart, sweep.sample_ms),
+    let (measure, resolution) = if scenario.takes_service() {
+        (Measure::Service, sweep.probe_ms)
+    } else {
+        (Measure::Restart, sweep.sample_ms)
     };
     let pairs = sweep.repeats_of(base.number).filter_map(|ours| {
         let theirs = sweep
@@ -63,7 +64,7 @@ mod tests {
     use crate::records::sweep::{Recovered, Repeat, Waited};
 
     #[test]
-    fn only_cells_that_differ_in_one_setting_are_held_against_each_other() {
+    fn only_cells_that_differ_in_one_setting_are_compared() {
         let mut sweep = Sweep::default();
         for (cell, (every, idle)) in (1..).zip([(1, 1), (1, 2), (5, 1), (5, 2)]) {
             let settings = [("every", every), ("idle", idle)]

@@ -7,7 +7,7 @@ use super::effects::{CellEffect, effects};
 use super::loss::{Loss, is_allowed, losses};
 use super::optimum::{Optimum, Overhead, optima, overheads};
 use super::recommend::{Recommendation, recommend};
-use crate::amounts::count;
+use crate::amounts::{count, several};
 use crate::records::sweep::{Calibration, Cell, Repeat, Scenario, Sweep, Target};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -104,25 +104,25 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     let unknown = unknown.unique_by(|one| &one.run).count();
     let of_checkpoints = !sweep.varies_backups();
     let remarks = [
-        (empty > 0).then(|| format!("{empty} cells have no recovery yet: they are empty below.")),
-        (few > 0).then(|| format!("{few} cells have fewer recoveries than were wanted.")),
+        (empty > 0).then(|| format!("No recovery has been measured yet in {}.", several(empty, "cell"))),
+        (few > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", several(few, "cell"))),
         (wanted < MIN_RECOVERIES).then(|| format!(
-            "{wanted} recoveries in a cell are a first look: {MIN_RECOVERIES} are the least for a curve to publish."
+            "The results are preliminary: a reliable curve needs at least {MIN_RECOVERIES} recoveries per cell, and this sweep requested {wanted}."
         )),
-        (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. What needs it has no prediction.")),
-        (!broken.is_empty()).then(|| format!("{} runs could not be made.", broken.len())),
+        (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. Predictions that need these parameters are omitted.")),
+        (!broken.is_empty()).then(|| format!("{} failed to start.", several(broken.len(), "run"))),
         (of_checkpoints && all_runs > 0).then(|| format!(
-            "For {all_runs} settings the bytes of checkpoints are those of all their runs: the controls were too short for a few \
-             checkpoints."
+            "For {}, the checkpoint bytes come from all runs, because the controls were too short to include enough \
+            checkpoints.", several(all_runs, "setting")
         )),
         (of_checkpoints && unseen > 0).then(|| format!(
-            "For {unseen} settings no run was long enough for a checkpoint: what checkpoints cost with them is not known."
+            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", several(unseen, "setting")
         )),
         (as_promised > 0).then(|| format!(
-            "{as_promised} runs lost writes that their settings let a loss of power take: their histories are invalid, as they \
-             must be, and do not count as violations."
+            "In {}, a power loss dropped writes that the durability settings do not protect. Such a history is invalid as \
+            expected, and does not count as a violation.", several(as_promised, "run")
         )),
-        (unknown > 0).then(|| format!("{unknown} runs were judged unknown: their durations are shown all the same.")),
+        (unknown > 0).then(|| format!("The results include the recovery times of {} with an unknown verdict.", several(unknown, "run"))),
     ];
     let mut remarks = Vec::from_iter(remarks.into_iter().flatten());
     for chart in charts
@@ -140,12 +140,7 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     if charts.iter().any(is_off) {
         remarks.extend(speed_warning(sweep));
     }
-    remarks.extend(
-        sweep
-            .left_out
-            .iter()
-            .map(|what| format!("Left out: {what}")),
-    );
+    remarks.extend(sweep.left_out.iter().map(|what| format!("Skipped: {what}")));
     remarks
 }
 
@@ -159,8 +154,8 @@ fn speed_warning(sweep: &Sweep) -> Option<String> {
     let ratio = (cells / calibrated).max(calibrated / cells);
     (ratio >= MATTERS).then(|| {
         format!(
-            "The machine was not equally fast: servers replayed {} entries/s in the runs of the cells, {} in those that \
-             predictions are made of.",
+            "The machine's speed varied: servers replayed {} entries/s in the runs of the cells, {} in the calibration \
+            runs.",
             count(cells as u64),
             count(calibrated as u64)
         )
@@ -187,34 +182,33 @@ fn fit_warning(chart: &Chart) -> Option<String> {
         // Too few intervals for a curve.
         None if intervals.is_none_or(|count| count < 3) => None,
         Some(r) => Some(format!(
-            "Prediction of {name}: R² is {r:.2} over the {} cells that mostly replay, where 0.9 was aimed at; measured \
-             minus predicted is {:+.0} ms on average.",
+            "Prediction of {name}: R² is {r:.2} over the {} cells dominated by replay, below the expected 0.9; measured \
+            minus predicted is {:+.0} ms on average.",
             fit.replay_cells,
             fit.residual_ms.unwrap_or_default()
         )),
         None => Some(format!(
-            "Prediction of {name}: replaying is at least half of it in {} cells only, so it can't be said how well \
-             durations follow it; longer intervals would tell.",
-            fit.replay_cells
+            "Prediction of {name}: replay dominates in only {}, too few to assess the fit. Add longer intervals.",
+            several(fit.replay_cells as usize, "cell")
         )),
     }
 }
 
 fn missing(calibration: &Calibration) -> Vec<&'static str> {
     let figures = [
-        (calibration.replay_per_s.is_none(), "rate of replay"),
+        (calibration.replay_per_s.is_none(), "replay rate"),
         (
             calibration.load_per_s.is_none() && !calibration.loads_nothing,
-            "rate of loading",
+            "load rate",
         ),
-        (calibration.write_per_s.is_none(), "rate of writing"),
+        (calibration.write_per_s.is_none(), "write rate"),
         (calibration.restart_ms.is_none(), "restart of one server"),
         (
             calibration.cold_start_ms.is_none(),
             "restart of all servers",
         ),
         (calibration.failover_ms.is_none(), "failover"),
-        (calibration.install_per_s.is_none(), "installing an image"),
+        (calibration.install_per_s.is_none(), "snapshot install rate"),
     ];
     let missing = figures.into_iter().filter(|(missing, _)| *missing);
     missing.map(|(_, name)| name).collect()

@@ -97,9 +97,10 @@ fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&
         worst_seconds: worst(|run| run.lost_seconds),
         least_seconds: worst(|run| run.lost_span_seconds),
         bound_seconds: bounds.and_then(|bounds| bounds.into_iter().reduce(f64::max)),
-        verdict: match verdicts.contains(&Verdict::Beyond) {
-            true => Verdict::Beyond,
-            false => verdicts.first().copied().unwrap_or(Verdict::Unknown),
+        verdict: if verdicts.contains(&Verdict::Beyond) {
+            Verdict::Beyond
+        } else {
+            verdicts.first().copied().unwrap_or(Verdict::Unknown)
         },
     }
 }
@@ -140,11 +141,11 @@ fn verdict(durability: Option<Durability>, run: &Repeat) -> Verdict {
 impl Verdict {
     pub fn words(self) -> &'static str {
         match self {
-            Verdict::Nothing => "nothing lost, as it must be",
-            Verdict::Within => "within what is allowed",
-            Verdict::Beyond => "more than is allowed",
+            Verdict::Nothing => "no loss, as required",
+            Verdict::Within => "within the allowed loss",
+            Verdict::Beyond => "exceeds the allowed loss",
             Verdict::Unknown => "not measured",
-            Verdict::NotBounded => "the settings say nothing of it",
+            Verdict::NotBounded => "the settings define no bound",
         }
     }
 }
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_may_be_lost_one_write_is_too_many() {
+    fn full_durability_allows_no_lost_write() {
         let none = of(Durability::Always, &[run(0, 0.0, None), run(0, 0.0, None)]);
         assert_eq!(none.verdict, Verdict::Nothing);
         // 1 - 0.05^(1/2)
@@ -184,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_synced_at_times_may_lose_that_time() {
+    fn periodic_syncs_may_lose_one_period() {
         let durability = Durability::WithinSeconds(0.2);
         assert_eq!(
             of(durability, &[run(30, 0.15, None)]).verdict,
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn without_syncing_all_since_the_checkpoint_may_be_lost() {
+    fn without_syncs_all_writes_since_the_checkpoint_may_be_lost() {
         let durability = Durability::Checkpointed;
         let bounded = of(durability, &[run(900, 3.9, Some(4_000.0))]);
         assert_eq!(
@@ -236,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn no_run_tells_nothing() {
+    fn the_verdict_is_unknown_without_runs() {
         assert_eq!(of(Durability::Always, &[]).verdict, Verdict::Unknown);
     }
 }

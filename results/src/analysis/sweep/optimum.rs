@@ -1,18 +1,17 @@
-//! How often to checkpoint for a given mean time between failures: the interval at which checkpoints and the work after
-//! failures cost least together.
+//! Computes the optimum checkpoint interval for a given mean time between failures: the interval that minimizes the
+//! combined cost of checkpoints and of the work that is redone after failures.
 //!
-//! Young, "A first order approximation to the optimum checkpoint interval", CACM 17(9), 1974. Daly, "A higher order
-//! estimate of the optimum checkpoint interval for restart dumps", FGCS 22, 2006, equations 20 (first order) and 37
-//! (higher order). For failures at random (exponential) the exact optimum follows from the Lambert function. All three
-//! take it that work stops during a checkpoint and that what came after it is computed again after a failure. A store
-//! that replays its log does not compute it again: it replays at r entries a second what was written at w, so the work
-//! after a failure is w/r of that, and the optimum is Young's times sqrt(r/w).
-
+//! The formulas are from Young, "A first order approximation to the optimum checkpoint interval", CACM 17(9), 1974, and
+//! Daly, "A higher order estimate of the optimum checkpoint interval for restart dumps", FGCS 22, 2006, equations 20
+//! (first order) and 37 (higher order). For exponentially distributed failures, the exact optimum follows from the
+//! Lambert W function. All three assume that work stops during a checkpoint, and that all work since the checkpoint is
+//! redone after a failure. A store that replays its log does less: it replays at r entries per second what was written
+//! at w. Its work after a failure is therefore w/r of that, and its optimum is Young's times sqrt(r/w).
 //!
-//! C is the *overhead* of a checkpoint, the work that is lost to it, and not its *latency* L, the time until it is
-//! written: the optimum typically does not depend on the latency (Vaidya, "Impact of checkpoint latency on overhead ratio of
-//! a checkpointing scheme", IEEE Transactions on Computers 46(8), 1997). Where work stops for all of L they are the same; a
-//! store that goes on serving while it writes loses less.
+//! C is the *overhead* of a checkpoint (the working time that it costs), not its *latency* L (the time that it takes to
+//! write). The optimum typically does not depend on the latency (Vaidya, "Impact of checkpoint latency on overhead
+//! ratio of a checkpointing scheme", IEEE Transactions on Computers 46(8), 1997). The two are equal if work stops for
+//! the whole of L. A store that keeps serving during a checkpoint has a lower overhead.
 
 use super::cost::Costs;
 use crate::records::sweep::{Calibration, Interval};
@@ -118,9 +117,10 @@ impl Estimate {
         let seen = self.low > 0.0 && self.mean <= self.writing;
         Overhead {
             settings: settings.to_owned(),
-            ms: match seen {
-                true => self.mean,
-                false => self.high.min(self.writing),
+            ms: if seen {
+                self.mean
+            } else {
+                self.high.min(self.writing)
             },
             at_most: !seen,
         }
@@ -154,13 +154,14 @@ pub fn optima(overheads: &[Overhead], calibration: &Calibration) -> Vec<Optimum>
         .collect()
 }
 
-/// Young's first order: sqrt(2CM). All arguments and results in one unit of time; the interval is that of work, without
-/// the checkpoint. None where an argument is not positive.
+/// Returns Young's first-order estimate, sqrt(2CM), or `None` if an argument is not positive. The arguments and the
+/// result use the same unit of time. The interval excludes the checkpoint itself.
 pub fn young(cost: f64, failures: f64) -> Option<f64> {
     (cost > 0.0 && failures > 0.0).then(|| (2.0 * cost * failures).sqrt())
 }
 
-/// Daly's higher order; the mean time between failures itself where a checkpoint costs at least twice as much.
+/// Returns Daly's higher-order estimate. It equals the mean time between failures if a checkpoint costs at least twice
+/// that.
 pub fn daly(cost: f64, failures: f64) -> Option<f64> {
     let first = young(cost, failures)?;
     if cost >= 2.0 * failures {
@@ -170,33 +171,32 @@ pub fn daly(cost: f64, failures: f64) -> Option<f64> {
     Some(first * (1.0 + part.sqrt() / 3.0 + part / 9.0) - cost)
 }
 
-/// Exact for failures at random: M (1 + W0(-exp(-C/M - 1))).
+/// Returns the exact optimum for exponentially distributed failures: M (1 + W0(-exp(-C/M - 1))).
 pub fn exact(cost: f64, failures: f64) -> Option<f64> {
     young(cost, failures)?;
     let w = lambert_w0(-(-cost / failures - 1.0).exp())?;
     Some(failures * (1.0 + w))
 }
 
-/// For a log written at w entries a second and replayed at r: sqrt(2CM r/w).
+/// Returns the optimum for a log that is written at w entries per second and replayed at r: sqrt(2CM r/w).
 pub fn replayed(cost: f64, failures: f64, write: f64, replay: f64) -> Option<f64> {
     let first = young(cost, failures)?;
     (write > 0.0 && replay > 0.0).then(|| first * (replay / write).sqrt())
 }
 
-/// The principal branch of the Lambert function, w exp(w) = x, by Halley's iteration. None below -1/e, where it is not
-/// defined.
+/// Computes the principal branch of the Lambert W function, w exp(w) = x, by Halley's method. Returns `None` below
+/// -1/e, where it is undefined.
 fn lambert_w0(x: f64) -> Option<f64> {
     const LEAST: f64 = -1.0 / std::f64::consts::E;
     if !(LEAST..f64::INFINITY).contains(&x) {
         return None;
     }
     // Initial guess: a square-root expansion near the branch point, and the logarithm elsewhere.
-    let mut w = match x < 0.0 {
-        true => {
-            let p = (2.0 * (std::f64::consts::E * x + 1.0)).max(0.0).sqrt();
-            -1.0 + p - p * p / 3.0
-        }
-        false => (1.0 + x).ln(),
+    let mut w = if x < 0.0 {
+        let p = (2.0 * (std::f64::consts::E * x + 1.0)).max(0.0).sqrt();
+        -1.0 + p - p * p / 3.0
+    } else {
+        (1.0 + x).ln()
     };
     for _ in 0..64 {
         let e = w.exp();
@@ -228,9 +228,9 @@ mod tests {
         );
     }
 
-    /// Daly's figures 3 to 5: a checkpoint of 5 minutes; in minutes.
+    /// Checks the values in Daly's figures 3 to 5, for a checkpoint of 5 minutes. All times are in minutes.
     #[test]
-    fn the_published_optima_are_met() {
+    fn the_optima_match_the_published_values() {
         for (failures, by_young, by_daly, exactly) in [
             (24.0 * 60.0, 120.00, 116.69, 116.69),
             (6.0 * 60.0, 60.00, 56.71, 56.71),
@@ -244,7 +244,7 @@ mod tests {
 
     /// Compares the formula with a brute-force search over the expected time per unit of work.
     #[test]
-    fn the_exact_optimum_is_the_least_of_all_intervals() {
+    fn the_exact_optimum_minimizes_the_wasted_time() {
         let (cost, failures) = (5.0, 15.0);
         let wasted = |interval: f64| ((interval + cost) / failures).exp_m1() / interval;
         let best = (100..4_000)
@@ -296,7 +296,7 @@ mod tests {
 
     /// A checkpoint takes 4 s to write, during which the store keeps serving. It loses a tenth of every 10 s.
     #[test]
-    fn a_checkpoint_costs_the_work_that_is_lost_to_it_and_not_the_time_that_it_takes() {
+    fn the_cost_of_a_checkpoint_is_its_overhead_and_not_its_latency() {
         let calibration = Calibration {
             checkpoint_ms: Measured::of(&[4_000.0]),
             ..Calibration::default()
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overhead_that_is_not_seen_is_bounded() {
+    fn an_overhead_within_the_noise_is_an_upper_bound() {
         let calibration = Calibration {
             checkpoint_ms: Measured::of(&[4_000.0]),
             ..Calibration::default()
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_has_no_optimum() {
+    fn invalid_parameters_have_no_optimum() {
         assert_eq!(young(0.0, 60.0), None);
         assert_eq!(daly(1.0, -1.0), None);
         assert_eq!(exact(f64::NAN, 1.0), None);
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lambert_function_is_the_inverse_it_should_be() {
+    fn lambert_w_inverts_w_exp_w() {
         // W(1) is the omega constant, W(e) = 1, W(-1/e) = -1.
         near(lambert_w0(1.0), 0.567_143_290_409_784, 1e-12);
         near(lambert_w0(std::f64::consts::E), 1.0, 1e-12);

@@ -96,9 +96,10 @@ pub fn expected(calibration: &Calibration, cell: &Cell, measure: Measure) -> Opt
     let written = calibration.checkpoint_ms.zip(calibration.write_per_s);
     let while_writing = written.map_or(0.0, |(ms, rate)| ms.mean / 1e3 * rate.mean);
     let entries = while_writing + interval.max(while_writing) / 2.0;
-    let loaded_bytes = match calibration.loads_nothing {
-        true => 0,
-        false => calibration.state_bytes?.mean as u64,
+    let loaded_bytes = if calibration.loads_nothing {
+        0
+    } else {
+        calibration.state_bytes?.mean as u64
     };
     let typical = Recovered {
         loaded_bytes: Some(loaded_bytes),
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn replay_is_most_of_a_long_log_and_not_of_a_short_one() {
+    fn replay_dominates_for_a_long_log_but_not_for_a_short_one() {
         let of = |entries| {
             let one = restart(0, entries);
             predict(
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_takes_as_long_as_its_bytes() {
+    fn the_time_to_install_a_snapshot_follows_from_its_size() {
         let one = Recovered {
             received_bytes: Some(5_000_000),
             ..Recovered::default()
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_not_measured_predicts_nothing() {
+    fn there_is_no_prediction_without_calibration() {
         let none = Calibration::default();
         let one = restart(1, 1);
         assert_eq!(
@@ -194,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn half_an_interval_is_expected_and_what_came_while_the_checkpoint_was_written() {
+    fn the_expected_log_is_half_an_interval_plus_the_writes_during_a_checkpoint() {
         let cell = |interval| Cell {
             number: 1,
             scenario: Scenario::KillFollower,

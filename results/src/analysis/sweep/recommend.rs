@@ -138,9 +138,10 @@ pub fn recommend(
 /// noise from ordering settings of equal cost.
 fn lost_share((rate, best): (Spread, Spread)) -> f64 {
     let apart = rate.high.zip(best.low).is_none_or(|(high, low)| high < low);
-    match apart {
-        true => ((1.0 - rate.mean / best.mean) / STEP).floor() * STEP,
-        false => 0.0,
+    if apart {
+        ((1.0 - rate.mean / best.mean) / STEP).floor() * STEP
+    } else {
+        0.0
     }
 }
 
@@ -235,9 +236,9 @@ fn misses(one: &Judged, target: Target) -> Vec<String> {
     }
     if let Some(limit) = target.rpo_s {
         match one.lost_s {
-            None => misses.push("no loss of power was measured with this durability".to_owned()),
+            None => misses.push("no power loss was measured with this durability".to_owned()),
             Some(lost) if lost > limit => {
-                misses.push(format!("up to {lost:.2} s of work lost"));
+                misses.push(format!("up to {lost:.2} s of writes lost"));
             }
             Some(_) => {}
         }

@@ -124,9 +124,10 @@ fn oldest(
     decisive: Option<&String>,
 ) -> (Option<u64>, Option<f64>) {
     let one = decisive.or_else(|| targets.first());
-    let nodes = match scenario.hits_all() {
-        true => targets.iter().collect(),
-        false => Vec::from_iter(one),
+    let nodes = if scenario.hits_all() {
+        targets.iter().collect()
+    } else {
+        Vec::from_iter(one)
     };
     let ages = nodes.into_iter().map(|node| age(recorded, node, t0_ms));
     // If one age is unknown, so is the maximum.
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_has_just_been_started_does_not_make_the_others_commits_new() {
+    fn a_restarted_server_does_not_inflate_the_commit_rate() {
         let sample = |second: u64, commit: u64| Sample {
             time: second * 1_000_000_000,
             status: ServerStatus {
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn where_all_lose_their_power_the_oldest_checkpoint_may_be_what_is_left() {
+    fn the_oldest_checkpoint_counts_if_all_servers_lose_power() {
         let sample = |node: &str, second: u64, checkpoint: u64| Sample {
             node: node.into(),
             up: true,

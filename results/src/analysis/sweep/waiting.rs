@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_that_ended_have_a_mean_with_its_interval() {
+    fn uncensored_durations_have_a_mean_with_a_confidence_interval() {
         let summary = Summary::of(&ended(&[10.0, 20.0, 30.0, 40.0]));
         assert_eq!((summary.n, summary.mean_ms), (4, Some(25.0)));
         let (low, high) = (summary.mean_low_ms.unwrap(), summary.mean_high_ms.unwrap());
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_end_is_last_and_there_is_no_mean() {
+    fn a_censored_duration_ranks_last_and_leaves_no_mean() {
         let mut waited = ended(&[10.0, 20.0, 30.0]);
         waited.insert(0, Waited::LongerThanMs(5.0));
         let summary = Summary::of(&waited);
@@ -117,14 +117,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_too_short_to_see_counts_as_the_resolution() {
+    fn a_duration_below_the_resolution_counts_as_the_resolution() {
         let summary = Summary::of(&[Waited::ShorterThanMs(20.0), Waited::Ms(40.0)]);
         assert_eq!((summary.below_resolution, summary.mean_ms), (1, Some(30.0)));
         assert!(Waited::ShorterThanMs(20.0).reading().is_within(20.0));
     }
 
     #[test]
-    fn of_nothing_there_is_nothing_and_of_all_censored_no_number() {
+    fn empty_and_fully_censored_samples_have_no_exact_statistics() {
         let none = Summary::of(&[]);
         assert_eq!((none.n, none.p50, none.mean_ms), (0, None, None));
         let all = Summary::of(&[Waited::LongerThanMs(9.0), Waited::LongerThanMs(8.0)]);

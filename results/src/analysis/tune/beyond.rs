@@ -81,13 +81,15 @@ impl Beyond {
         });
         Some(Self {
             load_per_s: per_ms * 1e3,
-            states: match ms > 0.0 {
-                true => states.to_vec(),
-                false => Vec::new(),
+            states: if ms > 0.0 {
+                states.to_vec()
+            } else {
+                Vec::new()
             },
-            failures: match model.line.slope > 0.0 {
-                true => failures.to_vec(),
-                false => Vec::new(),
+            failures: if model.line.slope > 0.0 {
+                failures.to_vec()
+            } else {
+                Vec::new()
             },
         })
     }

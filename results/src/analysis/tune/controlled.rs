@@ -259,9 +259,10 @@ impl Controlled {
 
 /// Returns the size of a significant effect, and 0 for any other.
 fn shown(effect: &Effect) -> f64 {
-    match effect.differs() {
-        true => effect.difference.abs(),
-        false => 0.0,
+    if effect.differs() {
+        effect.difference.abs()
+    } else {
+        0.0
     }
 }
 
@@ -276,5 +277,5 @@ fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),
         _ => format!("{key}={value}"),
     });
-    crate::amounts::or_else(assignments.join(", "), "the present settings")
+    crate::amounts::or_else(assignments.join(", "), "the current settings")
 }

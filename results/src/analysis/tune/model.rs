@@ -60,18 +60,17 @@ impl Model {
             return None;
         }
         let fitted = line::fit(&points)?;
-        let line = match fitted.slope > 0.0 {
-            true => fitted,
+        let line = if fitted.slope > 0.0 {
+            fitted
+        } else {
             // The log has no effect, so only the mean and the scatter remain.
-            false => {
-                let times: Vec<f64> = points.iter().map(|(_, ms)| *ms).collect();
-                Line {
-                    slope: 0.0,
-                    intercept: mean(&times)?,
-                    residual: variance(&times).map(f64::sqrt),
-                    r_squared: 0.0,
-                    ..fitted
-                }
+            let times: Vec<f64> = points.iter().map(|(_, ms)| *ms).collect();
+            Line {
+                slope: 0.0,
+                intercept: mean(&times)?,
+                residual: variance(&times).map(f64::sqrt),
+                r_squared: 0.0,
+                ..fitted
             }
         };
         let entries: Vec<f64> = points.iter().map(|(entries, _)| *entries).collect();

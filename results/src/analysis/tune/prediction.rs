@@ -44,7 +44,7 @@ pub struct FitCheck {
     pub passed: bool,
 }
 
-/// What recovery time is fitted to.
+/// The variable that recovery time is fitted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -111,7 +111,7 @@ impl Tested {
         })
     }
 
-    /// Returns whether so many recoveries timed out that `p95_ms` is only a lower bound.
+    /// Returns whether `p95_ms` is censored: too many recoveries timed out, so it is only a lower bound.
     pub fn is_cut_off(&self) -> bool {
         let ended = self
             .recoveries

@@ -52,9 +52,10 @@ impl Scenario {
 
     /// Returns the duration that the RTO applies to.
     pub fn measure(self) -> Measure {
-        match self.takes_service() {
-            true => Measure::Service,
-            false => Measure::Restart,
+        if self.takes_service() {
+            Measure::Service
+        } else {
+            Measure::Restart
         }
     }
 
@@ -259,13 +260,13 @@ pub struct Calibration {
     pub restart_ms: Option<Measured>,
     /// Time from the restart of all servers to the first success, without loading and replay.
     pub cold_start_ms: Option<Measured>,
-    /// From the kill of a leader to the first success.
+    /// Time from the kill of a leader to the first success.
     pub failover_ms: Option<Measured>,
     /// Bytes per second at which a follower installs a snapshot.
     pub install_per_s: Option<Measured>,
     /// Bytes of the state, as a full checkpoint holds it.
     pub state_bytes: Option<Measured>,
-    /// A checkpoint takes this long to write (C).
+    /// Time to write a checkpoint (L).
     pub checkpoint_ms: Option<Measured>,
 }
 

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_recorded_before_a_kill_is_there_after_it() {
+    fn sweep_records_survive_a_torn_last_line() {
         let dir = tempfile::tempdir().unwrap();
         let sweep = Sweep {
             name: "night".into(),

@@ -27,7 +27,7 @@ pub struct Design {
     pub values: Vec<String>,
     pub fixed_writes: Option<u64>,
     pub fixed_prefill: bool,
-    /// The current settings. `conditions` has the other things that all trials share, such as nodes and upkeep.
+    /// The current settings. `conditions` has the other things that all trials share, such as nodes and maintenance.
     pub settings: BTreeMap<String, String>,
     pub conditions: Vec<(String, String)>,
     /// The start of the command that repeats a comparison.

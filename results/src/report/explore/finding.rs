@@ -37,7 +37,7 @@ pub(super) fn section(
         .in_terminal(commands)
 }
 
-/// Returns the symptom with its point, which is the same whenever the finding is made.
+/// Returns the symptom with its point, which identifies the finding across explorations.
 pub(super) fn title(finding: &Finding) -> String {
     match &finding.site {
         Some(site) if finding.needs_point != Some(false) => {
@@ -89,7 +89,7 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
     section.in_terminal([compact.into()])
 }
 
-/// Shows what stands between backticks as code.
+/// Formats text between backticks as code.
 fn with_code(line: &str) -> Text {
     let parts = line.split('`').zip([false, true].into_iter().cycle());
     parts.fold(Text::default(), |text, (part, is_code)| {
@@ -172,7 +172,7 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
     Vec::from_iter(lists.into_iter().filter(|(_, items)| !items.is_empty()))
 }
 
-/// An attempt that showed another symptom has not failed in this sense, so none is said to have passed.
+/// Describes an attempt. It may have shown another symptom, so it is never described as having passed.
 fn attempt(attempt: &Attempt) -> String {
     let outcome = if attempt.failed {
         "failed"

@@ -76,7 +76,7 @@ pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
     }
 }
 
-/// Builds command lines for the directory as it is named now, which need not be where the exploration ran.
+/// Builds command lines with the current path of the directory, which may have been moved since the exploration ran.
 struct Commands<'a> {
     directory: &'a Path,
     /// The flags of the command that resumes it, such as `--binary`.
@@ -233,7 +233,7 @@ fn coverage(summary: &Summary) -> Section {
         .say_all(earlier)
 }
 
-/// Returns a sentence for each part of the store's life that the verdict does not cover.
+/// Returns a sentence for each phase or fault that the verdict does not cover.
 fn untested(summary: &Summary) -> Vec<Text> {
     let never = summary.phases_not_seen.iter();
     let mut lines = Vec::from_iter(never.map(|phase| {
@@ -285,7 +285,7 @@ fn rounds(summary: &Summary) -> Section {
             Some(Validity::Valid) => good("valid"),
             Some(Validity::Invalid) => bad("invalid"),
             Some(Validity::Unknown) => "unknown".into(),
-            None => "could not be made".into(),
+            None => "failed to run".into(),
         })
         .text("report", |(_, round)| report_of(&round.run))
         .number("took", |(_, round)| duration(round.seconds * 1e3))

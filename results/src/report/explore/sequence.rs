@@ -116,7 +116,7 @@ fn group(title: &str, sites: &[&SiteCoverage]) -> Markup {
     }
 }
 
-/// Draws the outcome of one action at one point. Each state has a sign of its own besides its colour.
+/// Draws the outcome of one action at one point. Each state has its own symbol as well as a colour.
 fn cell(tally: Option<&Tally>) -> Markup {
     let Some(tally) = tally else {
         return html! { span.cell {} };

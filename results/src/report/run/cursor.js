@@ -1,6 +1,6 @@
 'use strict';
-// One moment for all pictures over time: the pointer or the arrow keys move it, and the line above the pictures
-// says what each of them shows there. Without this script the page lacks nothing else.
+// A shared cursor for all plots over time. The pointer or the arrow keys move it, and the line above the plots
+// shows their values at that time. The rest of the page works without this script.
 (() => {
   const fault = () => {
     const target = document.getElementById(decodeURIComponent(location.hash.slice(1)));
@@ -115,7 +115,7 @@
     show(move());
   });
 
-  // On a narrow screen the pictures scroll together.
+  // On a narrow screen the plots scroll together.
   const scrolls = figures.map((figure) => figure.querySelector('.scroll'));
   for (const one of scrolls) {
     one.addEventListener('scroll', () => {

@@ -57,7 +57,7 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
         });
     let mut section = Section::new("rpo", "RPO and RTO").say(rows).explain(
         "Each run loses everything once, at a random age of its newest backup. The worst case is a loss just before the next \
-         backup has finished: the interval plus the mean duration of a backup. A target is held against that. RTO runs from the \
+         backup has finished: the interval plus the mean duration of a backup. The RPO target applies to that case. RTO runs from the \
          loss to the first successful write, and includes the planned wait before the restore.",
     );
     let others = |cell: &&BackupCell| {
@@ -98,12 +98,12 @@ fn cost(sweep: &Sweep, cells: &[BackupCell], findings: &Findings) -> Section {
         .number("size", |cell| words::bytes(cell.backup_bytes))
         .number("time", |cell| optional(cell.backup_ms))
         .group("")
-        .number("in an hour", |cell| words::bytes(cell.bytes_per_hour()))
+        .number("per hour", |cell| words::bytes(cell.bytes_per_hour()))
         .group("latency")
         .number("p50", |cell| words::spread(control(cell)?.p50_ms, duration))
         .number("p99", |cell| words::spread(control(cell)?.p99_ms, duration));
     Section::new("cost", "Cost").say(rows).explain(
-        "Sizes and times are means over all backups, at the size that the state had in these runs. Latencies are of runs without \
+        "Sizes and times are means over all backups, at the size that the state had in these runs. Latencies are from runs without \
          faults, with 95 % intervals.",
     )
 }

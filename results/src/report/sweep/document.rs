@@ -20,20 +20,20 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
         .with("cells", sweep.cells.len())
         .with("runs", sweep.repeats.len())
         .with(
-            "recoveries wanted",
-            format!("{} in a cell", sweep.recoveries_wanted),
+            "recoveries requested",
+            format!("{} per cell", sweep.recoveries_wanted),
         )
         .with("started", &sweep.started)
         .with("seed", sweep.seed);
     let mut sections = vec![
         Section::new("violations", "Violations").say_all(violations(sweep, findings)),
-        Section::new("limits", "What limits this").say(Block::List(texts(&findings.remarks))),
+        Section::new("limits", "Caveats").say(Block::List(texts(&findings.remarks))),
     ];
-    let mut subject = "a checkpoint setting";
+    let mut subject = "checkpoint setting";
     if sweep.varies_backups() {
-        subject = "a backup interval";
+        subject = "backup interval";
         sections.extend(super::backups::sections(sweep, findings));
-        sections.push(Section::new("method", "Where this was measured").more(machine(sweep)));
+        sections.push(Section::new("method", "Machine").more(machine(sweep)));
     } else {
         sections.extend([
             recommendation(findings),
@@ -46,10 +46,10 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
     }
     Document {
         title: format!("Sweep {}", sweep.name),
-        heading: format!("What {subject} costs, and what it buys").into(),
+        heading: format!("Recovery and cost by {subject}").into(),
         said: texts(words::answer(findings)),
         facts,
-        commands: vec![("go on with", sweep.resume.clone())],
+        commands: vec![("resume with", sweep.resume.clone())],
         sections,
         footer: footer(env!("CARGO_PKG_VERSION"), &["results.json"]),
         ..Document::default()
@@ -77,7 +77,7 @@ fn changes(findings: &Findings) -> Section {
     let rows =
         effects::columns(rows, |one| &one.effect).text("with", |one| assigned(&one.held, " "));
     let how = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
-    Section::new("effects", "What changes a recovery")
+    Section::new("effects", "Effects on recovery time")
         .more(rows)
         .more_all(how)
 }
@@ -86,9 +86,12 @@ fn recommendation(findings: &Findings) -> Section {
     let found = &findings.recommendation;
     type One<'a> = (usize, &'a Judged);
     let rows = Rows::of(found.judged.iter().enumerate())
-        .text("", |(at, _)| match found.chosen == Some(*at) {
-            true => badged(Tone::Good, "recommended"),
-            false => "".into(),
+        .text("", |(at, _)| {
+            if found.chosen == Some(*at) {
+                badged(Tone::Good, "recommended")
+            } else {
+                "".into()
+            }
         })
         .text("settings", |(_, one)| code(words::named(one)))
         .number("throughput lost", |(_, one): &One| {
@@ -106,11 +109,11 @@ fn recommendation(findings: &Findings) -> Section {
                 .map(|slowest| words::quantile(Some(slowest.p95)))
         })
         .wide(true)
-        .number("p95 at most", |(_, one)| {
+        .number("p95 upper bound", |(_, one)| {
             optional(one.slowest.and_then(|slowest| slowest.p95.high_ms))
         })
         .wide(false)
-        .text("of", |(_, one)| {
+        .text("scenario", |(_, one)| {
             one.slowest
                 .map(|slowest| format!("{} after {}", slowest.measure.name(), slowest.scenario))
         })
@@ -124,8 +127,8 @@ fn recommendation(findings: &Findings) -> Section {
         })
         .text("misses", |(_, one)| one.misses.join("; "));
     Section::new("recommendation", "Settings by cost").say(rows).explain(format!(
-            "From the cheapest. Cost is the throughput that is lost against the best, in steps of {} (less is within the noise \
-             of a few controls), then the bytes of checkpoints for an entry.",
+            "Settings are ordered from the cheapest. The cost is the throughput lost relative to the best setting, in steps of \
+            {} (smaller differences are noise). Ties are ordered by checkpoint bytes per entry.",
             percent(STEP)
         ))
 }
@@ -136,9 +139,9 @@ fn recoveries(findings: &Findings) -> Section {
         .iter()
         .flat_map(|chart| recovery(findings, chart));
     let section = Section::new("rto", "Recovery time")
-        .explain("Service: until clients were served again, from the fault's effect; where all servers were hit, from the beginning \
-             of their restart. Restart: until the slowest of the servers that were hit had applied all that was committed when \
-             it came back; not given where all were hit, since service says it then. Every recovery is a point.")
+        .explain("Service is the time from the fault until clients were served again. If all servers were hit, it starts at their \
+        restart. Restart is the time until the slowest affected server had applied everything that was committed when it \
+        returned. It is omitted if all servers were hit, because service then includes it. Each point is one recovery.")
         .blocks(charts);
     if findings.unplaced.is_empty() {
         return section;
@@ -155,7 +158,7 @@ fn recoveries(findings: &Findings) -> Section {
         )
         .say(
             rows.number("n", |one| one.summary.n)
-                .number("not ended", |one| one.summary.censored)
+                .number("unfinished", |one| one.summary.censored)
                 .number("mean (95 %)", |one| words::mean(&one.summary))
                 .number("p50", |one| words::quantile(one.summary.p50))
                 .number("p95", |one| words::quantile(one.summary.p95)),
@@ -181,21 +184,21 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
         .number("cell", |(_, place)| place.cell)
         .wide(false)
         .number("n", |(_, place)| place.summary.n)
-        .number("not ended", |(_, place)| place.summary.censored)
+        .number("unfinished", |(_, place)| place.summary.censored)
         .number("mean (95 %)", |(_, place)| words::mean(&place.summary))
         .number("predicted", |(_, place)| optional(place.predicted_ms))
         .wide(true)
-        .number("if ages were even", |(_, place)| {
+        .number("predicted for uniform ages", |(_, place)| {
             optional(place.expected_ms)
         })
         .wide(false)
         .number("p50", |(_, place)| words::quantile(place.summary.p50))
         .number("p95", |(_, place)| words::quantile(place.summary.p95))
         .wide(true)
-        .number("p95 at most", |(_, place)| {
+        .number("p95 upper bound", |(_, place)| {
             optional(place.summary.p95.and_then(|p95| p95.high_ms))
         })
-        .number("longest", |(_, place)| words::quantile(place.summary.max));
+        .number("max", |(_, place)| words::quantile(place.summary.max));
     std::iter::once((true, heading(title)))
         .chain(pictures)
         .chain([
@@ -250,10 +253,10 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
             Verdict::Nothing | Verdict::Within => good(words::verdict(loss)),
             _ => words::verdict(loss).into(),
         });
-    section.say(rows).explain("From a ledger of acknowledged writes that is read in the end. Worst run: from the last write that survived to the last \
-         that was acknowledged, and, since the ledger's writes are some time apart, at least from the first that was lost; the \
-         bound is held against the latter. It adds what an operation takes at the 99th percentile, and, where checkpoints \
-         alone make durable, what writing one takes.")
+    section.say(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
+    from the last surviving write to the last acknowledged one. The ledger's writes are some time apart, so \"at least\" \
+    counts from the first lost write instead, and is the value that is checked against the bound. The bound includes the \
+    p99 latency of an operation and, if only checkpoints make writes durable, the time to write one.")
 }
 
 fn cost(sweep: &Sweep, findings: &Findings) -> Section {
@@ -263,7 +266,7 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
         .number("entries (95 %)", |cost| {
             words::spread(cost.entries_per_s, rate)
         })
-        .number("of that without checkpoints", |cost| {
+        .number("relative to no checkpoints", |cost| {
             words::spread(cost.kept, percent)
         })
         .wide(true)
@@ -281,13 +284,13 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
             cost.write_amplification.map(|n| format!("{n:.2}"))
         })
         .number("longest pause", |cost| optional(cost.longest_pause_ms))
-        .number("writing one", |cost| optional(cost.checkpoint_ms))
+        .number("checkpoint time", |cost| optional(cost.checkpoint_ms))
         .wide(false)
         .number("disk", |cost| words::bytes(cost.disk_bytes))
         .number("memory", |cost| words::bytes(cost.resident_bytes));
     let pictures = costs(&findings.costs).into_iter();
     Section::new("cost", "Cost")
-        .explain("From runs without faults, with the same load.")
+        .explain("Costs are measured in runs with the same load and no faults.")
         .pictures(pictures, false)
         .say(rows)
         .more(heading("Optimum interval"))
@@ -296,14 +299,15 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
 
 fn optimum(findings: &Findings) -> Vec<Block> {
     if findings.optima.is_empty() {
-        return vec!["Not known: no checkpoint was timed in the calibration.".into()];
+        return vec!["Unknown: no checkpoint was timed in the calibration.".into()];
     }
     let method = format!(
-        "Where checkpoints and the work after failures cost least together, for a mean time between failures. Young (1974), Daly \
-         (2006, higher order) and the exact form (Lambert W) take it that all work since the checkpoint is done again. A log \
-         that is written at w and replayed at r needs only w/r of that: T* = sqrt(2 C M r/w). C is the overhead of a \
-         checkpoint: the work that is lost to it, by the throughput of the controls (Vaidya 1997), and not the time that it \
-         takes to write. Here it is {}. T* minimises the time lost on average; it promises no recovery time.",
+        "The optimum minimizes the combined cost of checkpoints and of the work redone after failures, for a mean time between \
+        failures M. Young (1974), Daly (2006, higher order) and the exact form (Lambert W) assume that all work since the \
+        checkpoint is redone. A log that is written at rate w and replayed at rate r needs only w/r of that work, so \
+        T* = sqrt(2 C M r/w). C is the overhead of a checkpoint (Vaidya 1997): the working time that it costs, estimated from the \
+        throughput of the controls, and not the time to write it. Here C is {}. T* minimizes the average lost time and does not \
+        bound the recovery time.",
         words::overheads(findings)
     );
     let time = |one: &&Optimum, seconds: f64| words::interval(seconds, one.at_most);
@@ -327,17 +331,17 @@ fn optimum(findings: &Findings) -> Vec<Block> {
 
 fn method(sweep: &Sweep, findings: &Findings) -> Section {
     let rows = Rows::of(words::calibration(findings))
-        .text("figure", |(name, ..)| *name)
-        .number("mean (least to most)", |(_, text, _)| text.clone())
+        .text("parameter", |(name, ..)| *name)
+        .number("mean (min to max)", |(_, text, _)| text.clone())
         .number("n", |(.., n)| *n);
-    Section::new("method", "How this is measured")
+    Section::new("method", "Method")
         .explain(format!(
-                "Predictions come from runs of their own, made before the cells: restart = R + S/B + N/r₁; service after all were \
-                 killed = E + S/B + N/r; service after a leader was lost = failover; a follower that an image brings back = \
-                 bytes/I. S and N are what the recovery had to load and to replay. R² compares the means of the cells with the \
-                 means of their predictions; nothing is fitted to them. Percentiles are by nearest rank; intervals are 95 %, by \
-                 bootstrap. What was not seen to end counts as longer than all that did, and takes the mean away. Service has \
-                 the resolution of the probes ({}), restart that of the status samples ({}).",
+                "Predictions use separate calibration runs: restart = R + S/B + N/r₁; service after all servers were killed = \
+                E + S/B + N/r; service after the loss of the leader = failover; catch-up by snapshot = bytes/I. S and N are the \
+                bytes that the recovery loaded and the entries that it replayed. R² compares the cell means with their mean \
+                predictions, which are not fitted to them. Percentiles use the nearest rank, and intervals are 95 % bootstrap \
+                intervals. An unfinished (censored) recovery counts as longer than all finished ones, and its cell has no mean. \
+                Service has the resolution of the probes ({}), and restart that of the status samples ({}).",
                 duration(sweep.probe_ms),
                 duration(sweep.sample_ms)
             ))

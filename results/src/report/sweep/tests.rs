@@ -22,7 +22,7 @@ fn rto(ms: f64) -> Target {
 }
 
 #[test]
-fn durations_that_follow_the_model_are_seen_to() {
+fn durations_that_follow_the_model_have_a_good_fit() {
     let findings = findings(&MadeUp::default(), Target::default());
     for (scenario, measure) in [
         (Scenario::KillFollower, Measure::Restart),
@@ -43,7 +43,7 @@ fn durations_that_follow_the_model_are_seen_to() {
 }
 
 #[test]
-fn durations_that_do_not_follow_it_are_said_not_to() {
+fn durations_that_deviate_from_the_model_cause_a_warning() {
     let made_up = MadeUp {
         slower: 3.0,
         ..MadeUp::default()
@@ -59,7 +59,7 @@ fn durations_that_do_not_follow_it_are_said_not_to() {
 }
 
 #[test]
-fn curves_go_from_the_shortest_interval_to_never_and_one_is_for_each_mode() {
+fn each_mode_has_a_curve_from_the_shortest_interval_to_never() {
     let findings = findings(&MadeUp::default(), Target::default());
     let chart = chart(&findings, Scenario::KillFollower, Measure::Restart);
     let names: Vec<&str> = chart
@@ -77,7 +77,7 @@ fn curves_go_from_the_shortest_interval_to_never_and_one_is_for_each_mode() {
 }
 
 #[test]
-fn settings_that_make_no_interval_have_their_recoveries_in_a_table() {
+fn settings_without_an_interval_have_their_recoveries_in_a_table() {
     let mut sweep = MadeUp::default().sweep();
     for cell in &mut sweep.cells {
         cell.interval = None;
@@ -99,7 +99,7 @@ fn settings_that_make_no_interval_have_their_recoveries_in_a_table() {
 }
 
 #[test]
-fn losses_are_held_against_what_the_settings_allow() {
+fn losses_are_checked_against_the_durability_settings() {
     let findings = findings(&MadeUp::default(), Target::default());
     let power: Vec<&Loss> = findings
         .losses
@@ -117,7 +117,8 @@ fn losses_are_held_against_what_the_settings_allow() {
 
 #[test]
 fn the_cheapest_setting_that_meets_the_target_is_recommended() {
-    // 420 + 20 ms, and 450 ms more allow a log of 45,000 entries: an interval of 10,000 meets it, 50,000 does not.
+    // The fixed 440 ms leave time to replay about 41,000 entries, so an interval of 10,000 meets the RTO and 50,000
+    // does not.
     let findings = findings(&MadeUp::default(), rto(850.0));
     let recommendation = &findings.recommendation;
     let chosen = recommendation.chosen().expect("one meets it");
@@ -142,32 +143,32 @@ fn a_target_that_nothing_meets_has_no_recommendation_but_a_closest() {
 }
 
 #[test]
-fn durability_that_loses_is_not_recommended_where_nothing_may_be_lost() {
+fn lossy_durability_is_not_recommended_for_an_rpo_of_zero() {
     let recommendation = findings(&MadeUp::default(), rto(1e9)).recommendation;
     let lossy = |one: &&Judged| one.settings.contains("sync=never");
     let lossy = recommendation.judged.iter().find(lossy).unwrap();
-    assert!(lossy.misses[0].contains("of work lost"), "{lossy:?}");
+    assert!(lossy.misses[0].contains("of writes lost"), "{lossy:?}");
 }
 
 #[test]
-fn a_sweep_half_done_says_what_is_missing() {
+fn an_incomplete_sweep_reports_missing_data() {
     let mut sweep = MadeUp::default().sweep();
     sweep.repeats.retain(|repeat| repeat.cell < 10);
     sweep.calibration = Calibration::default();
     let findings = analyse(&sweep, rto(500.0));
     let said = |text: &str| findings.remarks.iter().any(|one| one.contains(text));
-    assert!(said("cells have no recovery yet") && said("Not calibrated: rate of replay"));
+    assert!(said("No recovery has been measured yet") && said("Not calibrated: replay rate"));
     assert_eq!(findings.charts[0].fit.r_squared, None);
 }
 
 #[test]
-fn a_sweep_of_nothing_is_no_reason_to_panic() {
+fn an_empty_sweep_does_not_panic() {
     let findings = analyse(&Sweep::default(), rto(500.0));
     assert!(findings.charts.is_empty() && findings.recommendation.chosen.is_none());
 }
 
 #[test]
-fn what_is_censored_is_counted_and_takes_the_mean_away() {
+fn a_censored_recovery_is_counted_and_leaves_no_mean() {
     let mut sweep = MadeUp::default().sweep();
     let cell = sweep
         .cells
@@ -188,7 +189,7 @@ fn what_is_censored_is_counted_and_takes_the_mean_away() {
 }
 
 #[test]
-fn page_and_texts_say_the_answer_and_escape_what_was_recorded() {
+fn all_formats_state_the_recommendation_and_html_is_escaped() {
     let mut sweep = MadeUp::default().sweep();
     sweep.name = "<b>night</b>".into();
     let findings = analyse(&sweep, rto(850.0));
@@ -208,7 +209,7 @@ fn page_and_texts_say_the_answer_and_escape_what_was_recorded() {
 }
 
 #[test]
-fn a_page_can_be_made_of_anything_that_is_there() {
+fn incomplete_and_empty_sweeps_can_be_rendered() {
     let mut half = MadeUp::default().sweep();
     half.repeats.truncate(7);
     half.calibration = Calibration::default();
@@ -220,7 +221,7 @@ fn a_page_can_be_made_of_anything_that_is_there() {
 }
 
 #[test]
-fn controls_without_checkpoints_tell_nothing_of_what_checkpoints_cost() {
+fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
     let mut sweep = MadeUp::default().sweep();
     let is_control = |cell: &&Cell| cell.scenario == Scenario::Control;
     let is_checkpointed = |cell: &&Cell| matches!(cell.interval, Some(Interval::Entries(_)));
@@ -249,14 +250,16 @@ fn controls_without_checkpoints_tell_nothing_of_what_checkpoints_cost() {
     assert!(
         remarks
             .iter()
-            .any(|one| one.contains("are those of all their runs")),
+            .any(|one| one.contains("checkpoint bytes come from all runs")),
         "{remarks:?}"
     );
     sweep.repeats.iter_mut().for_each(none);
     let (bytes, _, remarks) = own(&sweep);
     assert_eq!(bytes, None);
     assert!(
-        remarks.iter().any(|one| one.contains("is not known")),
+        remarks
+            .iter()
+            .any(|one| one.contains("the cost of checkpoints is unknown")),
         "{remarks:?}"
     );
 }

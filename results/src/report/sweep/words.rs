@@ -41,9 +41,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(slowest) = chosen.slowest {
         let margin = recommendation.margin();
-        let margin = margin.map_or(String::new(), |by| {
-            format!(", {by:.1} times within the target")
-        });
+        let margin = margin.map_or(String::new(), |by| format!(", a margin of {by:.1}x"));
         lines.push(format!(
             "Its slowest recovery is the {} after {}: {} at the 95th percentile{margin}.",
             slowest.measure.name(),
@@ -53,7 +51,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
     }
     if chosen.least_n < ENOUGH && recommendation.target.rto_ms.is_some() {
         lines.push(format!(
-            "That is based on {} recoveries in a cell. With fewer than {ENOUGH}, the 95th percentile is the maximum.",
+            "The smallest cell has a sample size of {}. With fewer than {ENOUGH} recoveries, the 95th percentile is the maximum.",
             chosen.least_n
         ));
     }
@@ -64,7 +62,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
 }
 
 pub fn named(one: &Judged) -> String {
-    or_else(&one.settings, "the settings of the base")
+    or_else(&one.settings, "the base settings")
 }
 
 pub fn target(target: Target) -> String {
@@ -99,9 +97,10 @@ pub fn long(seconds: f64) -> String {
         _ => 2,
     };
     let text = format!("{value:.digits$}");
-    let text = match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.'),
-        false => &text,
+    let text = if text.contains('.') {
+        text.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        &text
     };
     match (text, name) {
         ("1", "years") => "1 year".to_owned(),
@@ -114,7 +113,7 @@ pub fn mean(summary: &Summary) -> String {
     let range = summary.mean_low_ms.zip(summary.mean_high_ms);
     match summary.mean_ms {
         Some(mean) => ranged(mean, range, amounts::duration),
-        None if summary.censored > 0 => format!("none: {} not seen to end", summary.censored),
+        None if summary.censored > 0 => format!("none: {} unfinished", summary.censored),
         None => "-".to_owned(),
     }
 }
@@ -138,10 +137,10 @@ pub fn lost(loss: &Loss) -> String {
         return "not measured".to_owned();
     }
     format!(
-        "{} of {} acknowledged in {} runs",
+        "{} of {} acknowledged in {}",
         amounts::count(loss.lost),
         amounts::count(loss.acknowledged),
-        loss.runs
+        amounts::several(loss.runs as usize, "run")
     )
 }
 
@@ -152,16 +151,16 @@ pub fn allowed(loss: &Loss) -> String {
         (_, Some(Durability::WithinSeconds(seconds))) => {
             format!("the last {}", amounts::duration(seconds * 1e3))
         }
-        (_, Some(Durability::Checkpointed)) => "all since the last checkpoint".to_owned(),
-        (Scenario::LoseEverything, _) => "what the archive or the backup lacked".to_owned(),
-        (_, None) => "not said".to_owned(),
+        (_, Some(Durability::Checkpointed)) => "all writes since the last checkpoint".to_owned(),
+        (Scenario::LoseEverything, _) => "writes not yet archived or backed up".to_owned(),
+        (_, None) => "not declared".to_owned(),
     }
 }
 
 pub fn verdict(loss: &Loss) -> String {
     match loss.verdict {
         Verdict::Nothing => format!(
-            "{}; at most {} of runs lose something (95 %)",
+            "{}; at most {} of runs lose writes (95 % confidence)",
             loss.verdict.words(),
             percent(loss.share_upper)
         ),
@@ -172,10 +171,10 @@ pub fn verdict(loss: &Loss) -> String {
 pub fn fit(fit: &Fit) -> String {
     let r = |value: Option<f64>, cells: u64| match value {
         Some(r) => format!("R² {r:.3} over {cells} cells"),
-        None => format!("too few cells to say ({cells})"),
+        None => format!("too few cells ({cells})"),
     };
     format!(
-        "Predicted against measured means: {}; where replaying is at least half: {}.{}",
+        "Predicted against measured means: {}; for cells dominated by replay: {}.{}",
         r(fit.r_squared, fit.cells),
         r(fit.replay_r_squared, fit.replay_cells),
         fit.residual_ms.map_or(String::new(), |ms| format!(
@@ -218,12 +217,12 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
             &rate,
         ),
         row(
-            "R: restart of one server besides loading and replaying",
+            "R: restart of one server, excluding loading and replay",
             calibration.restart_ms,
             &duration,
         ),
         row(
-            "E: restart of all until service, besides loading and replaying",
+            "E: restart of all servers until service, excluding loading and replay",
             calibration.cold_start_ms,
             &duration,
         ),
@@ -238,12 +237,12 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
             &speed,
         ),
         row(
-            "S: files that a restart reads",
+            "S: size of the files that a restart reads",
             calibration.state_bytes,
             &size,
         ),
         row(
-            "L: writing a checkpoint",
+            "L: time to write a checkpoint",
             calibration.checkpoint_ms,
             &duration,
         ),
@@ -254,9 +253,10 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
 pub fn overheads(findings: &Findings) -> String {
     let mut words = findings.overheads.iter().map(|one| {
         let bound = if one.at_most { "at most " } else { "" };
-        let settings = match one.settings.is_empty() {
-            true => String::new(),
-            false => format!(" with {}", one.settings),
+        let settings = if one.settings.is_empty() {
+            String::new()
+        } else {
+            format!(" with {}", one.settings)
         };
         format!("{bound}{}{settings}", amounts::duration(one.ms))
     });
@@ -274,7 +274,7 @@ mod tests {
     use super::long;
 
     #[test]
-    fn long_times_have_a_unit_of_their_size_and_three_digits() {
+    fn long_durations_have_a_suitable_unit_and_three_digits() {
         let day = 86_400.0;
         let times = [
             1.234,

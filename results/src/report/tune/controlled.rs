@@ -262,7 +262,7 @@ impl<'a> DesignReport<'a> {
             .tradeoff()
             .map_or_else(|| vec![self.variants()], |report| report.sections());
         sections.push(
-            Section::new("effects", "What changes a recovery")
+            Section::new("effects", "Effects on recovery time")
                 .more(effects::columns(Rows::of(&self.found.effects), |effect| {
                     *effect
                 }))

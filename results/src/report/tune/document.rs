@@ -43,18 +43,14 @@ pub(super) fn build(
     sections.extend(answer.beyond.as_ref().map(further));
     sections.push(runs(tuning));
     let method = said.as_ref().map_or(
-        "The first run had no checkpoints, so that its log grew. It was followed by runs with the resulting setting, and with one \
-         with rarer checkpoints. Faults come at random moments, so that they meet checkpoints of all ages.",
+        "The first run had no checkpoints, so that its log kept growing. Later runs tested the resulting setting and one with a \
+        longer interval. Faults were injected at random times, so that they hit checkpoints of all ages.",
         DesignReport::method,
     );
-    sections.push(
-        Section::new("method", "How this was found")
-            .more(method)
-            .more(facts),
-    );
+    sections.push(Section::new("method", "Method").more(method).more(facts));
     let control = said.as_ref().and_then(DesignReport::control);
     let mut commands = Vec::from_iter(control.map(|command| ("repeat the control with", command)));
-    commands.push(("go on with", format!("{} --for 10m", tuning.resume)));
+    commands.push(("resume with", format!("{} --for 10m", tuning.resume)));
     Document {
         title: format!("Tuning {}", tuning.system),
         verdict: Some((verdict.0, verdict.1.to_owned())),
@@ -68,7 +64,7 @@ pub(super) fn build(
         commands,
         sections,
         footer: footer(
-            &format!("{}, begun {}", tuning.version, tuning.started),
+            &format!("{}, started {}", tuning.version, tuning.started),
             &["results.json"],
         ),
         script: sized.is_none().then_some(SCRIPT),
@@ -96,7 +92,7 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
         .more(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
 }
 
-/// Hidden until the script runs.
+/// Renders the slider, which is hidden until the script runs.
 fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
     let entries: Vec<_> = answer.choices.iter().map(|one| entry(scale, one)).collect();
     let target = tuning.target.rto_ms.unwrap_or_default();
@@ -110,7 +106,7 @@ fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
                     data-choices=(serde_json::Value::from(entries).to_string());
                 p #choice.value.small {}
                 @if answer.controlled.is_none() {
-                    p.note { "Computed, not run: " code { "shakedown tune" } " with that target tries it." }
+                    p.note { "This is a prediction. Run " code { "shakedown tune" } " with that target to test it." }
                 }
             }
         }
@@ -123,9 +119,12 @@ fn tried(answer: &Answer) -> Section {
         return section.more("None.");
     }
     let rows = Rows::of(answer.tried.iter().enumerate())
-        .text("", |(at, _)| match answer.chosen == Some(*at) {
-            true => badged(Tone::Good, "recommended"),
-            false => "".into(),
+        .text("", |(at, _)| {
+            if answer.chosen == Some(*at) {
+                badged(Tone::Good, "recommended")
+            } else {
+                "".into()
+            }
         })
         .text("setting", |(_, one)| code(&one.assignment))
         .number("recoveries", |(_, one)| one.waited.n)
@@ -135,34 +134,35 @@ fn tried(answer: &Answer) -> Section {
         .number("p95, computed", |(_, one)| optional(one.likely_ms))
         .number("checkpoints/h", |(_, one)| one.per_hour.map(rate))
         .number("bytes/entry", |(_, one)| words::bytes(one.bytes_per_entry))
-        .meaning("Of checkpoints, by all servers, for an entry of the log");
+        .meaning("Checkpoint bytes written by all servers per log entry");
     section.say(rows)
 }
 
 fn further(beyond: &Beyond) -> Section {
-    let speed = match beyond.states.is_empty() {
-        true => "The store loads lazily, so with a larger state it waits only for the parts that its log \
+    let speed = if beyond.states.is_empty() {
+        "The store loads lazily, so with a larger state it waits only for the parts that its log \
                  touches."
-            .to_owned(),
-        false => format!(
-            "Checkpoints are loaded at {} a second, by all servers at once on one machine.",
+            .to_owned()
+    } else {
+        format!(
+            "Checkpoints are loaded at {} per second while all servers restart on one machine.",
             size(beyond.load_per_s as u64)
-        ),
+        )
     };
     let states = Rows::of(&beyond.states)
         .number("state", |one| size(one.bytes))
-        .number("loading it", |one| duration(one.load_ms))
+        .number("load time", |one| duration(one.load_ms))
         .number("recovery", |one| duration(one.recovery_ms));
     let failures = Rows::of(&beyond.failures)
         .text("a failure every", |one| words::long(one.apart_s))
-        .number("without service in a year", |one| {
+        .number("downtime per year", |one| {
             duration(one.away_in_a_year_s * 1e3)
         })
         .number("optimum interval, at most", |one| {
             words::long(one.optimum_s)
         });
     Section::new("beyond", "Larger states: extrapolated and untested")
-        .explain(format!("From the speeds of the runs, with the recommended setting and faults at random moments. {speed}"))
+        .explain(format!("These values are extrapolated from the measured speeds, for the recommended setting and faults at random times. {speed}"))
         .more(states)
         .more(failures)
 }
@@ -173,9 +173,10 @@ fn runs(tuning: &Tuning) -> Section {
         .number("run", |trial| trial.cell.number)
         .text("fault", |trial| trial.cell.scenario.name())
         .text("setting", |trial: &&Trial| {
-            match trial.cell.settings.is_empty() {
-                true => "current".into(),
-                false => code(crate::amounts::assigned(&trial.cell.settings, " ")),
+            if trial.cell.settings.is_empty() {
+                "current".into()
+            } else {
+                code(crate::amounts::assigned(&trial.cell.settings, " "))
             }
         })
         .number("recoveries", |trial| trial.repeat.recoveries.len())

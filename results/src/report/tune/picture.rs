@@ -74,11 +74,11 @@ fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
 pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Picture {
     let (left, right, bottom) = (FRAME.left, FRAME.right, FRAME.bottom);
     let (x, y) = (&scale.per_hour, &scale.ms);
-    let title = "Recovery time against checkpoints in an hour";
+    let title = "Recovery time against checkpoints per hour";
     Picture::draw("tuning", title, FRAME, |canvas| {
         canvas.rows(y, y.steps(5), duration);
         canvas.columns(x, x.powers_of_ten(), rate);
-        let (what, below) = ("checkpoints in an hour", bottom + 32);
+        let (what, below) = ("checkpoints per hour", bottom + 32);
         canvas.label(what, ((left + right) / 2, below), Font::SMALL, Side::Center);
         let line: Vec<(f64, f64)> = match answer.controlled {
             Some(_) => answer
@@ -114,9 +114,10 @@ pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Pictur
             let chosen = x.at(chosen);
             let line = [(chosen, target), (chosen, bottom)];
             canvas.path(line, Color::Green, Line::Solid(2));
-            let (at, side) = match chosen > FRAME.width * 3 / 4 {
-                true => (chosen - 5, Side::Right),
-                false => (chosen + 5, Side::Left),
+            let (at, side) = if chosen > FRAME.width * 3 / 4 {
+                (chosen - 5, Side::Right)
+            } else {
+                (chosen + 5, Side::Left)
             };
             let font = Font::NAME.color(Color::Green);
             canvas.label("chosen", (at, bottom - 10), font, side);

@@ -1,4 +1,4 @@
-// Moves the target, and shows the setting that would meet it. Everything was computed before: this only looks it up.
+// Moves the target, and shows the setting that would meet it. All values are precomputed.
 'use strict';
 (() => {
   const slider = document.getElementById('target');
@@ -13,7 +13,7 @@
   const choices = JSON.parse(slider.dataset.choices);
   const show = () => {
     const one = choices[slider.value];
-    const text = `${one.target}: ${one.setting}, ${one.rate} checkpoints in an hour`;
+    const text = `${one.target}: ${one.setting}, ${one.rate} checkpoints per hour`;
     said.textContent = text;
     slider.setAttribute('aria-valuetext', text);
     mark.setAttribute('cx', one.x);

@@ -4,7 +4,7 @@ use crate::tune::*;
 use checker::history::promises::Unit;
 use std::collections::BTreeMap;
 
-/// Half a second, and 10 ms for a thousand entries, give or take 20 ms.
+/// Returns a recovery that takes 500 ms plus 10 ms per thousand entries, with 20 ms of noise.
 fn recovery(fault: u32, entries: u64) -> Recovered {
     let off = if fault.is_multiple_of(2) { 20.0 } else { -20.0 };
     Recovered {
@@ -76,7 +76,7 @@ fn tuning() -> Tuning {
 }
 
 #[test]
-fn the_line_is_found_and_the_setting_with_the_rarest_checkpoints_that_meets_the_target() {
+fn the_model_is_fitted_and_the_longest_interval_that_meets_the_target_is_chosen() {
     let answer = Answer::explained(&tuning());
     let model = answer.model.expect("a line");
     assert!((model.expected_ms(0.0) - 500.0).abs() < 20.0, "{model:?}");
@@ -90,7 +90,7 @@ fn the_line_is_found_and_the_setting_with_the_rarest_checkpoints_that_meets_the_
 }
 
 #[test]
-fn a_setting_that_mostly_does_is_told_apart_from_the_next_that_does_not() {
+fn a_borderline_setting_is_distinguished_from_one_that_misses_the_target() {
     let mut tuning = tuning();
     let ages = [5_000, 15_000, 25_000, 35_000, 45_000, 58_000];
     let mostly = trial(Some(60_000), Scenario::KillAll, &ages);
@@ -108,9 +108,9 @@ fn a_setting_that_mostly_does_is_told_apart_from_the_next_that_does_not() {
 }
 
 #[test]
-fn what_did_well_by_chance_is_not_chosen_where_more_checkpoints_did_not_do() {
+fn a_setting_is_not_chosen_if_a_shorter_interval_missed_the_target() {
     let mut tuning = tuning();
-    // As if the machine had been slow for a while.
+    // These recoveries simulate a machine that was temporarily slow.
     let slow = [90_000, 95_000, 99_000, 30_000, 80_000];
     tuning
         .trials
@@ -128,7 +128,10 @@ fn a_target_below_every_recovery_is_impossible() {
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Impossible);
     let said = text(&tuning, &answer);
-    assert!(said.contains("No every meets RTO 400 ms"), "{said}");
+    assert!(
+        said.contains("No value of every meets RTO 400 ms"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -138,11 +141,14 @@ fn without_runs_nothing_is_claimed() {
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Unsure);
     let said = text(&tuning, &answer);
-    assert!(said.contains("go on with: shakedown tune FOLDER"), "{said}");
+    assert!(
+        said.contains("resume with: shakedown tune FOLDER"),
+        "{said}"
+    );
 }
 
 #[test]
-fn a_longer_time_allows_rarer_checkpoints() {
+fn a_longer_rto_allows_a_longer_interval() {
     let answer = Answer::explained(&tuning());
     assert!(answer.choices.len() > 20);
     for pair in answer.choices.windows(2) {
@@ -152,17 +158,17 @@ fn a_longer_time_allows_rarer_checkpoints() {
 }
 
 #[test]
-fn checkpoints_that_alone_make_durable_bound_the_setting() {
+fn the_rpo_bounds_the_interval_if_only_checkpoints_are_durable() {
     let mut tuning = tuning();
     tuning.durability = Some(Durability::Checkpointed);
     tuning.target.rpo_s = Some(2.0);
     let model = Model::of(&tuning).unwrap();
-    // 1,000 entries come in a second.
+    // The write rate is 1,000 entries per second.
     assert_eq!(model.setting_for(&tuning, 50_000.0), Some(2_000));
 }
 
 #[test]
-fn the_page_runs_one_script_and_takes_no_text_for_markup() {
+fn the_page_has_one_script_and_escapes_text() {
     let tuning = tuning();
     let page = page(&tuning, &Answer::explained(&tuning));
     assert_eq!(page.matches("<script").count(), 1);
@@ -171,7 +177,7 @@ fn the_page_runs_one_script_and_takes_no_text_for_markup() {
 }
 
 #[test]
-fn what_was_run_before_a_kill_is_there_after_it() {
+fn trials_survive_a_torn_last_line() {
     let dir = tempfile::tempdir().unwrap();
     let tuning = tuning();
     let store = Store::create(dir.path(), "nodes: 3\n", &tuning).unwrap();
@@ -189,7 +195,7 @@ fn what_was_run_before_a_kill_is_there_after_it() {
 }
 
 #[test]
-fn runs_without_a_control_name_no_cause_and_no_endless_margin() {
+fn uncontrolled_runs_claim_no_cause_and_no_infinite_margin() {
     let mut tuning = tuning();
     for recovery in tuning
         .trials
@@ -200,11 +206,11 @@ fn runs_without_a_control_name_no_cause_and_no_endless_margin() {
     }
     let said = text(&tuning, &Answer::explained(&tuning));
     assert!(
-        said.contains("meets RTO") && said.contains("don't show what the setting causes"),
+        said.contains("meets RTO") && said.contains("do not isolate the effect of the setting"),
         "{said}"
     );
     assert!(
-        !said.contains("inf times") && !said.contains("thousand entries"),
+        !said.contains("infx") && !said.contains("thousand entries"),
         "{said}"
     );
 }

@@ -54,7 +54,7 @@ impl TradeoffReport<'_> {
         })
     }
 
-    /// Returns what the answer holds for, and the prediction.
+    /// Returns sentences about the conditions of the measurement, and the prediction.
     pub fn sentences(&self) -> Vec<String> {
         let (design, prediction) = (self.base.design, &self.tradeoff.prediction);
         if self.tradeoff.points.is_empty() {

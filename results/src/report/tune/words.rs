@@ -47,17 +47,17 @@ pub(super) fn sentences(
             let least = answer.tried.first();
             let least = least.map_or(String::new(), |one| {
                 format!(
-                    " The least that can be had is about {}, with {}: that is what starting, loading and electing take.",
+                    " The fastest recovery takes about {}, with {}. That time is spent on startup, loading and leader election.",
                     words::quantile(one.waited.p95),
                     one.assignment
                 )
             });
-            lines.push(format!("No {} meets {target}.{least}", tuning.setting));
+            lines.push(format!("No value of {} meets {target}.{least}", tuning.setting));
         }
         _ => lines.push(format!(
-            "The time was over before there was an answer: {}. Give it more by --for, or go on with: {}",
+            "The time ran out before there was an answer: {}. Pass --for to add time, and resume with: {}",
             match answer.model {
-                None => "too few recoveries were seen to end",
+                None => "too few recoveries finished",
                 Some(_) if answer.tried.is_empty() => "no setting was tried yet",
                 Some(_) => "no setting was tried often enough",
             },
@@ -66,8 +66,8 @@ pub(super) fn sentences(
     }
     lines.extend(loss(tuning, answer));
     lines.push(
-        "An earlier version began this tuning. Its runs differ in length and state as well, so they don't show what the \
-         setting causes: a new tuning does."
+        "An earlier version started this tuning. Its runs also differ in length and state size, so they do not isolate the \
+        effect of the setting. Start a new tuning to measure it."
             .into(),
     );
     lines
@@ -80,10 +80,10 @@ fn evidence(tuning: &Tuning, chosen: &Tried, after: &str) -> String {
         .rto_ms
         .zip(chosen.waited.p95.filter(|p95| p95.ms > 0.0));
     let margin = margin.map_or(String::new(), |(target, p95)| {
-        format!(", {:.1} times within the target", target / p95.ms)
+        format!(", a margin of {:.1}x", target / p95.ms)
     });
     format!(
-        "Recovery from {after} took {p95} at the 95th percentile of {}{margin}. So at least {} of all end in time, with 95 % confidence.",
+        "Recovery from {after} took {p95} at the 95th percentile (n = {}){margin}. With 95 % confidence, at least {} of recoveries finish in time.",
         chosen.waited.n,
         words::percent(chosen.surely())
     )
@@ -92,12 +92,12 @@ fn evidence(tuning: &Tuning, chosen: &Tried, after: &str) -> String {
 fn next(tuning: &Tuning, answer: &Answer, chosen: &Tried) -> String {
     match answer.cheaper() {
         Some(cheaper) if cheaper.within == cheaper.waited.n => format!(
-            "Rarer checkpoints might do as well: with {} {} of {} recoveries ended in time. More time (--for) would tell.",
+            "A longer interval might also meet the target: with {}, {} of {} recoveries finished in time. Resume with --for to confirm it.",
             cheaper.assignment, cheaper.within, cheaper.waited.n
         ),
         Some(cheaper) => {
             let missed = format!(
-                "The next cheaper one that was tried, {}, missed the target in {} of {} recoveries.",
+                "The next cheaper setting that was tried, {}, missed the target in {} of {} recoveries.",
                 cheaper.assignment,
                 cheaper.waited.n - cheaper.within,
                 cheaper.waited.n
@@ -112,9 +112,10 @@ fn next(tuning: &Tuning, answer: &Answer, chosen: &Tried) -> String {
             missed + &between.collect::<String>()
         }
         None if chosen.number == tuning.to => {
-            "Checkpoints can't be rarer by this setting.".to_owned()
+            "This is the longest interval that the setting allows.".to_owned()
         }
-        None => "Rarer checkpoints might do as well: there was no time to try any.".to_owned(),
+        None => "A longer interval might also meet the target, but there was no time to try one."
+            .to_owned(),
     }
 }
 

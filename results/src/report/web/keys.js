@@ -1,4 +1,4 @@
-// Keys of the pages. All that they do can be done with Tab, Space and Enter too.
+// Keyboard shortcuts. Every action is also available with Tab, Space and Enter.
 (() => {
   const rows = () => [...document.querySelectorAll("tr[data-run]")];
   let at = -1;

@@ -1,4 +1,4 @@
-// Takes over what changed of a run that goes on, until it ends.
+// Updates the page of a run in progress until the run ends.
 (() => {
   const EVERY = 1000;
   const LIMIT = 10000;

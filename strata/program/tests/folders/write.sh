@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# write.sh STRATA OUT: writes the folders beside this script with the program STRATA into the new folder OUT.
+# write.sh STRATA OUT: uses the program STRATA to write the fixtures beside this script into the new directory OUT.
 set -eu
 strata=$1 out=$2
 mkdir "$out"
@@ -18,7 +18,7 @@ checkpoint() {
 }
 fill() { for n in $(seq 10 59); do kv "{\"op\":\"put\",\"key\":\"k$n\",\"value\":\"$n$(printf '%0300d' 0)\"}"; done; }
 
-# One server: a full checkpoint, increments, archived segments, a log that goes on after them.
+# One server: a full checkpoint, increments, archived segments, and a log that continues after them.
 name=alone peers=1=127.0.0.1:7811
 start 1; ready $url
 fill; checkpoint
@@ -31,12 +31,12 @@ kv '{"op":"add","key":"sum","amount":41}'
 kv '{"op":"txn","if":[{"key":"sum","at_least":40}],"steps":[{"op":"add","key":"sum","amount":1},{"op":"get","key":"k13"}]}'
 kill -9 %%; wait || true
 
-# Three servers; the third one comes when the others have no log of the beginning any more, and gets an image.
+# Three servers. The third starts after the others have compacted their logs, and receives a snapshot.
 name=three peers=1=127.0.0.1:7811,2=127.0.0.1:7812,3=127.0.0.1:7813
 start 1; one=$!; start 2; two=$!; ready $url
 for n in 1 2 3 4 5; do kv "{\"op\":\"put\",\"key\":\"a$n\",\"value\":\"$n\"}"; done
 for port in 7801 7802; do url=http://127.0.0.1:$port checkpoint; done
-# Segments of the log go when a later one has begun.
+# Log segments are removed once a later one has been started.
 kill $one; wait $one; start 1; one=$!
 kill $two; wait $two; start 2; two=$!; ready $url
 url=http://127.0.0.1:7801 checkpoint; url=http://127.0.0.1:7802 checkpoint

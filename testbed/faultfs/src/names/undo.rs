@@ -136,7 +136,7 @@ impl Undoer<'_> {
         })
     }
 
-    /// Removes an entry. A directory takes its content with it, however durable that is.
+    /// Removes an entry. A directory is removed with its content, even if that is durable.
     fn remove(&mut self, at: &Located) -> io::Result<()> {
         let (parent, name) = at.key();
         let metadata = fs::symlink_metadata(&at.path)?;

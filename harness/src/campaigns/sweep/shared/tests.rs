@@ -37,7 +37,7 @@ fn choose<'a>(sweep: &SweepSpec, tasks: &[(&'a Point, Task)], most: Duration) ->
 }
 
 #[test]
-fn a_run_serves_all_cells_whose_settings_a_restart_can_bring() {
+fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
     let (sweep, grid) = made(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
@@ -71,7 +71,7 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_bring() {
 }
 
 #[test]
-fn servers_are_told_what_their_settings_have_that_the_ones_before_had_not() {
+fn each_restart_applies_the_settings_that_changed() {
     let (sweep, grid) = made(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
@@ -87,7 +87,7 @@ fn servers_are_told_what_their_settings_have_that_the_ones_before_had_not() {
 }
 
 #[test]
-fn a_run_is_no_longer_than_it_may_be_but_serves_at_least_one_cell() {
+fn a_run_respects_its_time_limit_but_serves_at_least_one_cell() {
     let (sweep, grid) = made(SPEC);
     let tasks = tasks(&grid);
     let short = choose(&sweep, &tasks, Duration::from_secs(1));
@@ -103,7 +103,7 @@ fn a_run_is_no_longer_than_it_may_be_but_serves_at_least_one_cell() {
 }
 
 #[test]
-fn each_loss_of_power_that_may_take_nothing_is_a_task_of_a_shared_run() {
+fn each_lossless_power_loss_is_a_task_of_a_shared_run() {
     let (sweep, grid) = made(SPEC);
     let most = Duration::from_secs(600);
     let run = choose(&sweep, &losses(&grid), most);
@@ -113,7 +113,7 @@ fn each_loss_of_power_that_may_take_nothing_is_a_task_of_a_shared_run() {
 }
 
 #[test]
-fn what_a_loss_of_power_took_is_not_looked_for_after_it() {
+fn later_writes_are_not_attributed_to_a_power_loss() {
     let (sweep, grid) = made(SPEC);
     let run = choose(&sweep, &losses(&grid), Duration::from_secs(600));
     let step = |fault: u32, step: Step, seconds: u64| FaultRecord {
@@ -153,7 +153,7 @@ fn what_a_loss_of_power_took_is_not_looked_for_after_it() {
 }
 
 #[test]
-fn losses_of_power_that_may_take_something_and_sweeps_of_before_have_runs_of_their_own() {
+fn lossy_power_losses_and_older_sweeps_do_not_share_runs() {
     let most = Duration::from_secs(600);
     let loses = "{disk: power-loss, sync: never}";
     let (sweep, grid) = made(&SPEC.replace("{disk: power-loss}", loses));
@@ -168,7 +168,7 @@ fn losses(grid: &Grid) -> Vec<(&Point, Task)> {
 }
 
 #[test]
-fn faults_of_a_task_take_an_interval_together() {
+fn the_faults_of_a_task_span_one_interval() {
     let (sweep, grid) = made(SPEC);
     let point = &grid.points[0];
     let spread = |every: u64, faults: u32| {

@@ -39,7 +39,7 @@ const SETTLING_S: f64 = 3.0;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
 
-/// What the store and the machine can do.
+/// The measured speed of the store and the free resources of the machine.
 #[derive(Clone, Copy)]
 pub struct Capacity {
     pub speed: Speed,
@@ -71,7 +71,7 @@ enum Scope {
 
 pub struct Planner<'a> {
     pub tuning: &'a Tuning,
-    /// The design and the sizing with only what the user asked for.
+    /// The design and the sizing, with only the user's choices filled in.
     pub design: &'a Design,
     pub sizing: &'a Sizing,
     pub setting: IntervalSetting,

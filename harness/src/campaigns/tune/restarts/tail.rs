@@ -29,10 +29,11 @@ const WINDOWS: u64 = 6;
 const MIN_FILL: f64 = 0.9;
 /// An unexpected checkpoint empties the log, which is then filled again, up to this many times.
 const MAX_FILL_ATTEMPTS: u32 = 3;
-/// Rarer upkeep is left out of a tail, because it would only hit the variants with long intervals.
+/// Less frequent maintenance tasks are skipped in a tail, because they would only affect the variants with long
+/// intervals.
 pub const MAX_UPKEEP_PERIOD: Duration = Duration::from_secs(30);
 
-/// What the tails of all variants have in common.
+/// The parameters that the tails of all variants share.
 pub struct Tail<'a> {
     pub tuning: &'a Tuning,
     pub design: &'a Design,

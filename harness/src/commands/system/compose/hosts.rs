@@ -18,7 +18,7 @@ pub enum Part {
     Address(usize),
 }
 
-/// The command line and variables of a server, with texts of type `T`.
+/// The command line and variables of a server, with strings of type `T`.
 #[derive(Clone, Default, PartialEq)]
 pub struct Launch<T> {
     pub entrypoint: Option<Vec<T>>,
@@ -35,7 +35,7 @@ impl<T> Launch<T> {
             .chain(self.environment.values())
     }
 
-    /// Returns the same shape with other texts, given in the order of [`Self::texts`].
+    /// Returns a copy with other strings, given in the order of [`Self::texts`].
     pub fn with_texts<U>(&self, texts: impl IntoIterator<Item = U>) -> Launch<U> {
         let mut texts = texts.into_iter();
         let mut take = |words: &Vec<T>| Vec::from_iter(texts.by_ref().take(words.len()));
@@ -61,7 +61,7 @@ impl Part {
     }
 }
 
-/// Escapes the braces that a description would take for a placeholder.
+/// Escapes the braces that a description would interpret as a placeholder.
 pub fn escaped(text: &str) -> String {
     text.replace('{', "{{").replace('}', "}}")
 }
@@ -230,7 +230,7 @@ pub fn parse(servers: &[Service], notes: &mut Vec<String>) -> Vec<Launch<Vec<Par
     launches
 }
 
-/// Returns the server and its port that `host:port` leads to, if the server at `index` means a published port by it.
+/// Resolves `host:port` to a server and its port, if the server at `index` uses it to refer to a published port.
 fn published(
     servers: &[Service],
     index: usize,

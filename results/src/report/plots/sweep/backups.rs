@@ -50,7 +50,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         ),
         (
             "bytes",
-            "Bytes of backups in an hour, against the backup interval",
+            "Backup bytes per hour against the backup interval",
             &bytes,
             None,
         ),

@@ -34,14 +34,14 @@ const PANELS: [Panel; 4] = [
     },
     Panel {
         name: "cost-bytes",
-        title: "Bytes of checkpoints written for each entry committed, by all servers",
+        title: "Checkpoint bytes written by all servers per committed entry",
         value: |cost| alone(cost.bytes_per_entry),
         text: bytes,
         bytes: true,
     },
     Panel {
         name: "cost-disk",
-        title: "Data directory of the largest server at the end",
+        title: "Final size of the largest data directory",
         value: |cost| alone(cost.disk_bytes),
         text: bytes,
         bytes: true,

@@ -10,7 +10,7 @@ use crate::report::draw::{Axis, Canvas, Color, Font, Line, Picture, Side};
 use crate::sweep::{Chart, Curve, CurveCell};
 use itertools::Itertools;
 
-/// Points, means and predictions of one scenario.
+/// Plots the recoveries, means and predictions of one scenario.
 pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
     let places = || chart.curves.iter().flat_map(|curve| &curve.places);
     let scale = Scale::of(places().map(|place| place.interval));
@@ -34,7 +34,7 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
         }
         let mut key = key(chart.curves.iter().map(|curve| curve.name.as_str()));
         if places().any(|place| place.summary.censored > 0) {
-            key.push(("▲ not seen to end", Color::Ink));
+            key.push(("▲ did not finish", Color::Ink));
         }
         canvas.key(&key);
     })

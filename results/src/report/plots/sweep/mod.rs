@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_end_is_marked_and_not_left_out() {
+    fn censored_recoveries_are_marked_and_not_omitted() {
         let mut sweep = MadeUp::default().sweep();
         let killed = |cell: &&crate::sweep::Cell| cell.scenario == Scenario::KillFollower;
         let cell = sweep.cells.iter().find(killed).unwrap().number;
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn pictures_of_a_sweep_that_has_hardly_begun_can_be_drawn() {
+    fn a_sweep_with_few_runs_can_be_plotted() {
         let mut sweep = MadeUp::default().sweep();
         sweep.repeats.truncate(25);
         let findings = analyse(&sweep, Target::default());

@@ -89,9 +89,10 @@ impl Scale {
         for (row, mark) in marks.iter().filter(shown).enumerate() {
             let x = self.at(mark.at);
             canvas.column(x, Color::Ink);
-            let (x, side) = match x > FRAME.width * 2 / 3 {
-                true => (x - 5, Side::Right),
-                false => (x + 5, Side::Left),
+            let (x, side) = if x > FRAME.width * 2 / 3 {
+                (x - 5, Side::Right)
+            } else {
+                (x + 5, Side::Left)
             };
             let y = FRAME.top + 7 + 13 * row as i32;
             canvas.label(&mark.name, (x, y), Font::SMALL.color(Color::Ink), side);

@@ -1,4 +1,4 @@
-//! Plans and plays tunings of a store that is only a formula.
+//! Plans and simulates tunings of a store whose recovery time is given by a formula.
 
 use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
