@@ -31,7 +31,9 @@ const DEPLOY_S: f64 = 3.0;
 const FAULT_S: f64 = 4.0;
 const MAX_FAULTS: u32 = 10;
 /// Rounds that also have warm restarts. They are only reported, so a few are enough.
-const WARM_ROUNDS: [u32; 5] = [2, 4, 6, 8, 10];
+const WARM_ROUNDS: [u32; 5] = [2, 6, 10, 14, 18];
+/// Share of the time budget for which the pilot loads a sample of the state.
+const PILOT_LOAD_SHARE: f64 = 0.01;
 /// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
 const LOADING_INTERVAL: u64 = 1_000;
 
@@ -229,7 +231,8 @@ impl Trials<'_> {
     async fn plan(&mut self, restarts: &Restarts, mut sizing: Sizing) -> Result<()> {
         let (current, directory) = (self.checked(TODAY)?, self.engine.store.path());
         self.note("measuring how fast the store accepts writes");
-        let capacity = restarts.measure_capacity(&current).await?;
+        let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
+        let capacity = restarts.measure_capacity(&current, load_time).await?;
         self.record(Purpose::Pilot, TODAY, Repeat::default())?;
         sizing.is_in_memory = page_cache::is_in_memory(directory);
         let planner = sized::Planner {
@@ -306,10 +309,8 @@ impl Trials<'_> {
             // Its own record keeps this time out of the estimate for the next state.
             self.record(Purpose::Pilot, TODAY, Repeat::default())?;
         }
-        progress.phase(
-            &format!("{} left", Span::whole_seconds(self.left())),
-            &format!("writing a state with {name}"),
-        );
+        let left = Span::whole_seconds(self.left());
+        progress.phase("state", &format!("{name} ({left} left)"));
         let (cost, log) = if let Some(sizing) = &self.sizing {
             let tail = Tail {
                 tuning: &self.tuning,

@@ -31,9 +31,11 @@ const PACED_SHARE: f64 = 0.01;
 /// A plan fits if this many rounds of recoveries end within this share of the time. One round stands for the warm restarts.
 const MIN_ROUNDS: f64 = 5.0;
 const PLANNED_SHARE: f64 = 0.9;
-/// Assumed cost of copying the files of a cluster and restarting it.
+/// Assumed time that any restart takes, and the speed of restoring the files of a cluster from their copy.
 const RESTART_S: f64 = 1.0;
-const RESTART_BYTES_PER_S: f64 = (300 << 20) as f64;
+const COPY_BYTES_PER_S: f64 = (500 << 20) as f64;
+/// Cloning a state, starting on it and waiting for its maintenance takes about as long as this many restarts.
+const RESTARTS_PER_CLONE: f64 = 2.0;
 /// Assumed time that a variant spends waiting for checkpoints to finish.
 const SETTLING_S: f64 = 3.0;
 /// Assumed memory of a server for each byte of its state.
@@ -45,6 +47,8 @@ pub struct Capacity {
     pub speed: Speed,
     /// Speed of loading the base state.
     pub load_bytes_per_s: f64,
+    /// Time that each byte of state adds to a cold restart.
+    pub restart_s_per_byte: f64,
     /// Size of a new data directory, and its growth for each byte of state.
     pub empty_bytes: u64,
     pub amplification: f64,
@@ -339,36 +343,46 @@ impl Planner<'_> {
             let written = state_bytes as f64 + log * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
             capacity.nodes as f64 * (capacity.empty_bytes as f64 + capacity.amplification * written)
         };
+        // A new data directory is mostly preallocated space, which is fast to copy.
+        let data_bytes = |bytes: u64, log: f64| {
+            cluster_bytes(bytes, log) - (capacity.nodes * capacity.empty_bytes) as f64
+        };
         let load_s = |bytes: u64| bytes as f64 / capacity.load_bytes_per_s;
         let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
         let common_s = sizing.unpaced_writes as f64 / most_per_s
             + sizing.paced_writes as f64 / design.writes_per_s;
         let absence_s = sizing.away_s * design.writes_per_s / most_per_s;
+        let restart_s = |bytes: u64, log: f64| {
+            let written = bytes as f64 + log * self.tuning.write_bytes as f64;
+            RESTART_S
+                + data_bytes(bytes, log) / COPY_BYTES_PER_S
+                + written * capacity.restart_s_per_byte
+        };
+        let clone_s = |bytes: u64| RESTART_S + RESTARTS_PER_CLONE * restart_s(bytes, 0.0);
         let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
         for (bytes, log) in &logs {
             let files = cluster_bytes(*bytes, *log);
-            // A new data directory is mostly preallocated space, which is fast to copy.
-            let data = files - (capacity.nodes * capacity.empty_bytes) as f64;
-            let restart_s = RESTART_S + data / RESTART_BYTES_PER_S;
+            let data = data_bytes(*bytes, *log);
             let throttled_s = sizing
                 .disk_bytes_per_s
                 .map_or(0.0, |rate| data / (capacity.nodes * rate) as f64);
             let base_s = if capacity.is_clonable {
-                RESTART_S + restart_s
+                clone_s(*bytes)
             } else {
                 deploy_s + load_s(*bytes)
             };
             let filling_s = (log - common_writes).max(0.0) / most_per_s;
             states_s += base_s + common_s + SETTLING_S + filling_s;
-            round_s += restart_s + throttled_s + absence_s;
+            round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
             disk_bytes += files;
             largest_bytes = files.max(largest_bytes);
         }
         let mut bases_s = 0.0;
         if capacity.is_clonable {
             let sizes = Vec::from_iter(logs.iter().map(|(bytes, _)| *bytes).unique());
+            let base_s = |bytes: &u64| clone_s(*bytes) + 2.0 * SETTLING_S;
             bases_s =
-                deploy_s + load_s(design.prefill_bytes) + sizes.len() as f64 * 2.0 * SETTLING_S;
+                deploy_s + load_s(design.prefill_bytes) + sizes.iter().map(base_s).sum::<f64>();
             disk_bytes += sizes
                 .iter()
                 .map(|bytes| cluster_bytes(*bytes, 0.0))

@@ -33,12 +33,18 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum size of the state that the pilot loads.
 const MAX_PILOT_BYTES: u64 = 128 << 20;
+const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
 /// Bounds for the disk usage per byte of state. The pilot's state is too small to be sure of more.
 const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
 
 impl Restarts {
-    /// Measures the speed of the store and the free resources of the machine.
-    pub async fn measure_capacity(&self, checked: &Checked) -> Result<Capacity> {
+    /// Measures the speed of the store and the free resources of the machine. A sample of the state is loaded for up to
+    /// `load_time`, and the cluster is restarted on it.
+    pub async fn measure_capacity(
+        &self,
+        checked: &Checked,
+        load_time: Duration,
+    ) -> Result<Capacity> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
         let speed = self.measure_speed(checked).await?;
         self.kill(system).await?;
@@ -53,7 +59,7 @@ impl Restarts {
         };
         let (empty_bytes, start) = (largest(), Instant::now());
         let writes = Writes::filling(spec.prefill.0.min(MAX_PILOT_BYTES), spec.deadline.0);
-        if let Ok(done) = timeout(PILOT_TIME, self.load(checked, &writes)).await {
+        if let Ok(done) = timeout(load_time.max(PILOT_TIME), self.load(checked, &writes)).await {
             done?;
         }
         let loaded = (writes.begun.into_inner().clamp(1, writes.count) * VALUE) as f64;
@@ -61,11 +67,18 @@ impl Restarts {
         self.settle(checked).await;
         let growth = largest().saturating_sub(empty_bytes) as f64;
         self.kill(system).await?;
-        files::remove_folder(&self.directory.join("nodes"))?;
+        let nodes = self.directory.join("nodes");
+        PageCache::Cold.prepare(&nodes).harness_at(&nodes)?;
+        let restart = self.time_to_serve(system, state_timeout(checked)).await?;
+        let loading_s = (restart.reading().known() / 1e3 - speed.deploy_s).max(0.0);
+        self.kill(system).await?;
+        files::remove_folder(&nodes)?;
         let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
         Ok(Capacity {
             speed,
             load_bytes_per_s,
+            // A small sample would mostly measure the chance of an election.
+            restart_s_per_byte: loading_s / loaded.max(MIN_RESTART_SAMPLE_BYTES),
             empty_bytes,
             amplification: (growth / loaded).clamp(AMPLIFICATION.0, AMPLIFICATION.1),
             nodes: spec.nodes as u64,

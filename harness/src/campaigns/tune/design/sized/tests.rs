@@ -23,6 +23,7 @@ struct Case {
     store_default: u64,
     setting: IntervalSetting,
     max_per_s: f64,
+    restart_s_per_mib: f64,
     free_disk_bytes: u64,
     /// Recovery time for a state in MiB and a log in entries.
     recovery_ms: fn(f64, f64) -> f64,
@@ -35,6 +36,7 @@ const CASE: Case = Case {
     store_default: 100_000,
     setting: SETTING,
     max_per_s: 4_000.0,
+    restart_s_per_mib: 0.004,
     free_disk_bytes: u64::MAX,
     recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.02 * log,
 };
@@ -66,6 +68,7 @@ impl Case {
                     most_per_s: self.max_per_s,
                 },
                 load_bytes_per_s: (50 * MIB) as f64,
+                restart_s_per_byte: self.restart_s_per_mib / MIB as f64,
                 empty_bytes: 0,
                 amplification: 1.1,
                 nodes: 3,
@@ -197,6 +200,23 @@ fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
     };
     let refusal = case.plan().err().unwrap();
     assert!(refusal.contains("only 1.0 GiB is free"), "{refusal}");
+}
+
+#[test]
+fn long_restarts_reduce_the_state_so_that_every_interval_is_measured() {
+    let plan = |restart_s_per_mib| {
+        let case = Case {
+            state_bytes: 256 * MIB,
+            restart_s_per_mib,
+            ..CASE
+        };
+        case.plan().unwrap().1
+    };
+    assert_eq!(plan(0.001).design.prefill_bytes, 256 * MIB);
+    let reduced = plan(0.04);
+    assert!(reduced.design.prefill_bytes <= 128 * MIB);
+    assert_eq!(reduced.design.factors[0].levels.len(), 5);
+    assert!(reduced.min_s <= PLANNED_SHARE * 600.0);
 }
 
 #[test]
