@@ -6,6 +6,8 @@
 //! [`History`] into a [`Verdict`] within a [`Budget`]. Checkers do no I/O and read the clock only to enforce their
 //! budget, so they give the same results in a real run, in simulation and on a file from another tool.
 //!
+//! The source of every checker is in the directory `checks/`, and [`checkers_for`] looks them up by name.
+//!
 //! | module | purpose |
 //! |---|---|
 //! | [`history`] | events, operations and the native file format |
@@ -38,17 +40,9 @@
 // The README shows a whole file of tests, which `scripts/try-crate` runs.
 #![allow(clippy::test_attr_in_doctest)]
 
-pub mod adya_g2;
-pub mod availability;
-pub mod bank;
-pub mod broadcast;
-pub mod causal;
-pub mod causal_reverse;
 mod check;
-mod convergent_counter;
-pub mod counter_bounds;
+mod checks;
 mod coverage;
-pub mod crashes;
 pub mod explain;
 pub mod fault_windows;
 mod findings;
@@ -59,37 +53,27 @@ pub mod generate;
 mod graph;
 mod guided;
 pub mod history;
-pub mod kafka;
-pub mod ledger;
-pub mod linearizability;
-pub mod log_patterns;
-pub mod long_fork;
 mod meter;
 pub mod model;
-pub mod monotonic;
 #[cfg(any(feature = "formats", feature = "generate"))]
 mod names;
 #[cfg(feature = "page")]
 pub mod page;
 mod recorder;
 mod registry;
-pub mod set_full;
 pub mod special;
-pub mod stats;
 pub mod store;
-pub mod subscriptions;
-pub mod timestamped;
-pub mod total_queue;
-pub mod transactions;
-pub mod transfers;
-pub mod unique_ids;
 mod verdict;
-pub mod weak;
 
 pub use check::check_all;
+pub use checks::{
+    adya_g2, availability, bank, broadcast, causal, causal_reverse, counter_bounds, crashes, kafka,
+    ledger, linearizability, log_patterns, long_fork, monotonic, set_full, stats, subscriptions,
+    timestamped, total_queue, transactions, transfers, unique_ids, weak,
+};
 pub use history::{
     Event, History, Key, Mop, Op, Outcome, Phase, ProcessId, Reason, Ret, Seen, Value,
 };
 pub use recorder::{Client, Judgement, Pending, Recorder, Specification};
-pub use registry::{MODELS, UnknownModel, checkers_for};
+pub use registry::{MODELS, UnknownModel, checkers_for, property_of};
 pub use verdict::{Budget, Checker, Validity, Verdict, Watch};

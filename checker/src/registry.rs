@@ -1,151 +1,81 @@
-//! Looks up checkers by model name.
+//! Defines what a check declares about itself, and looks up checkers by model name. The list is in `checks/mod.rs`.
 
-use crate::convergent_counter::ConvergentCounter;
-use crate::model::{self, Model};
-use crate::timestamped::Timestamped;
-use crate::transactions::{CommitOrder, Transactional};
+use crate::checks::{ALL, linearizability, stats};
+use crate::history::Operation;
 use crate::verdict::Checker;
-use crate::{
-    Op, adya_g2, bank, broadcast, causal, causal_reverse, counter_bounds, kafka, ledger,
-    linearizability, long_fork, monotonic, set_full, stats, total_queue, transfers, unique_ids,
-    weak,
-};
+
+/// Everything about a model that the command line, the parsers, the explanations and the reports need.
+pub(crate) struct Definition {
+    /// The name in history headers and on the command line. It also names the verdict, unless the check is one of
+    /// linearizability.
+    pub name: &'static str,
+    /// One line for `shakedown list`.
+    pub help: &'static str,
+    /// One sentence for reports, which states what holds if the verdict is valid.
+    pub property: &'static str,
+    #[cfg_attr(not(feature = "formats"), allow(dead_code))]
+    pub reads: Reads,
+    /// Confirms a violation without the checker's code. With `None`, the checker itself rechecks the counterexample.
+    pub confirm: Option<Confirm>,
+    pub create: Create,
+}
+
+/// Describes how a counterexample (the first argument) violates a property, given the whole history (the second).
+pub(crate) type Confirm = fn(&[Operation<'_>], &[Operation<'_>]) -> Option<String>;
+
+/// The constructor of a checker. It returns `None` if an argument is invalid.
+pub(crate) enum Create {
+    /// The model takes no argument.
+    Plain(fn() -> Box<dyn Checker>),
+    /// Receives the text after `=`, if there is any.
+    WithArgument(fn(Option<&str>) -> Option<Box<dyn Checker>>),
+    /// Receives the whole text, such as `bounded-staleness=1s:set`.
+    Parse(fn(&str) -> Option<Box<dyn Checker>>),
+}
+
+/// What a `read` returns under a model. The parsers need this, because other tools use `read` for all data types.
+#[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "formats"), allow(dead_code))]
+pub(crate) enum Reads {
+    /// The model has no reads.
+    None,
+    Returning(ReadShape),
+    /// A read of nil carries no information, as for Knossos's registers.
+    IgnoringNil(ReadShape),
+    /// The model after the `:` decides.
+    OfInnerModel,
+}
+
+/// The type of a read's result.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum ReadShape {
+    /// There is no model, or its parts disagree.
+    #[default]
+    Any,
+    /// One value.
+    Single,
+    /// One number, which is initially 0.
+    Counter,
+    /// One value, or a map of several registers.
+    Registers,
+    /// One balance, or a map of all accounts.
+    Accounts,
+    /// A map of all accounts.
+    Bank,
+    /// A list or a set.
+    List,
+}
 
 /// The models that [`checkers_for`] accepts, with their descriptions.
-pub const MODELS: &[(&str, &str)] = &[
-    (
-        "adya-g2",
-        "insert a row unless a predicate read finds one for the key; at most one insert may succeed",
-    ),
-    (
-        "bank",
-        "transfer and read-all; every read of all accounts must have the same total; `bank=TOTAL` sets the total, `bank=overdrafts` allows negative balances",
-    ),
-    (
-        "bounded-staleness",
-        "linearizable, except that reads may be stale by up to bounded-staleness=DURATION (default 1s); append :MODEL for a model other than cas-register",
-    ),
-    (
-        "broadcast",
-        "broadcast (or add) and list; every process must eventually have every acknowledged message",
-    ),
-    (
-        "cas-register",
-        "read, write and cas of single values; linearizable; initially nil, or as given: cas-register=0",
-    ),
-    (
-        "causal",
-        "reads and writes of unique values; a read that sees a write must also see the writes that it depends on",
-    ),
-    (
-        "causal-reverse",
-        "write-once registers or sets; a read that sees a write must also see the writes acknowledged before it",
-    ),
-    (
-        "counter",
-        "add and read of numbers; linearizable; initially 0",
-    ),
-    (
-        "counter-bounds",
-        "add and read of numbers; each read must lie between the acknowledged adds and the possible ones",
-    ),
-    (
-        "fenced-lock",
-        "acquire and release of locks with increasing fencing tokens; linearizable",
-    ),
-    (
-        "fifo-queue",
-        "enqueue and dequeue (nil if empty); linearizable",
-    ),
-    ("g-counter", "same as pn-counter"),
-    (
-        "kafka",
-        "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, duplicated, skipped, reordered or polled uncommitted; `kafka=allow-unseen`: the last records need not be polled",
-    ),
-    (
-        "key-value",
-        "read, write, delete, cas and concat of single values; linearizable; initially nil",
-    ),
-    (
-        "ledger",
-        "append and list; every acknowledged append must be in the final list, once and in order",
-    ),
-    (
-        "linearizable-bank",
-        "transfer and reads of accounts, without overdrafts; linearizable; initially nil, or as given: linearizable-bank=0:100,1:0",
-    ),
-    (
-        "list-append",
-        "transactions that append to lists and read them; strict-serializable, or list-append=MODEL",
-    ),
-    ("log", "append and list; linearizable; initially empty"),
-    (
-        "long-fork",
-        "write-once registers; all multi-key reads must observe the writes in the same order",
-    ),
-    (
-        "monotonic",
-        "read of numbers that must never decrease; `monotonic=process` checks each process separately",
-    ),
-    (
-        "multi-register",
-        "transactions and single reads and writes, with all registers as one object; linearizable; initially nil, or as given: multi-register=x:1,y:2",
-    ),
-    (
-        "mutex",
-        "acquire and release of locks, not reentrant; linearizable",
-    ),
-    (
-        "pn-counter",
-        "add and read of numbers, eventually consistent: only the final reads must include every acknowledged add",
-    ),
-    (
-        "register",
-        "read and write of single values; linearizable; initially nil, or as given: register=0",
-    ),
-    (
-        "rw-register",
-        "transactions that write and read registers; strict-serializable, or rw-register=MODEL, such as snapshot-isolation or session-causal",
-    ),
-    (
-        "semaphore",
-        "acquire and release of permits; semaphore=N sets their number (default 1); linearizable",
-    ),
-    (
-        "sequential",
-        "sequential consistency of each object; append :MODEL for a model other than cas-register",
-    ),
-    (
-        "session",
-        "read your writes, monotonic reads, monotonic writes and writes follow reads, on registers with unique values; session=A,B selects some of them",
-    ),
-    (
-        "set",
-        "add, remove and list of numbers; linearizable; initially empty",
-    ),
-    (
-        "set-full",
-        "add and list; no element may be lost; `set-full=linearizable` also forbids stale reads",
-    ),
-    ("stack", "push and pop (nil if empty); linearizable"),
-    (
-        "timestamped",
-        "register transactions that read their commit-ts and start-ts; serializable in that order, or timestamped=snapshot-isolation",
-    ),
-    (
-        "total-queue",
-        "enqueue and dequeue; every value must be dequeued exactly once, in any order; `total-queue=at-least-once` allows duplicates",
-    ),
-    (
-        "transfers",
-        "transfer and reads of single accounts; the final balances must add up to the initial total; `transfers=TOTAL` sets the total",
-    ),
-    ("unique-ids", "generate; no id may be returned twice"),
-    (
-        "watch",
-        "publish, remove and watch; every event must be delivered once and in order, unless it is reported as compacted",
-    ),
-];
+pub const MODELS: &[(&str, &str)] = &{
+    let mut models = [("", ""); ALL.len()];
+    let mut index = 0;
+    while index < ALL.len() {
+        models[index] = (ALL[index].name, ALL[index].help);
+        index += 1;
+    }
+    models
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownModel {
@@ -169,12 +99,11 @@ fn unknown(name: &str) -> String {
 
 impl UnknownModel {
     fn new(name: &str) -> Self {
-        let base = name.split(['=', ':']).next().unwrap_or_default().trim();
-        match MODELS.iter().find(|(known, _)| *known == base) {
-            Some((base, help)) => UnknownModel::Argument {
+        match definition_of(name) {
+            Some(definition) => UnknownModel::Argument {
                 name: name.to_owned(),
-                base,
-                help,
+                base: definition.name,
+                help: definition.help,
             },
             None => {
                 let known: Vec<&str> = MODELS.iter().map(|(name, _)| *name).collect();
@@ -192,68 +121,56 @@ impl UnknownModel {
 pub fn checkers_for(model: &str) -> Result<Vec<Box<dyn Checker>>, UnknownModel> {
     let mut checkers: Vec<Box<dyn Checker>> = vec![Box::new(stats::Stats)];
     for name in model.split('+').map(str::trim) {
-        let (base, argument) = match name.split_once('=') {
-            Some((base, argument)) => (base.trim(), Some(argument.trim())),
-            None => (name, None),
-        };
-        let found = model::with(base, argument, Linearizable)
-            .or_else(|| without_search(base, argument))
-            .or_else(|| weak::by_name(name))
-            .or_else(|| Some(Box::new(Transactional::by_name(name)?)));
+        let found = definition_of(name).and_then(|definition| definition.checker(name));
         checkers.push(found.ok_or_else(|| UnknownModel::new(name))?);
     }
     Ok(checkers)
 }
 
-/// Looks up a checker that does not search for an order.
-fn without_search(name: &str, argument: Option<&str>) -> Option<Box<dyn Checker>> {
-    Some(match (name, argument) {
-        ("adya-g2", None) => Box::new(adya_g2::AdyaG2),
-        ("bank", None) => Box::new(bank::Bank::new()),
-        ("bank", Some("overdrafts")) => Box::new(bank::Bank::new().with_overdrafts()),
-        ("bank", Some(total)) => Box::new(bank::Bank::new().with_total(total.parse().ok()?)),
-        ("broadcast", None) => Box::new(broadcast::Broadcast),
-        ("causal", None) => Box::new(causal::Causal),
-        ("causal-reverse", None) => Box::new(causal_reverse::CausalReverse),
-        ("counter-bounds", None) => Box::new(counter_bounds::CounterBounds),
-        ("g-counter", None) => Box::new(ConvergentCounter { name: "g-counter" }),
-        ("pn-counter", None) => Box::new(ConvergentCounter { name: "pn-counter" }),
-        ("kafka", None) => Box::new(kafka::Kafka),
-        ("kafka", Some("allow-unseen")) => Box::new(kafka::AllowUnseen),
-        ("ledger", None) => Box::new(ledger::Ledger::new()),
-        ("long-fork", None) => Box::new(long_fork::LongFork),
-        ("monotonic", None) => Box::new(monotonic::Monotonic::new()),
-        ("monotonic", Some("process")) => Box::new(monotonic::Monotonic::new().per_process()),
-        ("set-full", None) => Box::new(set_full::SetFull::new()),
-        ("set-full", Some("linearizable")) => Box::new(set_full::SetFull::new().linearizable()),
-        ("timestamped", None | Some("serializable")) => Box::new(Timestamped::Serializable),
-        ("timestamped", Some("snapshot-isolation")) => Box::new(Timestamped::SnapshotIsolation),
-        ("total-queue", Some("at-least-once")) => Box::new(total_queue::AtLeastOnce),
-        ("total-queue", None) => Box::new(total_queue::TotalQueue),
-        ("transfers", None) => Box::new(transfers::Transfers::new()),
-        ("transfers", Some(total)) => {
-            Box::new(transfers::Transfers::new().with_total(total.parse().ok()?))
-        }
-        ("unique-ids", None) => Box::new(unique_ids::UniqueIds),
-        ("watch", None) => Box::new(crate::subscriptions::Subscriptions),
-        (datatype, level) => Box::new(CommitOrder::by_name(datatype, level?)?),
-    })
+/// Returns one sentence that states what holds if the verdict with this name is valid, or `None` if no model has a
+/// verdict of that name.
+pub fn property_of(check: &str) -> Option<&'static str> {
+    if check == linearizability::NAME {
+        return Some(linearizability::PROPERTY);
+    }
+    Some(definition_of(check)?.property)
 }
 
-/// Builds a linearizability checker for any model.
-struct Linearizable;
+/// Looks up a model by its name, which may be followed by arguments.
+pub(crate) fn definition_of(model: &str) -> Option<&'static Definition> {
+    let name = model.split(['=', ':']).next()?.trim();
+    ALL.iter().copied().find(|known| known.name == name)
+}
 
-impl model::Visitor for Linearizable {
-    type Output = Box<dyn Checker>;
-
-    fn visit<M: Model + 'static>(self, initial: M, owns: fn(&Op) -> bool) -> Box<dyn Checker> {
-        Box::new(linearizability::Linearizable::new(initial, owns))
+impl Definition {
+    /// Creates the checker for `model`, which is this model's name with any arguments.
+    fn checker(&self, model: &str) -> Option<Box<dyn Checker>> {
+        let (name, argument) = match model.split_once('=') {
+            Some((name, argument)) => (name.trim(), Some(argument.trim())),
+            None => (model, None),
+        };
+        match self.create {
+            Create::Parse(parse) => parse(model),
+            _ if name != self.name => None,
+            Create::Plain(create) => argument.is_none().then(create),
+            Create::WithArgument(create) => create(argument),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_verdict_of_every_model_has_the_property_that_the_model_declares() {
+        for model in ALL {
+            let verdict = checkers_for(model.name).unwrap()[1].name();
+            assert_eq!(property_of(verdict), Some(model.property), "{verdict}");
+            assert!(model.property.ends_with('.'), "{verdict}");
+        }
+        assert_eq!(property_of("elle"), None);
+    }
 
     #[test]
     fn models_are_found_by_name_and_joined() {
@@ -291,6 +208,8 @@ mod tests {
             "mutex=2",
             "ledger=1",
             "bank=much",
+            "bank:register",
+            "list-append=session-causal",
             "monotonic=client",
             "causal=",
             "=",

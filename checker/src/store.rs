@@ -6,8 +6,7 @@
 //! not become negative.
 //!
 //! Most operations imply the type of their object. Where one operation serves two types, the key decides: keys are
-//! divided into blocks of size [`BLOCK`], and some blocks are reserved for [`LISTS`], [`SETS`], [`SEMAPHORES`] or
-//! [`COUNTERS`].
+//! divided into blocks of size [`BLOCK`], and each block has a [`BlockType`].
 
 use crate::{Key, Mop, Op, Reason, Ret, Seen, Value};
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -29,12 +28,60 @@ pub const COUNTERS: Range<i64> = 48 * BLOCK..64 * BLOCK;
 /// Keys of streams, where [`Op::Remove`] retracts a published value and produces an event of its own.
 pub const STREAMS: Range<i64> = 79 * BLOCK..80 * BLOCK;
 
-/// The blocks whose keys are used in multi-key operations: transactions, transfers and multi-key reads.
-const MULTI_KEY_BLOCKS: [i64; 6] = [3, 66, 72, 73, 75, 77];
+/// The type of the objects in a block of keys.
+///
+/// Stored histories are interpreted by these types, so the type of a block that is in use must never change. Each
+/// workload declares its blocks with their type, and does not compile unless [`BlockType::of_block`] agrees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum BlockType {
+    /// Registers, and objects whose operations imply their type, such as queues and mutexes.
+    Registers,
+    /// Registers that are used in transactions, atomic transfers or multi-key reads.
+    MultiKeyRegisters,
+    Lists,
+    /// Lists that are used in transactions.
+    MultiKeyLists,
+    Sets,
+    Semaphores,
+    Counters,
+    Streams,
+}
+
+impl BlockType {
+    /// Returns the type of the block with this number.
+    pub const fn of_block(block: i64) -> Self {
+        const fn is_in(block: i64, keys: Range<i64>) -> bool {
+            keys.start / BLOCK <= block && block < keys.end / BLOCK
+        }
+        match block {
+            // The single numbers are in use. The ranges are reserved for new workloads.
+            3 | 8..12 => Self::MultiKeyLists,
+            66 | 72 | 73 | 75 | 77 | 128..256 => Self::MultiKeyRegisters,
+            _ if is_in(block, LISTS) => Self::Lists,
+            _ if is_in(block, SETS) => Self::Sets,
+            _ if is_in(block, SEMAPHORES) => Self::Semaphores,
+            _ if is_in(block, COUNTERS) => Self::Counters,
+            _ if is_in(block, STREAMS) => Self::Streams,
+            _ => Self::Registers,
+        }
+    }
+}
+
+/// Returns the number of a key's block. Non-numeric keys count as part of block 0, which holds registers.
+fn block_of(key: &Key) -> i64 {
+    match key {
+        Key::Int(number) => number.div_euclid(BLOCK),
+        Key::Text(_) => 0,
+    }
+}
 
 /// Returns whether this key is used in multi-key operations. A sharded store may have to keep such keys in one shard.
 pub fn is_used_with_others(key: &Key) -> bool {
-    matches!(key, Key::Int(number) if MULTI_KEY_BLOCKS.contains(&number.div_euclid(BLOCK)))
+    matches!(
+        BlockType::of_block(block_of(key)),
+        BlockType::MultiKeyRegisters | BlockType::MultiKeyLists
+    )
 }
 
 /// The type of a key's object, for operations that do not imply it.
@@ -52,20 +99,19 @@ pub enum Shape {
 
 /// Returns the type of a key's object. Non-numeric keys are registers.
 pub fn shape(key: &Key) -> Shape {
-    match key {
-        Key::Int(number) if LISTS.contains(number) => Shape::List,
-        Key::Int(number) if SETS.contains(number) => Shape::Set,
-        Key::Int(number) if SEMAPHORES.contains(number) => {
-            Shape::Semaphore((number - SEMAPHORES.start) / BLOCK + 2)
-        }
-        Key::Int(number) if COUNTERS.contains(number) => Shape::Counter,
-        _ => Shape::Register,
+    let block = block_of(key);
+    match BlockType::of_block(block) {
+        BlockType::Lists | BlockType::MultiKeyLists => Shape::List,
+        BlockType::Sets => Shape::Set,
+        BlockType::Semaphores => Shape::Semaphore(block - SEMAPHORES.start / BLOCK + 2),
+        BlockType::Counters => Shape::Counter,
+        BlockType::Registers | BlockType::MultiKeyRegisters | BlockType::Streams => Shape::Register,
     }
 }
 
 /// Returns whether a key is in [`STREAMS`].
 pub fn is_stream(key: &Key) -> bool {
-    matches!(key, Key::Int(number) if STREAMS.contains(number))
+    BlockType::of_block(block_of(key)) == BlockType::Streams
 }
 
 /// Returns the initial value of a register.

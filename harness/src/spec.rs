@@ -286,7 +286,7 @@ impl Spec {
     pub fn system_settings(&self) -> BTreeMap<String, String> {
         self.settings
             .iter()
-            .filter(|(key, _)| *key != written::FILESYSTEM)
+            .filter(|(key, _)| !written::FIELD_KEYS.contains(&key.as_str()))
             .map(|(key, value)| (key.clone(), value.0.clone()))
             .collect()
     }

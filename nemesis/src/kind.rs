@@ -1,58 +1,8 @@
-//! The kinds of fault, with the names used on the command line, in files and in reports.
+//! Formats and parses a [`Kind`] of fault by the name used on the command line, in files and in reports.
 
-use crate::definition::Definition;
-use serde::{Deserialize, Serialize};
+use crate::Kind;
 use std::fmt;
 use std::str::FromStr;
-
-macro_rules! kinds {
-    ($($kind:ident in $file:ident),+ $(,)?) => {
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(rename_all = "kebab-case")]
-        pub enum Kind {
-            $($kind),+
-        }
-
-        impl Kind {
-            pub const ALL: [Kind; [$(Kind::$kind),+].len()] = [$(Kind::$kind),+];
-
-            /// Returns the definition from the fault's module.
-            pub fn definition(self) -> &'static Definition {
-                match self {
-                    $(Kind::$kind => &crate::$file::DEFINITION),+
-                }
-            }
-        }
-    };
-}
-
-// Plans are generated in this order. Add new kinds at the end, so that each seed keeps its plan.
-kinds! {
-    Kill in kill,
-    Pause in pause,
-    Partition in partition,
-    Lag in lag,
-    PowerLoss in power_loss,
-    Transfer in transfer,
-    Members in members,
-    Reboot in reboot,
-    SlowLink in slow_link,
-    Starve in starve,
-    Clock in clock,
-    DiskFull in disk_full,
-    DiskError in disk_error,
-    DiskSlow in disk_slow,
-    Corrupt in corrupt,
-    LoseEverything in lose_everything,
-    Archive in archive,
-    Upgrade in upgrade,
-    Hold in hold,
-    DiskHang in disk_hang,
-    Maintenance in maintenance,
-    ClientClock in client_clock,
-    Wipe in wipe,
-    Join in join,
-}
 
 impl Kind {
     /// The faults that a run injects by default. The others need support from the system, or separate machines.

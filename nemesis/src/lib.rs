@@ -3,65 +3,43 @@
 //! [`schedule`] generates a [`Plan`] from a seed: kinds of fault, targets by role, and times. The [`runner`] executes
 //! it. For each fault it queries the cluster ([`view`]), lets the fault's [`Nemesis`] select its targets, records the
 //! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
-//! effect has failed. Each fault has its own module with a [`Definition`], and [`Kind`] lists them all.
+//! effect has failed. Each fault has one file with its [`Definition`] in the directory `faults/`, and [`Kind`] lists
+//! them all. The other modules plan and run faults, or implement steps that several faults share.
 
 mod adapt;
-pub mod archive;
 pub mod capability;
 mod catch_up;
-pub mod client_clock;
-pub mod clock;
 mod context;
-pub mod corrupt;
 mod crash_point;
 pub mod deck;
 pub mod definition;
 mod details;
-pub mod disk_error;
-pub mod disk_full;
-pub mod disk_hang;
-pub mod disk_slow;
 mod disks;
 pub mod explore;
+mod faults;
 mod feasibility;
 pub mod heal;
 mod helper;
-pub mod hold;
 mod impact;
 mod impairments;
-mod join;
 pub mod journal;
-pub mod kill;
 mod kind;
-pub mod lag;
 pub mod links;
-pub mod lose_everything;
-pub mod maintenance;
-pub mod members;
 mod names;
 mod overlap;
-pub mod partition;
-pub mod pause;
 pub mod plan;
-pub mod power_loss;
 mod proc;
-pub mod reboot;
 mod rejoin;
 mod restore;
 pub mod runner;
 pub mod schedule;
 mod servers;
-pub mod slow_link;
 mod snapshots;
-pub mod starve;
 pub mod stream;
 mod supervisor;
 pub mod targets;
-pub mod transfer;
-pub mod upgrade;
 pub mod view;
 mod when;
-mod wipe;
 
 #[cfg(test)]
 mod fakes;
@@ -73,10 +51,14 @@ pub use capability::{
 pub use context::{Clock, Context};
 pub use definition::Definition;
 pub use details::Details;
+pub use faults::{
+    Kind, archive, client_clock, clock, corrupt, disk_error, disk_full, disk_hang, disk_slow, hold,
+    kill, lag, lose_everything, maintenance, members, partition, pause, power_loss, reboot,
+    slow_link, starve, transfer, upgrade,
+};
 pub use heal::{HealReport, heal};
 pub use impairments::Impairments;
 pub use journal::{FaultJournal, ProcessJournal};
-pub use kind::Kind;
 pub use plan::{Plan, PlannedFault, Variant};
 pub use restore::{RestoreTimes, restore};
 pub use runner::{Observer, Summary, UnexpectedExit, run, run_supervised};

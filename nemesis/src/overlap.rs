@@ -6,57 +6,39 @@ use crate::{Kind, Plan, PlannedFault, Stream, Target, When};
 /// Range of the delay between the starts of two overlapping generated faults.
 const STAGGER_MS: (u64, u64) = (200, 600);
 
+/// How a kind of fault combines with others. Each fault declares this as `OVERLAP` in its file.
+#[derive(Clone, Copy)]
+pub(crate) struct Overlap {
+    /// The resource of its target nodes that no other fault can use meanwhile.
+    pub occupies: Option<Resource>,
+    /// Whether the affected servers are certain not to respond.
+    pub stops_servers: bool,
+    /// Whether `--overlap` may combine it with other faults. This requires that it can be injected and healed
+    /// regardless of the state of the rest of the cluster.
+    pub in_random_plans: bool,
+}
+
 /// A resource of a node that only one fault can use at a time. Links can be shared.
-#[derive(PartialEq, Eq)]
-enum Resource {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resource {
+    /// The server process and its disk.
     Server,
     Clock,
     ClientClock,
 }
 
 impl Kind {
-    fn resource(self) -> Option<Resource> {
-        use Kind::*;
-        match self {
-            Partition | Lag | SlowLink | Hold | Transfer | Maintenance => None,
-            Clock => Some(Resource::Clock),
-            ClientClock => Some(Resource::ClientClock),
-            _ => Some(Resource::Server),
-        }
-    }
-
     /// Returns whether the affected servers are certain not to respond.
     pub(crate) fn stops_servers(self) -> bool {
-        matches!(
-            self,
-            Kind::Kill | Kind::Pause | Kind::PowerLoss | Kind::Corrupt
-        )
-    }
-
-    /// Returns whether the fault can be injected and healed regardless of the state of the rest of the cluster.
-    fn needs_no_service(self) -> bool {
-        use Kind::*;
-        self.stops_servers()
-            || matches!(
-                self,
-                Partition
-                    | SlowLink
-                    | Hold
-                    | Starve
-                    | Clock
-                    | ClientClock
-                    | DiskFull
-                    | DiskError
-                    | DiskSlow
-                    | DiskHang
-            )
+        self.overlap().stops_servers
     }
 
     /// Returns whether this fault cannot target a node on which `other` is active. A paused server can still be killed.
     pub(crate) fn clashes_with(self, other: Kind) -> bool {
         let ends_paused = other == Kind::Pause && self != other && self.stops_servers();
-        self.resource().is_some()
-            && self.resource() == other.resource()
+        let occupied = self.overlap().occupies;
+        occupied.is_some()
+            && occupied == other.overlap().occupies
             && !ends_paused
             && !self.cuts_power_during(other)
     }
@@ -150,7 +132,7 @@ impl Plan {
             let both = [fault, other];
             let crowded =
                 both.into_iter().all(is_wide) || both.iter().any(|one| one.target == Target::All);
-            both.iter().all(|one| one.kind.needs_no_service())
+            both.iter().all(|one| one.kind.overlap().in_random_plans)
                 && !(crowded && fault.kind.clashes_with(other.kind))
         };
         let mut first = 0;

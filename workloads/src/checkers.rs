@@ -198,7 +198,7 @@ fn first_key(op: &Op) -> Option<&Key> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registers::MULTI_REGISTER;
+    use crate::catalog::registers::MULTI_REGISTER;
     use checker::{Phase, ProcessId, Validity};
 
     /// Accepts only a history of a single object with at most two events.

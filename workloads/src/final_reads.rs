@@ -55,7 +55,7 @@ impl Generator for Drain {
         let mut pause = Duration::ZERO;
         match &event.phase {
             Phase::Ok(Ret::Value(Value::Nil)) => source.empty += 1,
-            Phase::Ok(Ret::Map(_)) => match crate::kafka::next_poll(event) {
+            Phase::Ok(Ret::Map(_)) => match crate::catalog::kafka::next_poll(event) {
                 Some(next) => (source.op, source.empty, source.tries) = (next, 0, TRIES),
                 // Consumers may lag.
                 None => (source.empty, pause) = (source.empty + 1, PAUSE),

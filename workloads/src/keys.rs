@@ -1,45 +1,10 @@
 //! The key ranges of all workloads. A store may have a single keyspace, so the ranges must not overlap.
 //!
-//! Keys are numbered in blocks ([`BLOCK`]), and each workload owns one or more. Stored histories are interpreted by
-//! these numbers, so existing assignments must never change. A new workload takes the next free block for its type of
-//! object: [`checker::store`] defines which blocks hold lists, sets, semaphores and counters, and all others hold
-//! registers.
+//! Keys are numbered in blocks ([`BLOCK`]), and each block holds objects of one [`BlockType`]. The table of workloads
+//! in `catalog/mod.rs` assigns the blocks, and generates a constant here with the first key of each workload.
 
-use checker::store::{BLOCK, COUNTERS, LISTS, SEMAPHORES, SETS};
-
-pub const REGISTER: i64 = 0;
-
-pub const LEDGER: i64 = LISTS.start;
-pub const LOG: i64 = LISTS.start + BLOCK;
-pub const KAFKA: i64 = LISTS.start + 5 * BLOCK;
-pub const LIST_APPEND: i64 = LISTS.start + 2 * BLOCK;
-
-pub const SET: i64 = SETS.start;
-pub const SET_FULL: i64 = SETS.start + BLOCK;
-
-/// The block for semaphores with two permits. Those with more permits use the following blocks.
-pub const SEMAPHORE: i64 = SEMAPHORES.start;
-
-pub const COUNTER: i64 = COUNTERS.start;
-pub const COUNTER_BOUNDS: i64 = COUNTERS.start + BLOCK;
-pub const MONOTONIC: i64 = COUNTERS.start + 2 * BLOCK;
-
-pub const CAS_REGISTER: i64 = 64 * BLOCK;
-pub const KEY_VALUE: i64 = 65 * BLOCK;
-pub const MULTI_REGISTER: i64 = 66 * BLOCK;
-pub const MUTEX: i64 = 67 * BLOCK;
-pub const FENCED_LOCK: i64 = 68 * BLOCK;
-pub const FIFO_QUEUE: i64 = 69 * BLOCK;
-pub const TOTAL_QUEUE: i64 = 70 * BLOCK;
-pub const STACK: i64 = 71 * BLOCK;
-pub const BANK: i64 = 72 * BLOCK;
-pub const RW_REGISTER: i64 = 73 * BLOCK;
-pub const UNIQUE_IDS: i64 = 74 * BLOCK;
-pub const LONG_FORK: i64 = 75 * BLOCK;
-pub const CAUSAL: i64 = 76 * BLOCK;
-pub const CAUSAL_REVERSE: i64 = 77 * BLOCK;
-pub const TRANSFERS: i64 = 78 * BLOCK;
-pub const WATCH: i64 = checker::store::STREAMS.start;
+pub use crate::catalog::first_keys::*;
+use checker::store::{BLOCK, BlockType, COUNTERS, LISTS, SETS};
 
 // The remaining keys are written by the harness itself, and do not appear in the history.
 
@@ -52,3 +17,38 @@ pub const WARM_UP: i64 = 1_026 * BLOCK;
 pub const PROBED_LISTS: i64 = LISTS.end - BLOCK;
 pub const PROBED_SETS: i64 = SETS.end - BLOCK;
 pub const PROBED_COUNTERS: i64 = COUNTERS.end - BLOCK;
+
+/// The consecutive blocks that a workload owns, by their numbers.
+#[derive(Clone, Copy)]
+pub(crate) struct Blocks {
+    first: i64,
+    last: i64,
+}
+
+impl Blocks {
+    /// Takes the number of one block, or of the first and the last. Panics if one of the blocks has another type, or
+    /// belongs to the harness.
+    pub const fn new(holds: BlockType, bounds: &[i64]) -> Self {
+        let (first, last) = (bounds[0], bounds[bounds.len() - 1]);
+        let mut block = first;
+        while block <= last {
+            assert!(
+                BlockType::of_block(block) as u8 == holds as u8,
+                "this block of keys has another type: see checker::store::BlockType"
+            );
+            assert!(
+                !matches!(
+                    block * BLOCK,
+                    PROBED_LISTS | PROBED_SETS | PROBED_COUNTERS | FILLING..
+                ),
+                "this block of keys is reserved for the harness"
+            );
+            block += 1;
+        }
+        Self { first, last }
+    }
+
+    pub const fn overlaps(self, other: Self) -> bool {
+        self.first <= other.last && other.first <= self.last
+    }
+}

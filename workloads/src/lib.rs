@@ -7,7 +7,7 @@
 //! | item | purpose |
 //! |---|---|
 //! | [`generator`] | combinators: rates, limits, phases, keys, retries |
-//! | [`ALL`], [`by_name`] | the table of workloads, with their models and options |
+//! | [`ALL`], [`by_name`] | the table of workloads, which is in the directory `catalog/` with their generators |
 //! | [`Register`], [`Ledger`] | the default workloads |
 //! | [`objects`] | most other workloads: independent objects that are used for a while and then replaced |
 //! | [`transactions`], [`Bank`], [`Transfers`] | workloads whose keys are shared by all threads |
@@ -16,31 +16,22 @@
 //! | [`seed`] | one random stream per component |
 //! | [`simulate`] | runs generators in virtual time, for tests |
 
-pub mod bank;
+mod catalog;
 mod checkers;
 mod final_reads;
 pub mod generator;
-mod kafka;
 pub mod keys;
-pub mod ledger;
-mod locks;
 pub mod objects;
-mod queues;
-pub mod register;
-mod registers;
 mod registry;
 pub mod seed;
 pub mod simulate;
-pub mod transactions;
-pub mod transfers;
 mod union;
-mod values;
-mod watch;
 
 pub use bank::Bank;
+pub use catalog::{ALL, bank, ledger, register, transactions, transfers};
 pub use ledger::Ledger;
 pub use register::Register;
-pub use registry::{ALL, Choice, Description, UnknownWorkload, by_name};
+pub use registry::{Choice, Description, UnknownWorkload, by_name};
 pub use transfers::Transfers;
 pub use union::Union;
 

@@ -1,8 +1,9 @@
-//! The table of workloads, with their models and options, and lookup by name.
+//! Creates workloads by name from the table in `catalog/mod.rs`, and verifies that table at compile time.
 
-use crate::objects::Objects;
-use crate::transactions::{Shape, Transactions, Write};
-use crate::{Bank, Ledger, Register, Transfers, Union, Workload, locks, queues, registers, values};
+use crate::catalog::{ALL, DEFINITIONS};
+use crate::keys::Blocks;
+use crate::objects::{ObjectKind, Objects};
+use crate::{Union, Workload};
 use std::collections::BTreeMap;
 
 /// A workload's entry in `shakedown list`.
@@ -49,186 +50,20 @@ pub enum UnknownWorkload {
     },
 }
 
-const fn choice(
-    name: &'static str,
-    default: u64,
-    [least, most]: [u64; 2],
-    about: &'static str,
-) -> Choice {
-    Choice {
-        name,
-        default,
-        least,
-        most,
-        about,
-    }
+/// The part of a workload's row that is not in its [`Description`].
+pub(crate) struct Definition {
+    pub keys: Blocks,
+    pub create: fn(&Settings) -> Box<dyn Workload>,
 }
 
-/// Returns the options for objects that several threads share for a while before they are replaced.
-const fn shared(ops: u64, most: u64, threads: u64) -> [Choice; 2] {
-    [
-        choice(
-            "ops-per-key",
-            ops,
-            [1, most],
-            "operations after which an object is replaced",
-        ),
-        choice(
-            "threads-per-key",
-            threads,
-            [1, 1_024],
-            "threads that work on one object at a time",
-        ),
-    ]
+/// A workload with the values of its options, including defaults.
+pub(crate) struct Settings {
+    description: &'static Description,
+    values: BTreeMap<&'static str, u64>,
 }
 
-const SHORT: &[Choice] = &shared(200, 1_000_000, 5);
-const REGISTER: &[Choice] = &[
-    LONG[0],
-    LONG[1],
-    choice(
-        "cas",
-        DEFAULT_CAS,
-        [0, 10],
-        "how many of every ten operations are cas; 0 for stores without it",
-    ),
-];
-const DEFAULT_CAS: u64 = 2;
-/// Options for objects whose check must search many orders.
-const SHORTEST: &[Choice] = &shared(60, 1_000_000, 3);
-const LONG: &[Choice] = &shared(1_000, 1_000_000, 5);
-/// Options for sets, where a read returns at most 1,000 elements.
-const SETS: &[Choice] = &shared(400, 1_000, 5);
-/// Options for a single object that all threads share.
-const ONE: &[Choice] = &shared(1_000_000, 1_000_000, 1_024);
-const SEMAPHORE: &[Choice] = &[
-    SHORT[0],
-    SHORT[1],
-    choice(
-        "permits",
-        2,
-        [2, 16],
-        "how many owners may hold the semaphore at once",
-    ),
-];
-const BANK: &[Choice] = &[
-    choice("accounts", 8, [2, 100], "number of accounts"),
-    choice(
-        "balance",
-        100,
-        [0, 1_000_000],
-        "initial balance of each account",
-    ),
-];
-const WATCH: &[Choice] = &[
-    choice(
-        "resumes",
-        5,
-        [0, 100],
-        "percentage of watches that resubscribe at another position",
-    ),
-    choice(
-        "removes",
-        0,
-        [0, 100],
-        "percentage of published values that are removed again",
-    ),
-];
-const TRANSACTIONS: &[Choice] = &[
-    choice("keys", 8, [1, 64], "number of keys in use at a time"),
-    choice(
-        "steps",
-        4,
-        [1, 16],
-        "maximum number of steps in a transaction",
-    ),
-    choice(
-        "writes-per-key",
-        64,
-        [1, 1_024],
-        "maximum number of writes before a key is replaced",
-    ),
-];
-
-const fn entry(
-    name: &'static str,
-    model: &'static str,
-    options: &'static [Choice],
-    about: &'static str,
-) -> Description {
-    Description {
-        name,
-        model,
-        weight: 1,
-        about,
-        options,
-    }
-}
-
-/// All individual workloads, with the models that check them.
-#[rustfmt::skip]
-pub const ALL: &[Description] = &[
-    Description { weight: 3, ..entry("register", "cas-register", REGISTER,
-        "read, write and cas over independent keys; must be linearizable") },
-    entry("ledger", "ledger", &[],
-        "append 1, 2, 3, ... to a list per thread; acknowledged appends must survive (RPO)"),
-    entry("cas-register", "cas-register", LONG,
-        "like register, but most operations are cas"),
-    entry("key-value", "key-value", SHORT,
-        "get, put, delete, cas and append of strings; must be linearizable"),
-    entry("multi-register", "multi-register", SHORTEST,
-        "transactions of reads and writes over three registers; must be linearizable together"),
-    entry("mutex", "mutex", SHORT,
-        "acquire and release; one owner at a time"),
-    entry("fenced-lock", "fenced-lock", SHORT,
-        "acquire and release; every holder gets a greater token"),
-    entry("semaphore", "semaphore", SEMAPHORE,
-        "acquire and release; no more owners than permits"),
-    entry("counter", "counter", SHORT,
-        "add and read; must be linearizable"),
-    entry("counter-bounds", "counter-bounds", LONG,
-        "add and read; a read must lie between the sums of the acknowledged and the attempted adds"),
-    entry("monotonic", "monotonic", ONE,
-        "add 1 and read; the value must never decrease"),
-    entry("set", "set", SHORT,
-        "add, remove and read all; must be linearizable"),
-    entry("set-full", "set-full", SETS,
-        "add and read all; an added element must appear in all later reads"),
-    entry("fifo-queue", "fifo-queue", SHORT,
-        "enqueue and dequeue; must be linearizable"),
-    entry("total-queue", "total-queue", LONG,
-        "enqueue and dequeue, then drain; every enqueued value must be dequeued exactly once"),
-    entry("kafka", "kafka", LONG,
-        "send and poll by offset, then poll all; no record may be lost, duplicated or reordered"),
-    entry("stack", "stack", SHORTEST,
-        "push and pop; must be linearizable"),
-    entry("log", "log", SHORT,
-        "append and read all; must be linearizable"),
-    entry("unique-ids", "unique-ids", ONE,
-        "generate ids; none may be issued twice"),
-    entry("bank", "bank", BANK,
-        "transfer between accounts and read all of them; the total must stay constant"),
-    entry("transfers", "transfers", BANK,
-        "transfer between accounts and read one at a time; the final total must be unchanged"),
-    entry("list-append", "list-append", TRANSACTIONS,
-        "transactions that read and append to lists; must be strictly serializable"),
-    entry("rw-register", "rw-register", TRANSACTIONS,
-        "transactions that read and write registers; must be strictly serializable"),
-    entry("long-fork", "long-fork", &shared(40, 1_000_000, 5),
-        "write each of four registers once and read all; reads must agree on the order"),
-    entry("causal", "causal", SHORT,
-        "read and write three registers; a client that sees an effect must also see its causes"),
-    entry("causal-reverse", "causal-reverse", &shared(100, 1_000_000, 5),
-        "write ten registers in order and read all; no write may be visible without the earlier ones"),
-    entry("watch", "watch", WATCH,
-        "publish to a stream and subscribe to it; every event must arrive exactly once and in order"),
-];
-
-/// The option values for a workload, including defaults.
-struct OptionValues(BTreeMap<&'static str, u64>);
-
-impl OptionValues {
-    fn read(description: &Description, text: &str) -> Result<Self, UnknownWorkload> {
+impl Settings {
+    fn parse(description: &'static Description, text: &str) -> Result<Self, UnknownWorkload> {
         let workload = || description.name.to_owned();
         let mut selected: BTreeMap<_, _> = description
             .options
@@ -259,19 +94,44 @@ impl OptionValues {
             })?;
             selected.insert(option.name, value);
         }
-        Ok(Self(selected))
+        Ok(Self {
+            description,
+            values: selected,
+        })
     }
 
-    fn get(&self, option: &str) -> u64 {
-        self.0.get(option).copied().unwrap_or(0)
+    /// Returns the value of an option. Panics if the workload's row does not declare it.
+    pub fn get(&self, option: &str) -> u64 {
+        let Some(value) = self.values.get(option) else {
+            panic!("workload {} has no option {option}", self.description.name)
+        };
+        *value
     }
 
-    fn shape(&self) -> Shape {
-        Shape {
-            keys: self.get("keys"),
-            steps: self.get("steps"),
-            writes: self.get("writes-per-key"),
-        }
+    /// Returns the number of operations and the number of threads for each object.
+    pub fn per_key(&self) -> (u64, u64) {
+        (self.get("ops-per-key"), self.get("threads-per-key"))
+    }
+
+    /// Creates a workload of independent objects.
+    pub fn objects(&self, kind: ObjectKind) -> Box<dyn Workload> {
+        self.objects_of_model(kind, self.description.model.to_owned())
+    }
+
+    /// Creates a workload of independent objects whose model takes an argument.
+    pub fn objects_with_argument(&self, kind: ObjectKind, argument: u64) -> Box<dyn Workload> {
+        self.objects_of_model(kind, format!("{}={argument}", self.description.model))
+    }
+
+    fn objects_of_model(&self, kind: ObjectKind, model: String) -> Box<dyn Workload> {
+        let (ops, threads) = self.per_key();
+        Box::new(Objects::new(
+            self.description.name,
+            model,
+            kind,
+            ops,
+            threads,
+        ))
     }
 }
 
@@ -285,15 +145,16 @@ pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
             return Err(UnknownWorkload::Twice(part.to_owned()));
         }
         names.push(part);
-        let Some(known) = ALL.iter().find(|known| known.name == part) else {
+        let mut rows = ALL.iter().zip(DEFINITIONS);
+        let Some((known, definition)) = rows.find(|(known, _)| known.name == part) else {
             let known: Vec<&str> = ALL.iter().map(|known| known.name).collect();
             return Err(UnknownWorkload::Name {
                 name: part.to_owned(),
                 known: known.join(", "),
             });
         };
-        let selected = OptionValues::read(known, options)?;
-        parts.push((known.weight, make(known, &selected)));
+        let settings = Settings::parse(known, options)?;
+        parts.push((known.weight, (definition.create)(&settings)));
     }
     if parts.len() == 1
         && let Some((_, only)) = parts.pop()
@@ -303,53 +164,120 @@ pub fn by_name(name: &str) -> Result<Box<dyn Workload>, UnknownWorkload> {
     Ok(Box::new(Union::new(parts)))
 }
 
-fn make(known: &Description, selected: &OptionValues) -> Box<dyn Workload> {
-    let (ops, threads) = (selected.get("ops-per-key"), selected.get("threads-per-key"));
-    let (accounts, balance) = (selected.get("accounts"), selected.get("balance"));
-    let register = |plain: Register| Box::new(plain.ops_per_key(ops).threads_per_key(threads));
-    let mut model = known.model.to_owned();
-    let kind = match known.name {
-        "ledger" => return Box::new(Ledger::default()),
-        "register" => {
-            let (plain, cas) = (Register::default(), selected.get("cas"));
-            return register(match cas {
-                DEFAULT_CAS => plain,
-                // The other operations are reads and writes in the ratio 5 : 3.
-                cas => plain.weights(5 * (10 - cas as u32), 3 * (10 - cas as u32), 8 * cas as u32),
-            });
+/// Panics if a workload names an unknown model, or shares its name or a block of keys with another.
+pub(crate) const fn verify(descriptions: &[Description], definitions: &[Definition]) {
+    let mut row = 0;
+    while row < descriptions.len() {
+        assert!(
+            is_model(descriptions[row].model),
+            "a workload's model is not listed in checker/src/checks/mod.rs"
+        );
+        let mut earlier = 0;
+        while earlier < row {
+            assert!(
+                !are_equal(descriptions[row].name, descriptions[earlier].name),
+                "two workloads have the same name"
+            );
+            assert!(
+                !definitions[row].keys.overlaps(definitions[earlier].keys),
+                "two workloads share a block of keys"
+            );
+            earlier += 1;
         }
-        "cas-register" => return register(Register::mostly_cas()),
-        "bank" => return Box::new(Bank::new(accounts, balance)),
-        "watch" => {
-            let [resumes, removes] = ["resumes", "removes"].map(|name| selected.get(name) as u32);
-            return Box::new(crate::watch::Watch { resumes, removes });
+        row += 1;
+    }
+}
+
+const fn is_model(name: &str) -> bool {
+    let mut models = checker::MODELS;
+    while let [(model, _), rest @ ..] = models {
+        if are_equal(model, name) {
+            return true;
         }
-        "transfers" => return Box::new(Transfers::new(accounts, balance)),
-        "list-append" => return Box::new(Transactions::new(Write::Append, selected.shape())),
-        "rw-register" => return Box::new(Transactions::new(Write::Set, selected.shape())),
-        "semaphore" => {
-            model = format!("semaphore={}", selected.get("permits"));
-            locks::semaphore(selected.get("permits") as i64)
+        models = rest;
+    }
+    false
+}
+
+/// Compares strings in a constant, where `==` is not available.
+const fn are_equal(a: &str, b: &str) -> bool {
+    let (mut a, mut b) = (a.as_bytes(), b.as_bytes());
+    while let ([first_a, rest_a @ ..], [first_b, rest_b @ ..]) = (a, b) {
+        if *first_a != *first_b {
+            return false;
         }
-        "key-value" => values::KEY_VALUE,
-        "counter" => values::COUNTER,
-        "counter-bounds" => values::COUNTER_BOUNDS,
-        "monotonic" => values::MONOTONIC,
-        "set" => values::SET,
-        "set-full" => values::SET_FULL,
-        "log" => values::LOG,
-        "unique-ids" => values::UNIQUE_IDS,
-        "multi-register" => registers::MULTI_REGISTER,
-        "long-fork" => registers::LONG_FORK,
-        "causal" => registers::CAUSAL,
-        "causal-reverse" => registers::CAUSAL_REVERSE,
-        "mutex" => locks::MUTEX,
-        "fenced-lock" => locks::FENCED_LOCK,
-        "kafka" => crate::kafka::KAFKA,
-        "fifo-queue" => queues::FIFO_QUEUE,
-        "total-queue" => queues::TOTAL_QUEUE,
-        "stack" => queues::STACK,
-        other => unreachable!("{other} is in the table but has no constructor"),
-    };
-    Box::new(Objects::new(known.name, model, kind, ops, threads))
+        (a, b) = (rest_a, rest_b);
+    }
+    a.is_empty() && b.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checker::store::{BLOCK, BlockType};
+
+    /// Verifies a table whose rows have a name, a model and a block of registers.
+    fn verify_rows(rows: [(&'static str, &'static str, i64); 2]) {
+        let descriptions = rows.map(|(name, model, _)| Description {
+            name,
+            model,
+            ..ALL[0]
+        });
+        let definitions = rows.map(|(.., block)| Definition {
+            keys: Blocks::new(BlockType::Registers, &[block]),
+            create: DEFINITIONS[0].create,
+        });
+        verify(&descriptions, &definitions);
+    }
+
+    #[test]
+    #[should_panic(expected = "model is not listed")]
+    fn an_unknown_model_is_rejected() {
+        verify_rows([("a", "set", 80), ("b", "set-", 81)]);
+    }
+
+    #[test]
+    #[should_panic(expected = "the same name")]
+    fn a_repeated_name_is_rejected() {
+        verify_rows([("a", "set", 80), ("a", "set", 81)]);
+    }
+
+    #[test]
+    #[should_panic(expected = "share a block")]
+    fn a_shared_block_is_rejected() {
+        verify_rows([("a", "set", 80), ("b", "set", 80)]);
+    }
+
+    #[test]
+    #[should_panic(expected = "has another type")]
+    fn a_block_of_another_type_is_rejected() {
+        verify_rows([("a", "set", 80), ("b", "set", 18)]);
+    }
+
+    #[test]
+    #[should_panic(expected = "reserved for the harness")]
+    fn a_block_of_the_harness_is_rejected() {
+        verify_rows([("a", "set", 80), ("b", "set", 1_024)]);
+    }
+
+    #[test]
+    fn every_workload_stays_in_its_declared_blocks() {
+        let named = |name: &str| ALL.iter().position(|known| known.name == name).unwrap();
+        for name in ALL
+            .iter()
+            .map(|known| known.name)
+            .chain(["semaphore:permits=16"])
+        {
+            let declared = DEFINITIONS[named(name.split(':').next().unwrap())].keys;
+            for block in by_name(name)
+                .unwrap()
+                .blocks()
+                .into_iter()
+                .map(|key| key / BLOCK)
+            {
+                let used = Blocks::new(BlockType::of_block(block), &[block]);
+                assert!(declared.overlaps(used), "{name}: block {block}");
+            }
+        }
+    }
 }

@@ -5,8 +5,18 @@
 //! represented as a [`cas`](Op::Cas) from nil.
 
 use crate::findings::{Case, Findings, examine, who};
+use crate::registry::{Create, Definition, Reads};
 use crate::{Budget, Checker, History, Op, Ret, Value, Verdict};
 use rustc_hash::FxHashMap;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "adya-g2",
+    help: "insert a row unless a predicate read finds one for the key; at most one insert may succeed",
+    property: "At most one of the conflicting inserts for each key succeeded.",
+    reads: Reads::None,
+    confirm: None,
+    create: Create::Plain(|| Box::new(AdyaG2)),
+};
 
 /// Checks that at most one `insert` succeeds for each key.
 #[derive(Clone, Copy, Debug, Default)]
@@ -14,7 +24,7 @@ pub struct AdyaG2;
 
 impl Checker for AdyaG2 {
     fn name(&self) -> &'static str {
-        "adya-g2"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

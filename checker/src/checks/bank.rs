@@ -11,16 +11,32 @@
 //!
 //! Each of Jepsen's independent keys is a separate bank.
 
+use crate::explain::claims;
 use crate::findings::registers::{is_fully_observed, observed};
 use crate::findings::{Case, Findings, examine, ms, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::model::{Model, MultiRegister};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use rustc_hash::FxHashSet;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "bank",
+    help: "transfer and read-all; every read of all accounts must have the same total; `bank=TOTAL` sets the \
+        total, `bank=overdrafts` allows negative balances",
+    property: "Every read of all accounts shows the same total.",
+    reads: Reads::Returning(ReadShape::Bank),
+    confirm: Some(claims::inconsistent_balances),
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(Bank::new())),
+        Some("overdrafts") => Some(Box::new(Bank::new().with_overdrafts())),
+        Some(total) => Some(Box::new(Bank::new().with_total(total.parse().ok()?))),
+    }),
+};
 
 /// Maximum number of wrong reads to list in the details.
 const MAX_LISTED_READS: usize = 20;
@@ -237,7 +253,7 @@ impl Bank {
 
 impl Checker for Bank {
     fn name(&self) -> &'static str {
-        "bank"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

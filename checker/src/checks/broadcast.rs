@@ -7,9 +7,19 @@
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "broadcast",
+    help: "broadcast (or add) and list; every process must eventually have every acknowledged message",
+    property: "Every process eventually received every acknowledged message.",
+    reads: Reads::Returning(ReadShape::List),
+    confirm: None,
+    create: Create::Plain(|| Box::new(Broadcast)),
+};
 
 /// Checks `add` (also called `broadcast` in history files) and `list` operations.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,7 +37,7 @@ struct Topic<'a> {
 
 impl Checker for Broadcast {
     fn name(&self) -> &'static str {
-        "broadcast"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

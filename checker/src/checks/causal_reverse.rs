@@ -12,9 +12,20 @@ use crate::findings::registers::{check_written, is_fully_observed, observed, wri
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "causal-reverse",
+    help: "write-once registers or sets; a read that sees a write must also see the writes acknowledged before \
+        it",
+    property: "No write is seen without those that were acknowledged before it.",
+    reads: Reads::Returning(ReadShape::Any),
+    confirm: None,
+    create: Create::Plain(|| Box::new(CausalReverse)),
+};
 
 /// The causal reverse checker. Apart from sorting, it is linear in the amount of data read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,7 +58,7 @@ struct Writes<'a> {
 
 impl Checker for CausalReverse {
     fn name(&self) -> &'static str {
-        "causal-reverse"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

@@ -9,9 +9,37 @@
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Validity, Value, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeMap, HashSet};
+
+pub(super) static G_COUNTER: Definition = Definition {
+    name: "g-counter",
+    help: "same as pn-counter",
+    property: "The final reads show every acknowledged add.",
+    reads: Reads::Returning(ReadShape::Counter),
+    confirm: None,
+    create: Create::Plain(|| {
+        Box::new(ConvergentCounter {
+            name: G_COUNTER.name,
+        })
+    }),
+};
+
+pub(super) static PN_COUNTER: Definition = Definition {
+    name: "pn-counter",
+    help: "add and read of numbers, eventually consistent: only the final reads must include every acknowledged \
+        add",
+    property: "The final reads show every acknowledged add.",
+    reads: Reads::Returning(ReadShape::Counter),
+    confirm: None,
+    create: Create::Plain(|| {
+        Box::new(ConvergentCounter {
+            name: PN_COUNTER.name,
+        })
+    }),
+};
 
 /// The name of a synthetic event at the end of a history that lists the indices of the reads marked as final.
 pub(crate) const FINAL_READS: &str = "final-reads";

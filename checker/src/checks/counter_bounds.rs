@@ -7,14 +7,25 @@
 //! This is necessary but not sufficient for linearizability: a value within the bounds may not be the sum of any subset
 //! of the adds, and reads are not compared with each other. The `counter` model checks both.
 
-use crate::convergent_counter::converges;
+use crate::checks::convergent_counter::converges;
+use crate::explain::claims;
 use crate::findings::registers::written;
 use crate::findings::{Case, Findings, Moment, examine, moments, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "counter-bounds",
+    help: "add and read of numbers; each read must lie between the acknowledged adds and the possible ones",
+    property: "Each read lies between the sums of the acknowledged and of the attempted additions.",
+    reads: Reads::Returning(ReadShape::Counter),
+    confirm: Some(claims::out_of_bounds),
+    create: Create::Plain(|| Box::new(CounterBounds)),
+};
 
 /// Checks `add` and `read` operations on counters, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +59,7 @@ impl Signed {
 
 impl Checker for CounterBounds {
     fn name(&self) -> &'static str {
-        "counter-bounds"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

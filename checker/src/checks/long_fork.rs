@@ -13,9 +13,19 @@ use crate::findings::registers::{check_written, is_fully_observed, observed, wri
 use crate::findings::{Case, Findings, Precedence, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::HashMap;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "long-fork",
+    help: "write-once registers; all multi-key reads must observe the writes in the same order",
+    property: "No two reads see the same two writes in opposite orders.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: None,
+    create: Create::Plain(|| Box::new(LongFork)),
+};
 
 /// The long fork checker. It is linear in the number of registers read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,7 +43,7 @@ type Writers<'a> = HashMap<&'a Key, &'a Operation<'a>>;
 
 impl Checker for LongFork {
     fn name(&self) -> &'static str {
-        "long-fork"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

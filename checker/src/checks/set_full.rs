@@ -16,14 +16,29 @@
 //! Removed elements are ignored. The definitions follow Jepsen's `set-full`, except that a read that was still pending
 //! when the element was last missed counts as having seen it afterwards.
 
+use crate::explain::claims;
 use crate::findings::{Case, Findings, examine, quantiles, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 use std::collections::{BTreeMap, HashMap, HashSet};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "set-full",
+    help: "add and list; no element may be lost; `set-full=linearizable` also forbids stale reads",
+    property: "Every element that was added becomes visible and stays visible.",
+    reads: Reads::Returning(ReadShape::List),
+    confirm: Some(claims::wrong_elements),
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(SetFull::new())),
+        Some("linearizable") => Some(Box::new(SetFull::new().linearizable())),
+        Some(_) => None,
+    }),
+};
 
 /// Maximum number of elements of each kind to list in the details.
 const MAX_LISTED_ELEMENTS: usize = 20;
@@ -189,7 +204,7 @@ impl SetFull {
 
 impl Checker for SetFull {
     fn name(&self) -> &'static str {
-        "set-full"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

@@ -6,10 +6,21 @@
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::{Operation, elements};
+use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "watch",
+    help: "publish, remove and watch; every event must be delivered once and in order, unless it is reported as \
+        compacted",
+    property: "Every watcher received every event once and in order, or was notified of a compaction.",
+    reads: Reads::None,
+    confirm: None,
+    create: Create::Plain(|| Box::new(Subscriptions)),
+};
 
 const KINDS: [(&str, &str); 6] = [
     ("repeated", "repeated or out-of-order deliveries"),
@@ -43,7 +54,7 @@ struct Stream<'h> {
 
 impl Checker for Subscriptions {
     fn name(&self) -> &'static str {
-        "watch"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

@@ -13,12 +13,27 @@
 use crate::history::Structure;
 use crate::history::data::SCOPE_SEPARATOR;
 use crate::meter::Meter;
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{
     Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Value, Verdict,
     Watch,
 };
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeSet, VecDeque};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "timestamped",
+    help: "register transactions that read their commit-ts and start-ts; serializable in that order, or \
+        timestamped=snapshot-isolation",
+    property: "Every transaction is consistent with the order of the timestamps that the store reported.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: None,
+    create: Create::WithArgument(|argument| match argument {
+        None | Some("serializable") => Some(Box::new(Timestamped::Serializable)),
+        Some("snapshot-isolation") => Some(Box::new(Timestamped::SnapshotIsolation)),
+        Some(_) => None,
+    }),
+};
 
 /// The pseudo-register from which a transaction reads its start timestamp.
 pub const START: &str = "start-ts";
@@ -75,7 +90,7 @@ struct Replay {
 
 impl Checker for Timestamped {
     fn name(&self) -> &'static str {
-        "timestamped"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

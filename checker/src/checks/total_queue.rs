@@ -13,12 +13,28 @@
 //! completed, once for the dequeues (earliest first) and once for the enqueues (latest first). If each side can be
 //! matched separately, both can be matched simultaneously (Mendelsohn and Dulmage 1958).
 
+use crate::explain::claims;
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{BTreeMap, HashMap};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "total-queue",
+    help: "enqueue and dequeue; every value must be dequeued exactly once, in any order; \
+        `total-queue=at-least-once` allows duplicates",
+    property: "Every enqueued element is dequeued exactly once.",
+    reads: Reads::None,
+    confirm: Some(claims::dequeued_too_often),
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(TotalQueue)),
+        Some("at-least-once") => Some(Box::new(AtLeastOnce)),
+        Some(_) => None,
+    }),
+};
 
 /// Checks `enqueue` and `dequeue` operations, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,7 +73,7 @@ struct QueueStats {
 
 impl Checker for TotalQueue {
     fn name(&self) -> &'static str {
-        "total-queue"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

@@ -11,9 +11,23 @@
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Phase, Ret, Value};
 use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "transfers",
+    help: "transfer and reads of single accounts; the final balances must add up to the initial total; \
+        `transfers=TOTAL` sets the total",
+    property: "The final total equals the initial total, and each balance matches the account's transfers.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: None,
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(Transfers::new())),
+        Some(total) => Some(Box::new(Transfers::new().with_total(total.parse().ok()?))),
+    }),
+};
 
 /// Maximum number of subset sums to enumerate. Beyond it, only the minimum and maximum are checked.
 const MAX_SUBSET_SUMS: usize = 1 << 14;
@@ -276,7 +290,7 @@ impl Transfers {
 
 impl Checker for Transfers {
     fn name(&self) -> &'static str {
-        "transfers"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

@@ -3,13 +3,24 @@
 //! Operations with an unknown outcome returned no id, so they are irrelevant. The order of ids is not checked; see
 //! [`Monotonic`](crate::monotonic::Monotonic) for values that must increase.
 
+use crate::explain::claims;
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
+use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret, Value};
 use serde_json::json;
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "unique-ids",
+    help: "generate; no id may be returned twice",
+    property: "No ID was issued twice.",
+    reads: Reads::None,
+    confirm: Some(claims::duplicate_id),
+    create: Create::Plain(|| Box::new(UniqueIds)),
+};
 
 /// Checks the `generate` operations of a history, in linear time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,7 +28,7 @@ pub struct UniqueIds;
 
 impl Checker for UniqueIds {
     fn name(&self) -> &'static str {
-        "unique-ids"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

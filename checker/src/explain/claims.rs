@@ -12,19 +12,17 @@ const MAX_LOST_CANDIDATES: usize = 8;
 
 /// Describes how the operations in `core` violate the property of the named checker.
 ///
-/// Returns `None` if they do not violate it, or if this module does not know the checker.
+/// Returns `None` if they do not violate it, or if the checker declares no independent confirmation.
 pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    match checker {
-        "set-full" | "ledger" => lost(core, all, Lost::Permanently)
-            .or_else(|| duplicate_in_read(core))
-            .or_else(|| never_added(core, all)),
-        "bank" => inconsistent_balances(core),
-        "unique-ids" => duplicate_id(core),
-        "total-queue" => dequeued_too_often(core, all),
-        "monotonic" => non_monotonic_reads(core),
-        "counter-bounds" => out_of_bounds(core, all),
-        _ => None,
-    }
+    let confirm = crate::registry::definition_of(checker)?.confirm?;
+    confirm(core, all)
+}
+
+/// Finds an element of a list or set that was lost, duplicated or never added.
+pub(crate) fn wrong_elements(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+    lost(core, all, Lost::Permanently)
+        .or_else(|| duplicate_in_read(core))
+        .or_else(|| never_added(core, all))
 }
 
 /// Describes how `core` violates the linearizability of a list, set or counter. This is for counterexamples that are
@@ -240,7 +238,10 @@ fn never_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> 
 }
 
 /// Finds a negative balance, or two reads of the same accounts with different totals.
-fn inconsistent_balances(core: &[Operation<'_>]) -> Option<String> {
+pub(crate) fn inconsistent_balances(
+    core: &[Operation<'_>],
+    _all: &[Operation<'_>],
+) -> Option<String> {
     let mut known: Option<(Vec<&Key>, i128)> = None;
     for operation in core {
         let Some(Ret::Map(entries)) = operation.ret() else {
@@ -268,7 +269,7 @@ fn inconsistent_balances(core: &[Operation<'_>]) -> Option<String> {
     None
 }
 
-fn duplicate_id(core: &[Operation<'_>]) -> Option<String> {
+pub(crate) fn duplicate_id(core: &[Operation<'_>], _all: &[Operation<'_>]) -> Option<String> {
     let mut known: HashSet<&Value> = HashSet::new();
     core.iter()
         .find_map(|operation| match (operation.op(), operation.ret()) {
@@ -280,7 +281,7 @@ fn duplicate_id(core: &[Operation<'_>]) -> Option<String> {
 }
 
 /// Finds an element that was dequeued more often than it can have been enqueued.
-fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+pub(crate) fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let taken = |operation: &Operation<'_>| match (operation.op(), operation.ret()) {
         (Op::Dequeue { key }, Some(Ret::Value(value))) if *value != Value::Nil => {
             Some((key.clone(), value.clone()))
@@ -310,7 +311,10 @@ fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<S
 }
 
 /// Finds two non-overlapping reads where the second returns a smaller value than the first.
-fn non_monotonic_reads(core: &[Operation<'_>]) -> Option<String> {
+pub(crate) fn non_monotonic_reads(
+    core: &[Operation<'_>],
+    _all: &[Operation<'_>],
+) -> Option<String> {
     core.iter().find_map(|first| {
         let (key, before) = read(first)?;
         core.iter().find_map(|second| {
@@ -327,7 +331,7 @@ fn non_monotonic_reads(core: &[Operation<'_>]) -> Option<String> {
 }
 
 /// Finds a counter read outside the range that the adds allow.
-fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+pub(crate) fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     core.iter().find_map(|reader| {
         let (_, value) = read(reader)?;
         let seen = match value {

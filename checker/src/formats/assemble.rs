@@ -14,7 +14,7 @@ use super::pairs::{Family, Pairs};
 use super::reads::{NilPolicy, Shapes};
 use super::times::Times;
 use super::{Format, ReadError, Reading, kafka};
-use crate::convergent_counter::FINAL_READS;
+use crate::checks::convergent_counter::FINAL_READS;
 use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::history::structure::{ByProcess, StructureError, on_key};

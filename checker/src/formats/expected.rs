@@ -3,24 +3,8 @@
 //! Jepsen uses `read` for registers, sets, lists and banks alike. The results usually distinguish them, but not if the
 //! server responds incorrectly or always returns nil. The model decides those cases.
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Shape {
-    /// There is no model, or its parts disagree.
-    #[default]
-    Any,
-    /// One value.
-    Single,
-    /// One number, which is initially 0.
-    Counter,
-    /// One value, or a map of several registers.
-    Registers,
-    /// One balance, or a map of all accounts.
-    Accounts,
-    /// A map of all accounts.
-    Bank,
-    /// A list or a set.
-    List,
-}
+pub(super) use crate::registry::ReadShape as Shape;
+use crate::registry::{self, Reads};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
@@ -51,28 +35,18 @@ impl Expected {
 
     /// Returns `None` for models without reads.
     fn from_part(model: &str) -> Option<Self> {
-        let (shape, uses_nil) = match model.split(['=', ':']).next()?.trim() {
-            "sequential" | "bounded-staleness" => {
+        let Some(definition) = registry::definition_of(model) else {
+            return Some(Self::UNKNOWN);
+        };
+        let (shape, uses_nil) = match definition.reads {
+            Reads::None => return None,
+            Reads::Returning(shape) => (shape, true),
+            Reads::IgnoringNil(shape) => (shape, false),
+            Reads::OfInnerModel => {
                 return Self::from_part(
                     model.split_once(':').map_or("register", |(_, inner)| inner),
                 );
             }
-            "register" | "cas-register" => (Shape::Single, false),
-            "multi-register" => (Shape::Registers, false),
-            "key-value" | "session" => (Shape::Single, true),
-            "counter" | "counter-bounds" | "g-counter" | "pn-counter" => (Shape::Counter, true),
-            "causal" | "long-fork" | "monotonic" | "rw-register" | "timestamped" | "transfers" => {
-                (Shape::Registers, true)
-            }
-            "linearizable-bank" => (Shape::Accounts, true),
-            "bank" => (Shape::Bank, true),
-            "broadcast" | "ledger" | "list-append" | "log" | "set" | "set-full" => {
-                (Shape::List, true)
-            }
-            "causal-reverse" => (Shape::Any, true),
-            "adya-g2" | "fenced-lock" | "fifo-queue" | "kafka" | "mutex" | "semaphore"
-            | "stack" | "total-queue" | "unique-ids" | "watch" => return None,
-            _ => return Some(Self::UNKNOWN),
         };
         Some(Self { shape, uses_nil })
     }

@@ -1,4 +1,4 @@
-//! Looks up the built-in models by name.
+//! Declares the built-in models, and looks them up by name.
 
 use super::{
     Accounts, Counter, FencedLock, FifoQueue, KeyValue, Log, Model, MultiRegister, Mutex, Register,
@@ -6,7 +6,9 @@ use super::{
 };
 use crate::history::data::canonical_number;
 use crate::history::elements;
-use crate::{Key, Mop, Op, Value};
+use crate::linearizability::{self, Linearizable};
+use crate::registry::{Create, Definition, ReadShape, Reads};
+use crate::{Checker, Key, Mop, Op, Value};
 
 /// A callback that is generic over the type of the model.
 pub trait Visitor {
@@ -16,39 +18,156 @@ pub trait Visitor {
     fn visit<M: Model + 'static>(self, initial: M, owns: fn(&Op) -> bool) -> Self::Output;
 }
 
-/// Passes the model with this name to the visitor. `argument` is the text after `=`, as in `semaphore=3` or
-/// `cas-register=0`. Returns `None` if the name is unknown or the argument is invalid.
-pub fn with<V: Visitor>(name: &str, argument: Option<&str>, visitor: V) -> Option<V::Output> {
-    if name == "semaphore" {
-        let permits = argument.unwrap_or("1").parse().ok();
-        let permits = permits.filter(|permits| *permits > 0)?;
-        return Some(visitor.visit(Semaphore::with_permits(permits), is_lock_op));
+/// Declares the models. `initial` parses the argument into the initial state, and `owns` selects the operations.
+macro_rules! models {
+    ($($id:ident { name: $name:literal, help: $help:literal, reads: $reads:expr, initial: $initial:expr, owns: $owns:expr, })+) => {
+        $(pub(crate) static $id: Definition = Definition {
+            name: $name,
+            help: $help,
+            property: linearizability::PROPERTY,
+            reads: $reads,
+            // Violations of linearizability are confirmed by an independent search.
+            confirm: None,
+            create: Create::WithArgument(|argument| with($name, argument, MakeLinearizable)),
+        };)+
+
+        /// Passes the model with this name to the visitor. `argument` is the text after `=`, as in `semaphore=3` or
+        /// `cas-register=0`. Returns `None` if the name is unknown or the argument is invalid.
+        pub fn with<V: Visitor>(name: &str, argument: Option<&str>, visitor: V) -> Option<V::Output> {
+            match name {
+                $($name => Some(visitor.visit($initial(argument)?, $owns)),)+
+                _ => None,
+            }
+        }
+    };
+}
+
+models! {
+    CAS_REGISTER {
+        name: "cas-register",
+        help: "read, write and cas of single values; linearizable; initially nil, or as given: cas-register=0",
+        reads: Reads::IgnoringNil(ReadShape::Single),
+        initial: register,
+        owns: is_register_op,
     }
-    // The argument is the initial value. A plain register is a CAS register on which CAS is never used.
-    if let ("register" | "cas-register", Some(held)) = (name, argument) {
-        return Some(visitor.visit(Register::holding(value(held)), is_register_op));
+    COUNTER {
+        name: "counter",
+        help: "add and read of numbers; linearizable; initially 0",
+        reads: Reads::Returning(ReadShape::Counter),
+        initial: plain::<Counter>,
+        owns: is_counter_op,
     }
-    if name == "multi-register" {
-        return Some(visitor.visit(registers(argument)?, is_multi_register_op));
+    FENCED_LOCK {
+        name: "fenced-lock",
+        help: "acquire and release of locks with increasing fencing tokens; linearizable",
+        reads: Reads::None,
+        initial: plain::<FencedLock>,
+        owns: is_lock_op,
     }
-    if name == "linearizable-bank" {
-        return Some(visitor.visit(Accounts(registers(argument)?), is_bank_op));
+    FIFO_QUEUE {
+        name: "fifo-queue",
+        help: "enqueue and dequeue (nil if empty); linearizable",
+        reads: Reads::None,
+        initial: plain::<FifoQueue>,
+        owns: is_queue_op,
     }
-    if argument.is_some() {
-        return None;
+    KEY_VALUE {
+        name: "key-value",
+        help: "read, write, delete, cas and concat of single values; linearizable; initially nil",
+        reads: Reads::Returning(ReadShape::Single),
+        initial: plain::<KeyValue>,
+        owns: is_key_value_op,
     }
-    Some(match name {
-        "register" | "cas-register" => visitor.visit(Register::default(), is_register_op),
-        "key-value" => visitor.visit(KeyValue::default(), is_key_value_op),
-        "mutex" => visitor.visit(Mutex::default(), is_lock_op),
-        "fenced-lock" => visitor.visit(FencedLock::default(), is_lock_op),
-        "counter" => visitor.visit(Counter::default(), is_counter_op),
-        "set" => visitor.visit(Set::default(), is_set_op),
-        "fifo-queue" => visitor.visit(FifoQueue::default(), is_queue_op),
-        "stack" => visitor.visit(Stack::default(), is_stack_op),
-        "log" => visitor.visit(Log::default(), is_log_op),
-        _ => return None,
-    })
+    LINEARIZABLE_BANK {
+        name: "linearizable-bank",
+        help: "transfer and reads of accounts, without overdrafts; linearizable; initially nil, or as given: \
+            linearizable-bank=0:100,1:0",
+        reads: Reads::Returning(ReadShape::Accounts),
+        initial: accounts,
+        owns: is_bank_op,
+    }
+    LOG {
+        name: "log",
+        help: "append and list; linearizable; initially empty",
+        reads: Reads::Returning(ReadShape::List),
+        initial: plain::<Log>,
+        owns: is_log_op,
+    }
+    MULTI_REGISTER {
+        name: "multi-register",
+        help: "transactions and single reads and writes, with all registers as one object; linearizable; initially \
+            nil, or as given: multi-register=x:1,y:2",
+        reads: Reads::IgnoringNil(ReadShape::Registers),
+        initial: registers,
+        owns: is_multi_register_op,
+    }
+    MUTEX {
+        name: "mutex",
+        help: "acquire and release of locks, not reentrant; linearizable",
+        reads: Reads::None,
+        initial: plain::<Mutex>,
+        owns: is_lock_op,
+    }
+    REGISTER {
+        name: "register",
+        help: "read and write of single values; linearizable; initially nil, or as given: register=0",
+        reads: Reads::IgnoringNil(ReadShape::Single),
+        initial: register,
+        owns: is_register_op,
+    }
+    SEMAPHORE {
+        name: "semaphore",
+        help: "acquire and release of permits; semaphore=N sets their number (default 1); linearizable",
+        reads: Reads::None,
+        initial: semaphore,
+        owns: is_lock_op,
+    }
+    SET {
+        name: "set",
+        help: "add, remove and list of numbers; linearizable; initially empty",
+        reads: Reads::Returning(ReadShape::List),
+        initial: plain::<Set>,
+        owns: is_set_op,
+    }
+    STACK {
+        name: "stack",
+        help: "push and pop (nil if empty); linearizable",
+        reads: Reads::None,
+        initial: plain::<Stack>,
+        owns: is_stack_op,
+    }
+}
+
+/// Builds a linearizability checker for any model.
+struct MakeLinearizable;
+
+impl Visitor for MakeLinearizable {
+    type Output = Box<dyn Checker>;
+
+    fn visit<M: Model + 'static>(self, initial: M, owns: fn(&Op) -> bool) -> Box<dyn Checker> {
+        Box::new(Linearizable::new(initial, owns))
+    }
+}
+
+/// Returns the initial state of a model that takes no argument.
+fn plain<M: Default>(argument: Option<&str>) -> Option<M> {
+    argument.is_none().then(M::default)
+}
+
+/// Parses a register's initial value. A plain register is a CAS register on which CAS is never used.
+fn register(held: Option<&str>) -> Option<Register> {
+    Some(held.map_or_else(Register::default, |held| Register::holding(value(held))))
+}
+
+fn semaphore(permits: Option<&str>) -> Option<Semaphore> {
+    let permits = permits.unwrap_or("1").parse().ok();
+    permits
+        .filter(|permits| *permits > 0)
+        .map(Semaphore::with_permits)
+}
+
+fn accounts(balances: Option<&str>) -> Option<Accounts> {
+    registers(balances).map(Accounts)
 }
 
 fn value(text: &str) -> Value {

@@ -40,7 +40,7 @@
 //! ```
 
 mod accounts;
-mod catalogue;
+pub(crate) mod catalogue;
 mod counter;
 mod fenced_lock;
 mod fifo_queue;

@@ -4,7 +4,7 @@
 #[path = "../cases/mod.rs"]
 mod cases;
 mod corrupt;
-#[path = "../../src/linearizability/tests/definition.rs"]
+#[path = "../../src/checks/linearizability/tests/definition.rs"]
 mod definition;
 mod long;
 #[path = "../notation/mod.rs"]

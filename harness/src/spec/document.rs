@@ -63,12 +63,8 @@ fn the_documented_defaults_are_those_of_the_code() {
             ("overlap", None) => "1".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
-            ("upgrade_to" | "fault_time_scale" | "filesystem", None) => "none".into(),
             ("fail_fast" | "upgrade_once", None) => "false".into(),
-            ("overwrites" | "maintenance" | "seed" | "background" | "inventory", None) => {
-                "none".into()
-            }
-            (field, None) => panic!("{field}: no default"),
+            (_, None) => "none".into(),
         };
         assert_eq!(default, expected, "{field}");
     }

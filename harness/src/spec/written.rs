@@ -1,7 +1,7 @@
 //! The serialized form of a [`Spec`].
 //!
-//! `Spec` cannot get new fields without breaking struct literals, so `filesystem` is kept in [`Spec::settings`], under a key
-//! that no system has. This type moves it there and back.
+//! `Spec` cannot get new fields without breaking struct literals, so newer fields are kept in [`Spec::settings`], under
+//! keys that no system has. This type moves them there and back. `docs/extending.md` shows how to add one.
 
 use super::load::LoadRule;
 use super::{Background, Setting, Size, Span, Spec};
@@ -68,55 +68,70 @@ pub(super) struct WrittenSpec {
     seed: Option<u64>,
 }
 
-impl Spec {
-    /// Returns which directory operations a power loss may undo, or `None` if they are durable at once.
-    pub fn filesystem(&self) -> Option<Filesystem> {
-        let Setting(name) = self.settings.get(FILESYSTEM)?;
-        Filesystem::ALL
-            .iter()
-            .copied()
-            .find(|level| level.name() == name)
-    }
-
-    /// Sets the field `filesystem`.
-    pub fn set_filesystem(&mut self, filesystem: Option<Filesystem>) {
-        self.settings.remove(FILESYSTEM);
-        let setting = |level: Filesystem| (FILESYSTEM.to_owned(), Setting(level.name().into()));
-        self.settings.extend(filesystem.map(setting));
-    }
-}
-
 impl Default for WrittenSpec {
     fn default() -> Self {
         Spec::default().into()
     }
 }
 
-/// Implements both conversions, given the fields that the two types share.
+/// Implements both conversions. The `fields` are those that the two types share. Each `optional` field is kept in
+/// [`Spec::settings`], and gets a getter and a setter.
 macro_rules! convert {
-    ($($field:ident)+) => {
+    (
+        fields { $($field:ident)+ }
+        optional { $($(#[$doc:meta])* $optional:ident, $set:ident: $type:ty;)+ }
+    ) => {
+        /// The keys in [`Spec::settings`] that hold fields of the spec, and not settings of the system.
+        pub(super) const FIELD_KEYS: &[&str] = &[$(concat!("spec:", stringify!($optional))),+];
+
+        impl Spec {$(
+            $(#[$doc])*
+            pub fn $optional(&self) -> Option<$type> {
+                let Setting(text) = self.settings.get(concat!("spec:", stringify!($optional)))?;
+                serde_yaml::from_str(text).ok()
+            }
+
+            #[doc = concat!("Sets the field `", stringify!($optional), "`.")]
+            pub fn $set(&mut self, $optional: Option<$type>) {
+                let key = concat!("spec:", stringify!($optional));
+                self.settings.remove(key);
+                self.settings.extend($optional.map(|value| (key.to_owned(), to_setting(value))));
+            }
+        )+}
+
         impl From<WrittenSpec> for Spec {
             fn from(written: WrittenSpec) -> Self {
                 let mut spec = Self { $($field: written.$field),+ };
-                spec.set_filesystem(written.filesystem);
+                $(spec.$set(written.$optional);)+
                 spec
             }
         }
 
         impl From<Spec> for WrittenSpec {
             fn from(mut spec: Spec) -> Self {
-                let filesystem = spec.filesystem();
-                spec.set_filesystem(None);
-                Self { filesystem, $($field: spec.$field),+ }
+                $(let $optional = spec.$optional();
+                spec.$set(None);)+
+                Self { $($optional,)+ $($field: spec.$field),+ }
             }
         }
     };
 }
 
+fn to_setting(value: impl Serialize) -> Setting {
+    let text = serde_yaml::to_string(&value).expect("a field of a spec can be written as YAML");
+    Setting(text.trim_end().to_owned())
+}
+
 convert! {
-    name system settings env inventory nodes workloads prefill overwrites upkeep background upgrade_to
-    upgrade_once nemesis overlap schedule stretch time rate clients load deadline probe_every status_every
-    quiet compare_replicas check_time check_memory fail_fast min_ops seed
+    fields {
+        name system settings env inventory nodes workloads prefill overwrites upkeep background upgrade_to
+        upgrade_once nemesis overlap schedule stretch time rate clients load deadline probe_every status_every
+        quiet compare_replicas check_time check_memory fail_fast min_ops seed
+    }
+    optional {
+        /// Returns which directory operations a power loss may undo, or `None` if they are durable at once.
+        filesystem, set_filesystem: Filesystem;
+    }
 }
 
 #[cfg(test)]
@@ -127,6 +142,7 @@ mod tests {
     fn the_filesystem_is_a_spec_field_and_not_a_system_setting() {
         let spec = Spec::parse("filesystem: posix", "my.yaml").unwrap();
         assert_eq!(spec.filesystem(), Some(Filesystem::Posix));
+        assert_eq!(spec.settings[FILESYSTEM].0, "posix");
         assert!(spec.system_settings().is_empty());
         let text = serde_yaml::to_string(&spec).unwrap();
         assert!(text.contains("\nfilesystem: posix\n") && !text.contains(FILESYSTEM));

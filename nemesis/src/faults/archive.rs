@@ -12,6 +12,7 @@ use crate::definition::{
 use crate::disks::{prove, run_blocking};
 use crate::lose_everything::LoseEverything;
 use crate::names::named;
+use crate::overlap::{Overlap, Resource};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };
@@ -60,6 +61,12 @@ pub static DEFINITION: Definition = Definition {
         }
     },
     create: |fault| Box::new(Archive::new(fault.variant_as().unwrap_or_default())),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 named! {

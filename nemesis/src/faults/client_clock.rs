@@ -6,6 +6,7 @@
 use crate::clock::{JUMP_INTERVAL, Jump};
 use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::overlap::{Overlap, Resource};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -34,6 +35,12 @@ pub static DEFINITION: Definition = Definition {
             set: Vec::new(),
         })
     },
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::ClientClock),
+    stops_servers: false,
+    in_random_plans: true,
 };
 
 pub struct ClientClock {

@@ -7,6 +7,7 @@
 use crate::deck::{self};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::names::named;
+use crate::overlap::{Overlap, Resource};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -38,6 +39,12 @@ pub static DEFINITION: Definition = Definition {
     }),
     traits: |_| servers_survive(FaultColor::Blue),
     create: |fault| Box::new(Clocks::new(fault.variant_as().unwrap_or_default())),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Clock),
+    stops_servers: false,
+    in_random_plans: true,
 };
 
 named! {

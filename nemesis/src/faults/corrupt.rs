@@ -9,6 +9,7 @@
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
+use crate::overlap::{Overlap, Resource};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
     proof_from, servers,
@@ -46,6 +47,12 @@ pub static DEFINITION: Definition = Definition {
             ..Corrupt::default()
         })
     },
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: true,
+    in_random_plans: true,
 };
 
 named! {

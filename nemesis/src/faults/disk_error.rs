@@ -3,6 +3,7 @@
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
 use crate::disks::{DiskFault, definition};
+use crate::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
 use testbed::disk::Trouble;
 
@@ -12,3 +13,9 @@ pub static DEFINITION: Definition = definition(
     |_| servers_may_exit(FaultColor::Amber),
     |_| DiskFault::create(Kind::DiskError, Trouble::Errors),
 );
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: true,
+};

@@ -3,6 +3,7 @@
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
 use crate::disks::{DiskFault, definition};
+use crate::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
 use testbed::disk::Trouble;
@@ -17,3 +18,9 @@ pub static DEFINITION: Definition = definition(
     |_| servers_may_exit(FaultColor::Amber),
     |_| DiskFault::create(Kind::DiskHang, Trouble::Slow(WEEK)),
 );
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: true,
+};

@@ -2,6 +2,7 @@
 
 use crate::definition::{Definition, servers_survive};
 use crate::disks::{DiskFault, definition};
+use crate::overlap::{Overlap, Resource};
 use crate::{Kind, PlannedFault};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
@@ -16,6 +17,12 @@ pub static DEFINITION: Definition = definition(
     |_| servers_survive(FaultColor::Amber),
     |fault| DiskFault::create(Kind::DiskSlow, Trouble::Slow(delay(fault))),
 );
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: true,
+};
 
 /// Returns the delay that the fault adds to each operation.
 pub(crate) fn delay(fault: &PlannedFault) -> Duration {

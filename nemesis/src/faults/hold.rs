@@ -10,6 +10,7 @@ use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_surviv
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
+use crate::overlap::Overlap;
 use crate::partition::{aim_at, network, probe, reopen, with_peers};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
@@ -38,6 +39,12 @@ pub static DEFINITION: Definition = Definition {
     }),
     traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Hold::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: None,
+    stops_servers: false,
+    in_random_plans: true,
 };
 
 named! {

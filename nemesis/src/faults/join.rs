@@ -6,6 +6,7 @@
 //! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::overlap::{Overlap, Resource};
 use crate::rejoin::{self, AbsentServer};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target, deck};
 use async_trait::async_trait;
@@ -33,6 +34,12 @@ pub static DEFINITION: Definition = Definition {
         ..FaultTraits::default()
     },
     create: |_| Box::new(Join::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

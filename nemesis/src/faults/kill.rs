@@ -3,6 +3,7 @@
 //! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
 use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_may_exit};
+use crate::overlap::{Overlap, Resource};
 use crate::servers::{STATE_TIMEOUT, Servers, await_response};
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
@@ -33,6 +34,12 @@ pub static DEFINITION: Definition = Definition {
         None => servers_may_exit(FaultColor::Red),
     },
     create: |_| Box::new(Kill::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: true,
+    in_random_plans: true,
 };
 
 #[derive(Default)]

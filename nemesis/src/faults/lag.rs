@@ -25,6 +25,7 @@ pub(crate) use filler::Amount as FillerAmount;
 use crate::catch_up::{self, Goal, highest_index};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::kill::Kill;
+use crate::overlap::Overlap;
 use crate::partition::{self, Partition};
 use crate::snapshots::SnapshotCounter;
 use crate::{
@@ -74,6 +75,12 @@ pub static DEFINITION: Definition = Definition {
         ..FaultTraits::default()
     },
     create: |_| Box::new(Lag::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: None,
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

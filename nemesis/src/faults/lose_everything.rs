@@ -8,6 +8,7 @@
 use crate::archive::await_archive_lag;
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::Kill;
+use crate::overlap::{Overlap, Resource};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from, servers,
@@ -40,6 +41,12 @@ pub static DEFINITION: Definition = Definition {
         ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(LoseEverything::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

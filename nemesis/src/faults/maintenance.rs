@@ -4,6 +4,7 @@
 //! to undo.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::overlap::Overlap;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
@@ -34,6 +35,12 @@ pub static DEFINITION: Definition = Definition {
             task: fault.details.task.clone(),
         })
     },
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: None,
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 pub struct Maintenance {

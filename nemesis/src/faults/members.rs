@@ -10,6 +10,7 @@
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
 use crate::names::named;
+use crate::overlap::{Overlap, Resource};
 use crate::plan::Variant;
 use crate::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
 use crate::schedule::Schedule;
@@ -41,6 +42,12 @@ pub static DEFINITION: Definition = Definition {
         ..FaultTraits::default()
     },
     create: |fault| Box::new(Members::new(fault.variant_as().unwrap_or_default())),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 named! {

@@ -8,6 +8,7 @@ use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link, Shape};
+use crate::overlap::Overlap;
 use crate::plan::Variant;
 use crate::schedule::Schedule;
 use crate::{
@@ -40,6 +41,12 @@ pub static DEFINITION: Definition = Definition {
     targets: Targets::Own(create_deck),
     traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Partition::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: None,
+    stops_servers: false,
+    in_random_plans: true,
 };
 
 #[derive(Default)]

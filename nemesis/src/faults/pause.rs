@@ -3,6 +3,7 @@
 //! Proof: the kernel reports that the process is stopped, and after healing that it is running.
 
 use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
+use crate::overlap::{Overlap, Resource};
 use crate::servers::{self, Servers};
 use crate::{Aim, Context, Effect, Kind, Nemesis, PlannedFault, Result, Stream, Target, View};
 use async_trait::async_trait;
@@ -26,6 +27,12 @@ pub static DEFINITION: Definition = Definition {
     ]),
     traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Pause::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: true,
+    in_random_plans: true,
 };
 
 #[derive(Default)]

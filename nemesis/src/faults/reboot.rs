@@ -6,6 +6,7 @@
 //! Proof: the machine stops responding. After healing it has a new boot id, and its server responds.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::overlap::{Overlap, Resource};
 use crate::servers::await_response;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
@@ -39,6 +40,12 @@ pub static DEFINITION: Definition = Definition {
     ]),
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |_| Box::new(Reboot::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

@@ -5,6 +5,7 @@
 //! CPU time than that allows. After healing it is running.
 
 use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
+use crate::overlap::{Overlap, Resource};
 use crate::servers::Servers;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
@@ -43,6 +44,12 @@ pub static DEFINITION: Definition = Definition {
     ]),
     traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Starve::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: true,
 };
 
 #[derive(Default)]

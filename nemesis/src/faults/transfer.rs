@@ -6,6 +6,7 @@
 //! Proof: another server is the leader. There is nothing to undo; healing verifies that all servers follow one leader.
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::overlap::Overlap;
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
@@ -34,6 +35,12 @@ pub static DEFINITION: Definition = Definition {
     targets: Targets::Always(Target::Leader),
     traits: |_| servers_survive(FaultColor::Blue),
     create: |_| Box::new(Transfer::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: None,
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

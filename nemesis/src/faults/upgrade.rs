@@ -8,6 +8,7 @@ use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
+use crate::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
 use crate::servers::Servers;
 use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Plan, Result, Target, Variant};
@@ -27,6 +28,12 @@ pub static DEFINITION: Definition = Definition {
     targets: Targets::Own(create_deck),
     traits: |_| servers_may_exit(FaultColor::Green),
     create: |fault| Box::new(Upgrade::new(fault.variant_as().unwrap_or_default())),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 named! {

@@ -9,6 +9,7 @@
 
 use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
 use crate::kill::Kill;
+use crate::overlap::{Overlap, Resource};
 use crate::rejoin::{self, AbsentServer};
 use crate::{
     Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
@@ -38,6 +39,12 @@ pub static DEFINITION: Definition = Definition {
         ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(Wipe::default()),
+};
+
+pub(super) const OVERLAP: Overlap = Overlap {
+    occupies: Some(Resource::Server),
+    stops_servers: false,
+    in_random_plans: false,
 };
 
 #[derive(Default)]

@@ -173,6 +173,6 @@ impl Object for OneKey {
     }
 
     fn observe(&mut self, _thread: u64, event: &Event) {
-        crate::values::note_value(&mut self.seen, event);
+        super::values::note_value(&mut self.seen, event);
     }
 }

@@ -30,7 +30,7 @@ pub(crate) const CAUSAL: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL,
     width: 3,
     make: one_at_a_time,
-    finale: crate::values::READ,
+    finale: super::values::READ,
     one_by_one: false,
 };
 

@@ -23,10 +23,21 @@ use crate::findings::{Case, Findings, examine, who};
 use crate::graph;
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Op, Ret, Value};
 use clocks::{Clocks, Order};
 use links::{Effects, Links, Source};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "causal",
+    help: "reads and writes of unique values; a read that sees a write must also see the writes that it depends \
+        on",
+    property: "A client that observes an effect also observes its causes.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: None,
+    create: Create::Plain(|| Box::new(Causal)),
+};
 
 /// Checks register reads and writes, including those in transactions, for causal consistency. Takes O(n p log n) time
 /// and O(n p) memory for n operations by p processes.
@@ -45,7 +56,7 @@ const KINDS: &[(&str, &str)] = &[
 
 impl Checker for Causal {
     fn name(&self) -> &'static str {
-        "causal"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

@@ -22,7 +22,23 @@ pub(crate) mod request;
 use crate::findings::{Findings, examine};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, Reads};
 use crate::{Budget, Checker, History, Op, Ret, Verdict};
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "kafka",
+    help: "send and poll, by offset or with Jepsen's assign, subscribe and transactions: no record is lost, \
+        duplicated, skipped, reordered or polled uncommitted; `kafka=allow-unseen`: the last records need \
+        not be polled",
+    property: "No acknowledged record was lost, duplicated, skipped or reordered.",
+    reads: Reads::None,
+    confirm: None,
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(Kafka)),
+        Some("allow-unseen") => Some(Box::new(AllowUnseen)),
+        Some(_) => None,
+    }),
+};
 
 /// Checks sends and polls, in O(n log n).
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,7 +48,7 @@ type Ref<'a> = &'a Operation<'a>;
 
 impl Checker for Kafka {
     fn name(&self) -> &'static str {
-        "kafka"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

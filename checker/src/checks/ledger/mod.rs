@@ -19,9 +19,21 @@
 mod analysis;
 mod lists;
 
+use crate::explain::claims;
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret};
 use serde::Serialize;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "ledger",
+    help: "append and list; every acknowledged append must be in the final list, once and in order",
+    property: "Each client appended 1, 2, 3, ... to its own lists. The final reads contain every acknowledged \
+        number exactly once and in order, and no number that was never written.",
+    reads: Reads::Returning(ReadShape::List),
+    confirm: Some(claims::wrong_elements),
+    create: Create::Plain(|| Box::new(Ledger::new())),
+};
 
 /// Maximum number of offending operations to list for each kind of violation.
 const MAX_LISTED: usize = 5;
@@ -130,7 +142,7 @@ impl Ledger {
 
 impl Checker for Ledger {
     fn name(&self) -> &'static str {
-        "ledger"
+        DEFINITION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {

@@ -56,6 +56,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+/// The name of the verdict, which is the same for all models.
+pub(crate) const NAME: &str = "linearizable";
+pub(crate) const PROPERTY: &str = "There is a total order of all operations that is consistent with every response, and in which each \
+    operation takes effect between its invocation and its completion.";
+
 /// Minimum number of configurations that each object gets in the first round. Each later round allows [`GROWTH_FACTOR`]
 /// times as many, so that one hard object cannot hide an easy violation in another.
 const FIRST_ROUND_CONFIGURATIONS: u64 = 4_000;
@@ -308,7 +313,7 @@ impl<M: Model> Linearizable<M> {
 
 impl<M: Model + 'static> Checker for Linearizable<M> {
     fn name(&self) -> &'static str {
-        "linearizable"
+        NAME
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

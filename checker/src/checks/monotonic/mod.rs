@@ -7,12 +7,27 @@
 
 mod crossed;
 
+use crate::explain::claims;
 use crate::findings::registers::{is_fully_observed, observed};
 use crate::findings::{Case, Findings, Moment, examine, moments, who};
 use crate::history::Operation;
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, ProcessId, Ret, Value};
 use std::collections::HashMap;
+
+pub(super) static DEFINITION: Definition = Definition {
+    name: "monotonic",
+    help: "read of numbers that must never decrease; `monotonic=process` checks each process separately",
+    property: "No read of an increasing counter goes backwards.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: Some(claims::non_monotonic_reads),
+    create: Create::WithArgument(|argument| match argument {
+        None => Some(Box::new(Monotonic::new())),
+        Some("process") => Some(Box::new(Monotonic::new().per_process())),
+        Some(_) => None,
+    }),
+};
 
 /// Checks that single-key and multi-key register reads are monotonic, in O(n log n) time.
 #[derive(Clone, Copy, Debug, Default)]
@@ -36,7 +51,7 @@ impl Monotonic {
 
 impl Checker for Monotonic {
     fn name(&self) -> &'static str {
-        "monotonic"
+        DEFINITION.name
     }
 
     /// Only reads are examined. Operations that update the values are accepted and ignored.

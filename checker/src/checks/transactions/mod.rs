@@ -41,11 +41,36 @@ pub use verify::{Refuted, verify};
 pub use witness::{Anomaly, AnomalyStep};
 
 use crate::meter::{Exhausted, Meter};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{Budget, Checker, History, Op, Ret, Validity, Verdict};
 use findings::{Findings, Order};
 use infer::{Evidence, lists, registers};
 use intern::{CheckError, Transactions};
 use order::{Answer, Execution, Versions};
+
+pub(super) static LIST_APPEND: Definition = Definition {
+    name: "list-append",
+    help: "transactions that append to lists and read them; strict-serializable, or list-append=MODEL",
+    property: "The transactions on lists show no anomaly that the chosen isolation level forbids.",
+    reads: Reads::Returning(ReadShape::List),
+    confirm: None,
+    create: Create::WithArgument(|level| Datatype::ListAppend.checker(level)),
+};
+
+pub(super) static RW_REGISTER: Definition = Definition {
+    name: "rw-register",
+    help: "transactions that write and read registers; strict-serializable, or rw-register=MODEL, such as \
+        snapshot-isolation or session-causal",
+    property: "The transactions on registers show no anomaly that the chosen isolation level forbids.",
+    reads: Reads::Returning(ReadShape::Registers),
+    confirm: None,
+    create: Create::WithArgument(|level| {
+        match level.and_then(|level| CommitOrder::by_name(RW_REGISTER.name, level)) {
+            Some(checker) => Some(Box::new(checker)),
+            None => Datatype::RwRegister.checker(level),
+        }
+    }),
+};
 
 #[deprecated(note = "renamed to `Datatype`")]
 pub type Kind = Datatype;
@@ -73,9 +98,15 @@ pub struct Transactional {
 impl Datatype {
     pub fn name(self) -> &'static str {
         match self {
-            Datatype::ListAppend => "list-append",
-            Datatype::RwRegister => "rw-register",
+            Datatype::ListAppend => LIST_APPEND.name,
+            Datatype::RwRegister => RW_REGISTER.name,
         }
+    }
+
+    /// Returns the checker for an isolation level, or `None` if the level is unknown.
+    fn checker(self, level: Option<&str>) -> Option<Box<dyn Checker>> {
+        let level = level.map_or(Ok(Isolation::default()), str::parse).ok()?;
+        Some(Box::new(Transactional::new(self, level)))
     }
 }
 

@@ -72,7 +72,7 @@ impl<M: Model> BoundedStaleness<M> {
 
 impl<M: Model + 'static> Checker for BoundedStaleness<M> {
     fn name(&self) -> &'static str {
-        "bounded-staleness"
+        super::BOUNDED_STALENESS.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

@@ -19,8 +19,38 @@ pub use session::{Guarantee, Session};
 
 use crate::Op;
 use crate::model::{self, Model};
+use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::Checker;
 use std::time::Duration;
+
+pub(super) static BOUNDED_STALENESS: Definition = Definition {
+    name: "bounded-staleness",
+    help: "linearizable, except that reads may be stale by up to bounded-staleness=DURATION (default 1s); \
+        append :MODEL for a model other than cas-register",
+    property: "Reads may be old, but no older than the bound.",
+    reads: Reads::OfInnerModel,
+    confirm: None,
+    create: Create::Parse(by_name),
+};
+
+pub(super) static SEQUENTIAL: Definition = Definition {
+    name: "sequential",
+    help: "sequential consistency of each object; append :MODEL for a model other than cas-register",
+    property: "There is a total order of all operations that preserves each client's order.",
+    reads: Reads::OfInnerModel,
+    confirm: None,
+    create: Create::Parse(by_name),
+};
+
+pub(super) static SESSION: Definition = Definition {
+    name: "session",
+    help: "read your writes, monotonic reads, monotonic writes and writes follow reads, on registers with \
+        unique values; session=A,B selects some of them",
+    property: "Each client sees its own writes, and its reads are monotonic.",
+    reads: Reads::Returning(ReadShape::Single),
+    confirm: None,
+    create: Create::Parse(by_name),
+};
 
 /// The default staleness bound.
 const DEFAULT_BOUND: Duration = Duration::from_secs(1);
@@ -39,13 +69,13 @@ pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
         Some((head, argument)) => (head, Some(argument)),
         None => (head, None),
     };
-    match (head, argument) {
-        ("sequential", None) => model::with(model_name, model_argument, MakeSequential),
-        ("bounded-staleness", argument) => {
+    match argument {
+        None if head == SEQUENTIAL.name => model::with(model_name, model_argument, MakeSequential),
+        _ if head == BOUNDED_STALENESS.name => {
             let bound = argument.map_or(Some(DEFAULT_BOUND), duration)?;
             model::with(model_name, model_argument, MakeBoundedStaleness(bound))
         }
-        ("session", argument) if !name.contains(':') => {
+        _ if head == SESSION.name && !name.contains(':') => {
             let guarantees = match argument {
                 None => Guarantee::ALL.to_vec(),
                 Some(names) => {

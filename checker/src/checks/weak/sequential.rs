@@ -72,7 +72,7 @@ impl<M: Model + 'static> Sequential<M> {
 
 impl<M: Model + 'static> Checker for Sequential<M> {
     fn name(&self) -> &'static str {
-        "sequential"
+        super::SEQUENTIAL.name
     }
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {

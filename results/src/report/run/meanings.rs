@@ -1,16 +1,9 @@
 //! One-sentence descriptions of checks and gates, which reports show next to their names.
 
 /// Returns the property that holds if a check is valid, or `None` for an unknown name, such as one from another tool.
+/// This lists the checks of a whole run. The checks of histories declare their properties in `checker`.
 pub(super) fn check(name: &str) -> Option<&'static str> {
     Some(match name {
-        "linearizable" => {
-            "There is a total order of all operations that is consistent with every response, and in which each operation takes \
-            effect between its invocation and its completion."
-        }
-        "ledger" => {
-            "Each client appended 1, 2, 3, ... to its own lists. The final reads contain every acknowledged number exactly once \
-            and in order, and no number that was never written."
-        }
         "stats" => "Every kind of operation succeeded at least once.",
         "availability" => {
             "The store served requests, except during faults and the recovery from them."
@@ -32,31 +25,7 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
             "Every backup that reported success restores, holds every write acknowledged before it began, and is a consistent cut."
         }
         "history" => "The history is complete.",
-        "bank" => "Every read of all accounts shows the same total.",
-        "session" => "Each client sees its own writes, and its reads are monotonic.",
-        "sequential" => {
-            "There is a total order of all operations that preserves each client's order."
-        }
-        "causal" => "A client that observes an effect also observes its causes.",
-        "causal-reverse" => "No write is seen without those that were acknowledged before it.",
-        "bounded-staleness" => "Reads may be old, but no older than the bound.",
-        "counter-bounds" => {
-            "Each read lies between the sums of the acknowledged and of the attempted additions."
-        }
-        "g-counter" | "pn-counter" => "The final reads show every acknowledged add.",
-        "long-fork" => "No two reads see the same two writes in opposite orders.",
-        "monotonic" => "No read of an increasing counter goes backwards.",
-        "set-full" => "Every element that was added becomes visible and stays visible.",
-        "total-queue" => "Every enqueued element is dequeued exactly once.",
-        "transfers" => {
-            "The final total equals the initial total, and each balance matches the account's transfers."
-        }
-        "kafka" => "No acknowledged record was lost, duplicated, skipped or reordered.",
-        "unique-ids" => "No ID was issued twice.",
-        "watch" => {
-            "Every watcher received every event once and in order, or was notified of a compaction."
-        }
-        _ => return None,
+        _ => return checker::property_of(name),
     })
 }
 

@@ -8,6 +8,7 @@ mod meanings;
 mod proofs;
 mod recovery;
 mod returns;
+mod spec_fields;
 mod state;
 mod times;
 
@@ -317,9 +318,11 @@ fn circumstances(results: &Results, spec: &str) -> Section {
     if spec.is_empty() {
         section
     } else {
-        section.more(Block::folded(
-            Text::from("All settings (") + code("spec.yaml") + ")",
-            vec![Block::Verbatim(spec.to_owned())],
-        ))
+        section
+            .more_all(spec_fields::facts(spec))
+            .more(Block::folded(
+                Text::from("All settings (") + code("spec.yaml") + ")",
+                vec![Block::Verbatim(spec.to_owned())],
+            ))
     }
 }

@@ -217,7 +217,7 @@ impl Session {
 
 impl Checker for Session {
     fn name(&self) -> &'static str {
-        "session"
+        super::SESSION.name
     }
 
     fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
