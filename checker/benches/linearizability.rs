@@ -273,7 +273,7 @@ fn online(shape: Shape) {
         let (started, cpu_before) = (Instant::now(), cpu());
         for event in &some {
             online.observe(event);
-            held = held.max(online.held());
+            held = held.max(online.buffered());
         }
         spent.0 += started.elapsed();
         spent.1 += cpu() - cpu_before;

@@ -22,7 +22,7 @@ impl FaultWindow {
     ///
     /// A fault whose injection failed counts until its last step, because it may have partly taken effect. Records
     /// without an `intend` step, such as unexpected exits, are not faults.
-    pub fn of(records: &[FaultRecord]) -> Vec<Self> {
+    pub fn from_records(records: &[FaultRecord]) -> Vec<Self> {
         let mut by_fault: BTreeMap<u32, Vec<&FaultRecord>> = BTreeMap::new();
         for record in records {
             by_fault.entry(record.fault).or_default().push(record);
@@ -104,7 +104,7 @@ mod tests {
             record(5, Step::Effective, 71, "partition", "n1"),
             record(5, Step::Failed, 72, "partition", "n1"),
         ];
-        let windows = FaultWindow::of(&records);
+        let windows = FaultWindow::from_records(&records);
         assert_eq!(windows.len(), 4);
         assert_eq!(windows[2].to, Some(61_000_000));
         assert_eq!(windows[3].to, None, "it could not be healed");

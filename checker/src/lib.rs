@@ -31,7 +31,7 @@
 //! | [`causal`] | [`Causal`](causal::Causal): causal consistency |
 //! | [`causal_reverse`] | [`CausalReverse`](causal_reverse::CausalReverse): no read sees a later write without an earlier one |
 //! | [`crashes`], [`log_patterns`], [`availability`] | run-level checks of server exits, server logs and availability |
-//! | [`transactions`] | [`Transactional`](transactions::Transactional): transaction isolation levels |
+//! | [`transactions`] | [`TransactionChecker`](transactions::TransactionChecker): transaction isolation levels |
 //! | [`stats`] | [`Stats`](stats::Stats): counts of operation outcomes |
 //! | [`generate`] | synthetic histories, valid or with an injected violation |
 //! | [`explain`] | minimal, independently verified counterexamples for invalid histories |
@@ -42,6 +42,8 @@
 
 mod check;
 mod checks;
+#[doc(hidden)]
+mod compat;
 mod coverage;
 pub mod explain;
 pub mod fault_windows;
@@ -72,8 +74,11 @@ pub use checks::{
     timestamped, total_queue, transactions, transfers, unique_ids, weak,
 };
 pub use history::{
-    Event, History, Key, Mop, Op, Outcome, Phase, ProcessId, Reason, Ret, Seen, Value,
+    Event, History, Key, Mop, MopResult, Op, Outcome, Phase, ProcessId, Reason, Ret, Value,
 };
-pub use recorder::{Client, Judgement, Pending, Recorder, Specification};
+pub use recorder::{CheckResult, Client, Pending, Recorder, Specification};
 pub use registry::{MODELS, UnknownModel, checkers_for, property_of};
-pub use verdict::{Budget, Checker, Validity, Verdict, Watch};
+pub use verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

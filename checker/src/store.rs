@@ -8,10 +8,13 @@
 //! Most operations imply the type of their object. Where one operation serves two types, the key decides: keys are
 //! divided into blocks of size [`BLOCK`], and each block has a [`BlockType`].
 
-use crate::{Key, Mop, Op, Reason, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, Reason, Ret, Value};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
+
+#[doc(hidden)]
+pub use crate::compat::store::*;
 
 /// The number of keys in a block.
 pub const BLOCK: i64 = 1 << 40;
@@ -77,7 +80,7 @@ fn block_of(key: &Key) -> i64 {
 }
 
 /// Returns whether this key is used in multi-key operations. A sharded store may have to keep such keys in one shard.
-pub fn is_used_with_others(key: &Key) -> bool {
+pub fn is_multi_key(key: &Key) -> bool {
     matches!(
         BlockType::of_block(block_of(key)),
         BlockType::MultiKeyRegisters | BlockType::MultiKeyLists
@@ -86,7 +89,7 @@ pub fn is_used_with_others(key: &Key) -> bool {
 
 /// The type of a key's object, for operations that do not imply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum ObjectType {
     /// A register, which may hold a number.
     Register,
     /// A register whose initial value is 0.
@@ -98,14 +101,16 @@ pub enum Shape {
 }
 
 /// Returns the type of a key's object. Non-numeric keys are registers.
-pub fn shape(key: &Key) -> Shape {
+pub fn object_type(key: &Key) -> ObjectType {
     let block = block_of(key);
     match BlockType::of_block(block) {
-        BlockType::Lists | BlockType::MultiKeyLists => Shape::List,
-        BlockType::Sets => Shape::Set,
-        BlockType::Semaphores => Shape::Semaphore(block - SEMAPHORES.start / BLOCK + 2),
-        BlockType::Counters => Shape::Counter,
-        BlockType::Registers | BlockType::MultiKeyRegisters | BlockType::Streams => Shape::Register,
+        BlockType::Lists | BlockType::MultiKeyLists => ObjectType::List,
+        BlockType::Sets => ObjectType::Set,
+        BlockType::Semaphores => ObjectType::Semaphore(block - SEMAPHORES.start / BLOCK + 2),
+        BlockType::Counters => ObjectType::Counter,
+        BlockType::Registers | BlockType::MultiKeyRegisters | BlockType::Streams => {
+            ObjectType::Register
+        }
     }
 }
 
@@ -115,14 +120,14 @@ pub fn is_stream(key: &Key) -> bool {
 }
 
 /// Returns the initial value of a register.
-pub fn unwritten(key: &Key) -> Value {
-    shape(key).unwritten()
+pub fn initial_value(key: &Key) -> Value {
+    object_type(key).unwritten()
 }
 
-impl Shape {
+impl ObjectType {
     fn unwritten(self) -> Value {
         match self {
-            Shape::Counter => Value::Int(0),
+            ObjectType::Counter => Value::Int(0),
             _ => Value::Nil,
         }
     }
@@ -130,8 +135,8 @@ impl Shape {
 
 /// Returns the number of clients that may hold this key's lock at once.
 pub fn permits(key: &Key) -> i64 {
-    match shape(key) {
-        Shape::Semaphore(permits) => permits,
+    match object_type(key) {
+        ObjectType::Semaphore(permits) => permits,
         _ => 1,
     }
 }
@@ -140,7 +145,7 @@ pub fn permits(key: &Key) -> i64 {
 #[derive(Clone, Debug, Default)]
 pub struct Store {
     /// The type of every object, or `None` to derive it from each key.
-    shape: Option<Shape>,
+    shape: Option<ObjectType>,
     registers: HashMap<Key, Value>,
     lists: HashMap<Key, Vec<i64>>,
     sets: HashMap<Key, BTreeSet<i64>>,
@@ -162,15 +167,15 @@ struct Lock {
 impl Store {
     /// Creates a store in which all objects have the same type.
     #[cfg(feature = "generate")]
-    pub(crate) fn with_shape(shape: Shape) -> Self {
+    pub(crate) fn with_shape(shape: ObjectType) -> Self {
         Self {
             shape: Some(shape),
             ..Self::default()
         }
     }
 
-    fn shape(&self, key: &Key) -> Shape {
-        self.shape.unwrap_or_else(|| shape(key))
+    fn shape(&self, key: &Key) -> ObjectType {
+        self.shape.unwrap_or_else(|| object_type(key))
     }
 
     /// Returns the number of elements in a list, set, queue or stack.
@@ -217,7 +222,7 @@ impl Store {
                 self.set(key, Value::Text(whole));
             }
             Op::Append { key, value } => self.list(key).push(*value),
-            Op::List { key } if self.shape(key) == Shape::Set => {
+            Op::List { key } if self.shape(key) == ObjectType::Set => {
                 return Ok(Ret::List(match self.sets.get(key) {
                     Some(set) => set.iter().copied().collect(),
                     None => Vec::new(),
@@ -226,7 +231,7 @@ impl Store {
             Op::List { key } => {
                 return Ok(Ret::List(self.lists.get(key).cloned().unwrap_or_default()));
             }
-            Op::Add { key, value } if self.shape(key) == Shape::Set => {
+            Op::Add { key, value } if self.shape(key) == ObjectType::Set => {
                 self.sets.entry(key.clone()).or_default().insert(*value);
             }
             Op::Add { key, value } => self.add(key, *value)?,
@@ -304,21 +309,21 @@ impl Store {
         Ok(Ret::Done)
     }
 
-    fn step(&mut self, op: &Mop) -> Seen {
+    fn step(&mut self, op: &Mop) -> MopResult {
         match op {
-            Mop::Read { key } if self.shape(key) == Shape::List => Seen::List(
+            Mop::Read { key } if self.shape(key) == ObjectType::List => MopResult::List(
                 self.lists
                     .get(key)
                     .map_or([].into(), |list| list[..].into()),
             ),
-            Mop::Read { key } => Seen::Value(self.register(key)),
+            Mop::Read { key } => MopResult::Value(self.register(key)),
             Mop::Write { key, value } => {
                 self.set(key, value.clone());
-                Seen::Done
+                MopResult::Done
             }
             Mop::Append { key, value } => {
                 self.list(key).push(*value);
-                Seen::Done
+                MopResult::Done
             }
         }
     }
@@ -529,12 +534,12 @@ mod tests {
         ];
         let seen = Ret::Txn(
             [
-                Seen::List([].into()),
-                Seen::Done,
-                Seen::List([3].into()),
-                Seen::Value(Value::Nil),
-                Seen::Done,
-                Seen::Value(4.into()),
+                MopResult::List([].into()),
+                MopResult::Done,
+                MopResult::List([3].into()),
+                MopResult::Value(Value::Nil),
+                MopResult::Done,
+                MopResult::Value(4.into()),
             ]
             .into(),
         );

@@ -78,13 +78,13 @@ pub trait Checker: Send + Sync {
     }
 
     /// Returns an online checker with the given budget, if this checker can check a history while it is being recorded.
-    fn watch(&self, _budget: Budget) -> Option<Box<dyn Watch>> {
+    fn watch(&self, _budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         None
     }
 }
 
 /// An online checker, which checks a history while it is being recorded.
-pub trait Watch: Send {
+pub trait OnlineChecker: Send {
     /// Processes the next event. Events must arrive in history order.
     fn observe(&mut self, event: &Event);
 
@@ -170,7 +170,7 @@ const MAX_SENTENCE_CHARS: usize = 1_000;
 const MAX_LABEL_CHARS: usize = 80;
 
 fn shorten(text: &mut String, max_chars: usize) {
-    if let Cow::Owned(short) = shakedown_text::shown::short(text, max_chars) {
+    if let Cow::Owned(short) = shakedown_text::shown::abbreviate(text, max_chars) {
         *text = short;
     }
 }

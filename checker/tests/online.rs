@@ -68,7 +68,7 @@ fn memory_does_not_grow_with_the_history() {
         let mut held = 0;
         for event in Events::new(shape) {
             online.observe(&event);
-            held = held.max(online.held());
+            held = held.max(online.buffered());
         }
         assert_eq!(online.finish().valid, Validity::Valid);
         held

@@ -52,7 +52,7 @@ fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
         call.ok(held);
     }
     let judgement = recorder.check_linearizable(Sum(0));
-    let explanation = Explanation::of(&judgement.verdicts()["linearizable"]).unwrap();
+    let explanation = Explanation::from_verdict(&judgement.verdicts()["linearizable"]).unwrap();
     let labels = Vec::from_iter(explanation.operations.iter().map(|one| &one.label));
     assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{judgement}");
     assert!(explanation.witness.confirmed && explanation.witness.independent);

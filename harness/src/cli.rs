@@ -15,6 +15,9 @@ use crate::exit::{self, Result};
 use clap::{Args, CommandFactory, Subcommand};
 use std::net::SocketAddr;
 
+#[doc(hidden)]
+pub use crate::compat::cli::*;
+
 #[derive(Debug)]
 pub struct Cli {
     pub command: Command,
@@ -84,7 +87,7 @@ pub enum Command {
     /// Run the built-in store: its server, data tools and benchmarks
     Strata(Strata),
     /// Connect a Maelstrom program to the other nodes (used internally)
-    #[command(name = systems::maelstrom::CARRIED.0, hide = true)]
+    #[command(name = systems::maelstrom::BUILT_IN.0, hide = true)]
     MaelstromNode(MaelstromNode),
     /// Execute a program inside a container image (used internally)
     #[command(name = testbed::container::COMMAND, hide = true)]
@@ -132,7 +135,7 @@ pub fn run(cli: Cli) -> Result<u8> {
         Command::Man(args) => man::run(&args, Cli::command()),
         Command::Strata(args) => Ok(::cluster::cli::run(
             args.command,
-            &[systems::strata::CARRIED.0],
+            &[systems::strata::BUILT_IN.0],
         )),
         Command::MaelstromNode(args) => {
             let node = systems::maelstrom::node::Node {
@@ -177,15 +180,6 @@ fn peer(text: &str) -> std::result::Result<(String, SocketAddr), String> {
     let peer = parts.and_then(|(name, address)| Some((name.to_owned(), address.parse().ok()?)));
     peer.ok_or_else(|| "expected NAME=ADDRESS:PORT".to_owned())
 }
-
-// Re-exported at their former paths for compatibility.
-pub use crate::flags::{Deployment, Input, Output, override_with};
-
-#[deprecated(note = "renamed to flags::CheckLimits")]
-pub type Limits = crate::flags::CheckLimits;
-
-#[deprecated(note = "renamed to flags::RunsFolder")]
-pub type Store = crate::flags::RunsFolder;
 
 #[cfg(test)]
 mod tests {

@@ -48,7 +48,7 @@ impl Failure {
     }
 
     /// Prefixes the message with the subject that it is about.
-    pub fn of(self, what: impl fmt::Display) -> Self {
+    pub fn context(self, what: impl fmt::Display) -> Self {
         match self {
             Failure::Usage(error) => Failure::usage(format!("{what}: {error:#}")),
             Failure::Harness(error) => Failure::harness(format!("{what}: {error:#}")),

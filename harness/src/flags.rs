@@ -8,6 +8,9 @@ use results::report::Document;
 use serde::Serialize;
 use std::path::PathBuf;
 
+#[doc(hidden)]
+pub use crate::compat::flags::*;
+
 /// The headings under which `--help` groups flags.
 pub(crate) mod heading {
     pub const SYSTEM: &str = "System";
@@ -78,7 +81,7 @@ pub struct CheckLimits {
 }
 
 #[derive(Debug, Args)]
-pub struct RunsFolder {
+pub struct RunsDir {
     /// Directory in which runs are stored
     #[arg(
         long,
@@ -123,7 +126,7 @@ impl Output {
 
 /// Report files to write in addition to those in the results directory.
 #[derive(Clone, Debug, Default, Args)]
-pub struct Pages {
+pub struct ReportFiles {
     /// Also write the report as HTML to this file
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub html: Option<PathBuf>,
@@ -132,7 +135,7 @@ pub struct Pages {
     pub markdown: Option<PathBuf>,
 }
 
-impl Pages {
+impl ReportFiles {
     pub fn write(&self, document: &Document) -> Result<()> {
         if let Some(path) = &self.html {
             std::fs::write(path, document.html()).usage_at(path)?;

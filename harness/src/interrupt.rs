@@ -50,7 +50,7 @@ impl Interrupt {
         self.receiver.clone()
     }
 
-    pub async fn comes(&self) {
+    pub async fn wait(&self) {
         // The sender lives as long as the runtime.
         let _ = self.watch().wait_for(|happened| *happened).await;
     }

@@ -14,6 +14,8 @@
 pub mod campaigns;
 pub mod cli;
 pub mod commands;
+#[doc(hidden)]
+mod compat;
 #[cfg(test)]
 mod documents;
 pub mod exit;
@@ -30,5 +32,5 @@ pub mod simulated;
 pub mod spec;
 pub mod watch;
 
-// Re-exported at their former paths for compatibility.
-pub use campaigns::{compare, merge, part, shrink, suite, sweep, tune};
+#[doc(hidden)]
+pub use crate::compat::root::*;

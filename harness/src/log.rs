@@ -8,10 +8,13 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+#[doc(hidden)]
+pub use crate::compat::log::*;
+
 static FILE: Mutex<Option<File>> = Mutex::new(None);
 
 /// Redirects all further log messages to this file.
-pub fn to(path: &Path) -> io::Result<()> {
+pub fn redirect_to(path: &Path) -> io::Result<()> {
     let file = File::options().create(true).append(true).open(path)?;
     if FILE.lock().replace(file).is_none() {
         // This fails only if a subscriber is already installed, which is fine.

@@ -27,7 +27,7 @@ fn main() -> ExitCode {
         }
     };
     let ended = catch_unwind(AssertUnwindSafe(|| harness::cli::run(cli)));
-    vagrant::leave_as_found();
+    vagrant::halt_started_machines();
     match (ended, OUTPUT_FAILURE.load(Ordering::Relaxed)) {
         (Ok(Ok(code)), _) => ExitCode::from(code),
         (Ok(Err(failure)), _) => {
@@ -46,7 +46,7 @@ const MAX_ERROR_LINE_CHARS: usize = 4_000;
 fn report(message: &str) {
     let lines: Vec<_> = message
         .split('\n')
-        .map(|line| shown::short(line, MAX_ERROR_LINE_CHARS))
+        .map(|line| shown::abbreviate(line, MAX_ERROR_LINE_CHARS))
         .collect();
     let _ = writeln!(
         std::io::stderr(),

@@ -8,12 +8,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use text::shown;
 
+#[doc(hidden)]
+pub use crate::compat::progress::*;
+
 /// Interval between lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 /// The values shown in the progress line. Those that are `None` are omitted.
 #[derive(Clone, Debug, Default)]
-pub struct Now {
+pub struct ProgressState {
     pub elapsed: Option<Duration>,
     pub total: Option<Duration>,
     pub ops_per_second: Option<f64>,
@@ -62,7 +65,7 @@ impl Progress {
 
     /// Announces the start of a phase.
     pub fn phase(&self, name: &str, what: &str) {
-        let what = &*shown::word(what);
+        let what = &*shown::inline(what);
         let mut heartbeat = self.heartbeat.lock();
         heartbeat.phase = name.to_owned();
         heartbeat.last = Some(Instant::now());
@@ -77,7 +80,7 @@ impl Progress {
     }
 
     /// Updates the progress line from the current state.
-    pub fn update(&self, now: &Now) {
+    pub fn update(&self, now: &ProgressState) {
         self.show(now.line());
     }
 
@@ -117,7 +120,7 @@ impl Progress {
     }
 }
 
-impl Now {
+impl ProgressState {
     fn line(&self) -> String {
         let mut parts = Vec::new();
         match (self.elapsed, self.total) {
@@ -155,7 +158,7 @@ mod tests {
 
     #[test]
     fn the_line_shows_the_active_faults_and_the_leader() {
-        let now = Now {
+        let now = ProgressState {
             elapsed: Some(Duration::from_secs(12)),
             total: Some(Duration::from_secs(60)),
             ops_per_second: Some(498.7),

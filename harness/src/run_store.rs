@@ -1,9 +1,12 @@
 //! Walks the runs directory, classifies its subdirectories, and removes server data from runs.
 
 use crate::exit::{At as _, Result};
-use results::hold::Hold;
+use results::hold::DirLock;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::run_store::*;
 
 /// Maximum depth of the walk. The runs of a suite have five directories above them.
 const MAX_DEPTH: usize = 8;
@@ -25,7 +28,7 @@ pub enum Contents {
 }
 
 impl Contents {
-    pub fn of(directory: &Path) -> Self {
+    pub fn detect(directory: &Path) -> Self {
         let has = |name: &str| directory.join(name).exists();
         match () {
             () if has("sweep.json") => Self::Sweep,
@@ -40,11 +43,11 @@ impl Contents {
 
 /// Iterates over `root` and its subdirectories in path order, without descending into runs. Symbolic links are not
 /// followed, because `latest` would yield a run twice. An unreadable directory yields an error, and the walk continues.
-pub fn folders(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
+pub fn walk(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
     let mut waiting = vec![(root.to_owned(), 0)];
     std::iter::from_fn(move || {
         let (path, depth) = waiting.pop()?;
-        let contents = Contents::of(&path);
+        let contents = Contents::detect(&path);
         let is_leaf = contents == Contents::Run || path.join(CACHED_STATE).exists();
         // The root may contain a spec.yaml without being a run.
         if depth == 0 || (!is_leaf && depth < MAX_DEPTH) {
@@ -97,10 +100,10 @@ pub fn remove_data(run: &Path) -> Result<()> {
 
 /// Like [`remove_data`], for all runs under `folder` that were killed or failed to start.
 pub fn remove_data_of_unfinished(directory: &Path) -> Result<()> {
-    for found in folders(directory) {
+    for found in walk(directory) {
         if let (run, Contents::Run) = found?
             && !run.join("results.json").exists()
-            && let Some(_hold) = Hold::take(&run).harness_at(&run)?
+            && let Some(_hold) = DirLock::take(&run).harness_at(&run)?
             && nemesis::heal(&run)?.is_clean()
         {
             remove_data(&run)?;
@@ -126,7 +129,7 @@ mod tests {
             std::fs::write(root.path().join(directory).join(file), "").unwrap();
         }
         std::os::unix::fs::symlink("a/1", root.path().join("latest")).unwrap();
-        let found = folders(root.path()).map(|directory| {
+        let found = walk(root.path()).map(|directory| {
             let (path, contents) = directory.unwrap();
             let below = path.strip_prefix(root.path()).unwrap();
             (below.display().to_string(), contents)
@@ -143,7 +146,7 @@ mod tests {
         ];
         let expected = expected.map(|(path, contents)| (path.to_owned(), contents));
         assert_eq!(Vec::from_iter(found), expected);
-        let missing = folders(&root.path().join("missing")).next();
+        let missing = walk(&root.path().join("missing")).next();
         assert_eq!(missing.unwrap().unwrap_err().code(), crate::exit::USAGE);
     }
 }

@@ -2,14 +2,14 @@
 //! but disks, networks and clocks are simulated, so a seed always gives the same result.
 
 use checker::{Budget, Event, History, Op, Outcome, Phase, ProcessId, Reason, Validity, check_all};
-use cluster::api::{Answer, ApiError, KvOp, Request};
+use cluster::api::{ApiError, ApiResponse, KvOp, Request};
 use cluster::machine::Machine;
 use cluster::replica::Ticket;
 use cluster::sim::{Load, Violation};
 use cluster::types::ServerId;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use systems::strata::operations::{Exchange, Failure, Turn};
+use systems::strata::operations::{Exchange, ExchangeStep, Failure};
 use workloads::{Context, Generator, Next, Workload};
 
 /// Request timeout, in simulated milliseconds.
@@ -179,7 +179,7 @@ impl Load for Simulated {
         Some((server, self.last_ticket, request))
     }
 
-    fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, now_ms: u64) {
+    fn answered(&mut self, ticket: Ticket, result: Result<ApiResponse, ApiError>, now_ms: u64) {
         let Some(Waiting { client, .. }) = self.waiting.remove(&ticket) else {
             return;
         };
@@ -194,9 +194,9 @@ impl Load for Simulated {
                 Failure::Indefinite(reason)
             }
         });
-        match exchange.answered(response) {
-            Turn::Ask(next) => self.clients[client].open = Some((exchange, Some(next), op)),
-            Turn::End(outcome) => self.end(client, now_ms, outcome, op),
+        match exchange.on_response(response) {
+            ExchangeStep::Ask(next) => self.clients[client].open = Some((exchange, Some(next), op)),
+            ExchangeStep::End(outcome) => self.end(client, now_ms, outcome, op),
         }
     }
 
@@ -252,7 +252,7 @@ mod tests {
 
     fn simulate(workload: &str, seed: u64) -> Report {
         let workload = workloads::by_name(workload).unwrap();
-        let options = Options::of(seed);
+        let options = Options::from_seed(seed);
         let load = Simulated::new(workload, seed, options.clients);
         run_with(seed, &options, Box::new(load))
     }

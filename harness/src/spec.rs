@@ -25,7 +25,7 @@ pub(crate) mod written;
 
 /// Reads a configuration file. An error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
-    text::input::settings(path).usage_at(path)
+    text::input::read_config(path).usage_at(path)
 }
 
 /// Returns a usage error for `problem`, with the location in the spec file of the field that it names.
@@ -42,7 +42,7 @@ pub(crate) fn with_location(path: &Path, problem: &str) -> Failure {
     let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
     let with_location = settings(path).and_then(|text| {
         let document = Document::new(&text, &origin).map_err(Failure::usage)?;
-        Ok(document.with_renamed(RENAMED).refuse(&fields, problem))
+        Ok(document.with_renamed(RENAMED).error_at(&fields, problem))
     });
     with_location.map_or_else(|failure| failure, Failure::usage)
 }
@@ -194,7 +194,7 @@ impl Spec {
     /// Reads a spec and resolves its relative paths; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
         let text = settings(path)?;
-        if let Some(repeat) = repeat::Repeat::of(&text, path) {
+        if let Some(repeat) = repeat::Repeat::load(&text, path) {
             return Ok(repeat.spec);
         }
         let mut spec = Self::parse(&text, &path.display().to_string())?;
@@ -209,7 +209,7 @@ impl Spec {
             Ok(serde_yaml::Value::Null) => Ok(Self::default()),
             // The `spec.yaml` of a run directory has the spec nested under `spec`.
             Ok(value) if value.get("spec").is_some() => {
-                Ok(stored::Stored::parse(text, origin)?.spec)
+                Ok(stored::StoredSpec::parse(text, origin)?.spec)
             }
             _ => document
                 .with_renamed(RENAMED)

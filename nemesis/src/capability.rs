@@ -10,9 +10,12 @@ use crate::{Error, Kind, PlannedFault, Result};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
+#[doc(hidden)]
+pub use crate::compat::capability::*;
+
 /// The capabilities of an environment that faults depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct Capabilities {
     /// The environment's name.
     pub name: String,
     pub nodes: usize,
@@ -28,14 +31,14 @@ pub struct Surroundings {
     pub no_disks: Option<String>,
 }
 
-impl Surroundings {
-    pub fn of(env: &dyn Environment) -> Self {
+impl Capabilities {
+    pub fn from_environment(env: &dyn Environment) -> Self {
         Self {
             name: env.name().to_owned(),
             nodes: env.nodes().len(),
             cuts: env.network().is_some(),
             no_shapes: env.network().map_or_else(
-                || Some(environments::NO_SHAPES.into()),
+                || Some(environments::NO_TRAFFIC_SHAPING.into()),
                 |network| network.no_shapes(),
             ),
             reboots: env.reboots(),
@@ -70,13 +73,13 @@ pub fn need_archive_disk(kinds: &[Kind]) -> bool {
 
 /// Fails with a list of every fault that this environment or system does not support, and why.
 pub fn check(kinds: &[Kind], env: &dyn Environment, system: &dyn System) -> Result<()> {
-    check_at(kinds, &Surroundings::of(env), system)
+    check_at(kinds, &Capabilities::from_environment(env), system)
 }
 
 /// Returns the supported faults among `kinds`, and the reason why each of the others is unsupported.
 pub fn available(
     kinds: &[Kind],
-    surroundings: &Surroundings,
+    surroundings: &Capabilities,
     system: &dyn System,
 ) -> (Vec<Kind>, Vec<String>) {
     let (mut supported, mut missing) = (Vec::new(), Vec::new());
@@ -90,7 +93,7 @@ pub fn available(
 }
 
 /// Like [`check`], for an environment that may not exist yet.
-pub fn check_at(kinds: &[Kind], surroundings: &Surroundings, system: &dyn System) -> Result<()> {
+pub fn check_at(kinds: &[Kind], surroundings: &Capabilities, system: &dyn System) -> Result<()> {
     Error::refuse_all(kinds.iter().filter_map(|kind| {
         let reason = why_not(*kind, surroundings, system)?;
         Some(format!("cannot inject `{kind}`: {reason}"))
@@ -130,7 +133,7 @@ pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()
     Ok(())
 }
 
-fn why_not(kind: Kind, surroundings: &Surroundings, system: &dyn System) -> Option<String> {
+fn why_not(kind: Kind, surroundings: &Capabilities, system: &dyn System) -> Option<String> {
     let (nodes, name) = (surroundings.nodes, system.name());
     if system.servers().is_none() {
         return Some(format!("system {name} runs no servers"));
@@ -145,7 +148,7 @@ fn why_not(kind: Kind, surroundings: &Surroundings, system: &dyn System) -> Opti
     kind.definition().needs.iter().find_map(missed)
 }
 
-fn missing(need: Need, surroundings: &Surroundings, system: &dyn System) -> Option<String> {
+fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Option<String> {
     let (env, name) = (&surroundings.name, system.name());
     let is_netns = environments::by_name(env).is_none_or(|known| known.name == "netns");
     let (is_supported, reason) = match need {
@@ -177,7 +180,7 @@ fn missing(need: Need, surroundings: &Surroundings, system: &dyn System) -> Opti
             return surroundings
                 .no_clocks
                 .clone()
-                .or_else(|| testbed::netns::clock::unfit(preloaded?));
+                .or_else(|| testbed::netns::clock::incompatibility(preloaded?));
         }
         Need::ClientClocks => (
             system.client_clocks().is_some(),

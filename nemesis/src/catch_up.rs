@@ -120,7 +120,7 @@ pub(crate) fn timeout(ctx: &Context, usual: Duration) -> Duration {
     let start = ctx
         .servers()
         .map_or(usual, |servers| servers.answers_within());
-    usual + start.saturating_sub(systems::USUALLY_ANSWERS)
+    usual + start.saturating_sub(systems::DEFAULT_STARTUP_TIMEOUT)
 }
 
 pub(crate) fn request_timeout(ctx: &Context) -> Duration {

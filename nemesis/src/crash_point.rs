@@ -6,10 +6,10 @@
 
 pub(crate) mod trap;
 
-use crate::disks::{self, DiskFault};
+use crate::disks::{self, DiskNemesis};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, When,
-    disk_slow,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    When, disk_slow,
 };
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ const STALL_BEFORE_POWER_LOSS: Duration = Duration::from_millis(30);
 /// Maximum number of unsynced files of one disk that the proof lists.
 const MAX_LISTED_FILES: usize = 20;
 
-impl Aim {
+impl FaultTarget {
     /// Returns the node that is frozen at the fault's crash point.
     pub(crate) fn reached_by(&self) -> Option<NodeId> {
         Some(NodeId::new(self.shape.get(REACHED_BY)?.as_str()?))
@@ -116,7 +116,7 @@ impl AtPoint {
     pub fn create(fault: &PlannedFault) -> Option<Box<dyn Nemesis>> {
         let action = fault.crash_point().and(fault.point_action())?;
         let fault = if fault.hits_operation() {
-            DiskFault::at_point(fault.kind, action)
+            DiskNemesis::at_point(fault.kind, action)
         } else {
             (fault.kind.definition().create)(fault)
         };
@@ -138,11 +138,11 @@ impl Nemesis for AtPoint {
         self.fault.waits()
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         self.fault.aim(fault, view, stream)
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
         let node = aim.reached_by().ok_or_else(not_frozen)?;
         let freeze =
@@ -201,7 +201,7 @@ mod tests {
     fn plan(kind: &str, when: Value) -> Plan {
         let fault = json!({"kind": kind, "target": "matched", "start_ms": 0, "duration_ms": 1, "when": when});
         let fault: PlannedFault = serde_json::from_value(fault).unwrap();
-        Plan::of(1, 3, Duration::from_secs(9), &[fault])
+        Plan::from_faults(1, 3, Duration::from_secs(9), &[fault])
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         let plan = |kind, writes| {
             let filler = json!({"writes": writes, "bytes": 16});
             let fault = json!({"kind": kind, "target": "follower", "start_ms": 0, "duration_ms": 1, "filler": filler});
-            Plan::of(
+            Plan::from_faults(
                 1,
                 3,
                 Duration::from_secs(9),

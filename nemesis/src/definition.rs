@@ -6,6 +6,9 @@ use crate::schedule::Schedule;
 use crate::{Nemesis, PlannedFault, Target};
 use checker::history::faults::{FaultColor, FaultTraits};
 
+#[doc(hidden)]
+pub use crate::compat::definition::*;
+
 pub struct Definition {
     /// The name on the command line, in files and in reports.
     pub name: &'static str,
@@ -14,8 +17,8 @@ pub struct Definition {
     pub least_nodes: usize,
     /// The required capabilities, in the order in which they are checked.
     pub needs: &'static [Need],
-    pub rhythm: Rhythm,
-    pub lasts: Lasts,
+    pub rhythm: Frequency,
+    pub lasts: Lifetime,
     /// Average time for selecting targets, verifying the effect and healing, in milliseconds.
     pub overhead_ms: u64,
     pub targets: Targets,
@@ -65,7 +68,7 @@ pub enum Need {
 
 /// How often a kind of fault occurs in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rhythm {
+pub enum Frequency {
     /// This many times in each round of all kinds.
     Rounds(usize),
     /// Once per this many milliseconds, spread evenly, and at least twice if time permits.
@@ -74,7 +77,7 @@ pub enum Rhythm {
 
 /// How long a fault lasts once it has taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lasts {
+pub enum Lifetime {
     /// For the duration in the plan.
     AsDrawn,
     /// The fault is healed as soon as it is effective, which takes about this many milliseconds.

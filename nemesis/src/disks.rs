@@ -7,10 +7,10 @@
 pub(crate) mod holds;
 pub(crate) mod usage;
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::kill::restart;
 use crate::servers::{Servers, await_response};
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
 use futures::future::{join_all, try_join_all};
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
-use testbed::disk::{Disk, PointAction, Trouble};
+use testbed::disk::{Disk, DiskFault, PointAction};
 use testbed::{NodeId, Process, ProcessState};
 
 /// Maximum time to wait for the test file on a slow disk.
@@ -37,8 +37,8 @@ pub(crate) const fn definition(
         description,
         least_nodes: 1,
         needs: &[Need::Disks],
-        rhythm: Rhythm::Rounds(1),
-        lasts: Lasts::AsDrawn,
+        rhythm: Frequency::Rounds(1),
+        lasts: Lifetime::AsDrawn,
         overhead_ms: 300,
         targets: Targets::Any(TARGETS),
         traits,
@@ -49,9 +49,9 @@ pub(crate) const fn definition(
 /// The targets of disk faults. They always leave a majority unaffected.
 pub(crate) const TARGETS: &[Target] = &[Target::Leader, Target::Follower, Target::Minority];
 
-pub(crate) struct DiskFault {
+pub(crate) struct DiskNemesis {
     kind: Kind,
-    trouble: Trouble,
+    trouble: DiskFault,
     /// Set if the fault affects only the operation at a crash point, and not the whole disk.
     at_point: Option<PointAction>,
     /// The affected servers. Recorded before their disks are changed.
@@ -63,17 +63,17 @@ pub(crate) struct DiskFault {
     left_down: Vec<NodeId>,
 }
 
-impl DiskFault {
-    pub(crate) fn create(kind: Kind, trouble: Trouble) -> Box<dyn Nemesis> {
+impl DiskNemesis {
+    pub(crate) fn create(kind: Kind, trouble: DiskFault) -> Box<dyn Nemesis> {
         Self::boxed(kind, trouble, None)
     }
 
     /// Creates the fault that applies `action` to the operation at which its target is frozen.
     pub(crate) fn at_point(kind: Kind, action: PointAction) -> Box<dyn Nemesis> {
-        Self::boxed(kind, Trouble::None, Some(action))
+        Self::boxed(kind, DiskFault::None, Some(action))
     }
 
-    fn boxed(kind: Kind, trouble: Trouble, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
+    fn boxed(kind: Kind, trouble: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
         Box::new(Self {
             kind,
             trouble,
@@ -87,9 +87,9 @@ impl DiskFault {
 
 /// Verifies that the fault affects a test file, and returns a description for the proof. `owner` names the disk in
 /// errors.
-pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: Trouble) -> Result<String> {
+pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: DiskFault) -> Result<String> {
     let stalled = async {
-        if !matches!(trouble, Trouble::Slow(by) if by > MAX_PROBE_WAIT) {
+        if !matches!(trouble, DiskFault::Slow(by) if by > MAX_PROBE_WAIT) {
             std::future::pending::<()>().await;
         }
         while disk.met() == 0 {
@@ -107,18 +107,18 @@ pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: Trouble) -
 }
 
 /// Describes the result of a probe, or returns `None` if it does not match the fault.
-fn describe_probe(trouble: Trouble, probe: &io::Result<Duration>) -> Option<String> {
+fn describe_probe(trouble: DiskFault, probe: &io::Result<Duration>) -> Option<String> {
     match (trouble, probe) {
         // The disk's machine is unreachable.
         (_, Err(error)) if error.kind() == ErrorKind::NotConnected => None,
-        (Trouble::None, Ok(_)) => Some("a file can be written and synced".into()),
-        (Trouble::Full, Err(error)) if error.kind() == ErrorKind::StorageFull => {
+        (DiskFault::None, Ok(_)) => Some("a file can be written and synced".into()),
+        (DiskFault::Full, Err(error)) if error.kind() == ErrorKind::StorageFull => {
             Some(format!("no file can be created: {error}"))
         }
-        (Trouble::Errors, Err(error)) if error.kind() != ErrorKind::StorageFull => {
+        (DiskFault::Errors, Err(error)) if error.kind() != ErrorKind::StorageFull => {
             Some(format!("no file can be synced: {error}"))
         }
-        (Trouble::Slow(by), Ok(took)) if *took >= by => {
+        (DiskFault::Slow(by), Ok(took)) if *took >= by => {
             Some(format!("a file was synced after {} ms", took.as_millis()))
         }
         _ => None,
@@ -162,7 +162,7 @@ pub(crate) async fn persist_setup(ctx: &Context, node: &NodeId) -> Result<()> {
 pub(crate) async fn check_empty(ctx: &Context, id: &NodeId) -> Result<()> {
     let node = ctx.node(id)?;
     match node
-        .bytes(&systems::data_folder(node.as_ref()))
+        .bytes(&systems::data_dir(node.as_ref()))
         .await
         .unwrap_or(0)
     {
@@ -191,21 +191,21 @@ async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction)
 }
 
 #[async_trait]
-impl Nemesis for DiskFault {
+impl Nemesis for DiskNemesis {
     fn kind(&self) -> Kind {
         self.kind
     }
 
     fn limit(&self) -> Duration {
         // A server that does not respond is restarted and awaited again.
-        systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
+        systems::DEFAULT_STARTUP_TIMEOUT * 2 + Duration::from_secs(10)
     }
 
     fn waits(&self) -> u32 {
         2
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.hit = Servers::on_nodes(ctx, &aim.nodes)?;
         let disks = aim.nodes.iter().map(|node| for_node(ctx, node));
         let disks = disks.collect::<Result<Vec<_>>>()?;
@@ -231,7 +231,7 @@ impl Nemesis for DiskFault {
             let disk = for_node(ctx, &server.node)?;
             let is_first_try = !self.met.contains_key(&server.node);
             self.met.entry(server.node.clone()).or_insert(disk.met());
-            disk.set_trouble(Trouble::None);
+            disk.set_trouble(DiskFault::None);
             if is_first_try && !ctx.impairments.disks.end_disk_fault(&server.node) {
                 self.left_down.push(server.node.clone());
             }

@@ -97,7 +97,7 @@ impl Plan {
         if variant.kind() != fault.kind && !is_jump {
             return Some(format!("{variant} is not a variant of {}", fault.kind));
         }
-        let min_nodes = fault.variant_as::<Shape>()?.least_nodes();
+        let min_nodes = fault.variant_as::<Shape>()?.min_nodes();
         let needs = || {
             format!(
                 "{variant} needs {min_nodes} nodes, but the cluster has {}",
@@ -214,7 +214,7 @@ mod tests {
     }
 
     fn refusal(nodes: usize, faults: &[PlannedFault]) -> String {
-        let plan = Plan::of(1, nodes, Duration::from_secs(20), faults);
+        let plan = Plan::from_faults(1, nodes, Duration::from_secs(20), faults);
         plan.check().err().map_or(String::new(), |e| e.to_string())
     }
 
@@ -335,7 +335,8 @@ mod tests {
             (Kind::Lag, "minority", "one", false),
             (Kind::Members, "all", "one", false),
         ] {
-            let mut plan = Plan::of(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);
+            let mut plan =
+                Plan::from_faults(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);
             assert_eq!(plan.check().is_err(), refused, "{plan}");
             assert_eq!(plan.normalize().len(), 1);
             assert_eq!(plan.faults[0].target.to_string(), hit);

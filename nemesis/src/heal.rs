@@ -106,7 +106,7 @@ fn kill_local(pid: i32, process: &Process) -> bool {
         pid,
         ..process.clone()
     };
-    process::end_foreign(&here, Duration::ZERO).is_ok()
+    process::terminate_foreign(&here, Duration::ZERO).is_ok()
 }
 
 /// Returns the last record of each fault that is not known to be over.

@@ -2,7 +2,7 @@
 //!
 //! Proof: the kernel reports that the helper has exited or is stopped, and after healing that a helper is running.
 
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result};
 use async_trait::async_trait;
 use futures::future::join_all;
 use testbed::{NodeId, Signal};
@@ -43,7 +43,7 @@ impl Nemesis for HelperFault {
         self.kind
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.nodes.clone_from(&aim.nodes);
         match self.kind {
             Kind::Kill => self.signal(ctx, Signal::Kill, "is gone").await,

@@ -9,6 +9,8 @@
 mod adapt;
 pub mod capability;
 mod catch_up;
+#[doc(hidden)]
+mod compat;
 mod context;
 mod crash_point;
 pub mod deck;
@@ -45,7 +47,7 @@ mod when;
 mod fakes;
 
 pub use capability::{
-    Surroundings, available, check, check_at, check_schedule, need_archive, need_archive_disk,
+    Capabilities, available, check, check_at, check_schedule, need_archive, need_archive_disk,
     need_disks,
 };
 pub use context::{Clock, Context};
@@ -75,6 +77,9 @@ use std::time::Duration;
 use stream::Stream;
 use testbed::NodeId;
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 /// The reason why a fault could not be injected, verified or healed, with the node or file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -101,7 +106,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// The nodes and links that a fault will affect, selected before anything is changed.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Aim {
+pub struct FaultTarget {
     /// The target nodes.
     pub nodes: Vec<NodeId>,
     /// The links that will be blocked.
@@ -142,7 +147,7 @@ impl Error {
     }
 }
 
-impl Aim {
+impl FaultTarget {
     /// Adds a seed for random choices during the injection. The seed appears in the fault's records.
     fn seeded(mut self, stream: &mut Stream) -> Self {
         self.shape
@@ -222,17 +227,17 @@ pub trait Nemesis: Send {
     }
 
     /// Selects the nodes and links to affect, by default the fault's target. Changes nothing.
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         Ok(if fault.traits().ends_servers {
             servers::aim_at(nodes, view)
         } else {
-            Aim::for_serving_nodes(nodes, view)
+            FaultTarget::for_serving_nodes(nodes, view)
         })
     }
 
     /// Injects the fault and verifies its effect.
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect>;
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect>;
     /// Performs the part of the healing that precedes the start of a server, if any. Otherwise [`Self::heal`] does it.
     async fn prepare_healing(&mut self, _ctx: &Context) -> Result<()> {
         Ok(())
@@ -242,12 +247,9 @@ pub trait Nemesis: Send {
 }
 
 /// Creates the nemesis for a planned fault.
-pub fn of(fault: &PlannedFault) -> Box<dyn Nemesis> {
+pub fn create(fault: &PlannedFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
         return Box::new(helper::HelperFault::new(fault.kind, name));
     }
     crash_point::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
 }
-
-#[deprecated(note = "renamed to `Surroundings`")]
-pub type Place = Surroundings;

@@ -33,7 +33,7 @@ impl Shape {
     }
 
     /// Returns the minimum number of nodes for this shape.
-    pub fn least_nodes(self) -> usize {
+    pub fn min_nodes(self) -> usize {
         match self {
             Shape::MajorityRing => 4,
             Shape::Bridge => 3,

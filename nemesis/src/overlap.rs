@@ -1,6 +1,6 @@
 //! Overlapping faults: which faults of a plan overlap, which ones may, and how overlaps are generated from a seed.
 
-use crate::definition::Lasts;
+use crate::definition::Lifetime;
 use crate::{Kind, Plan, PlannedFault, Stream, Target, When};
 
 /// Range of the delay between the starts of two overlapping generated faults.
@@ -54,8 +54,8 @@ impl PlannedFault {
     /// Returns the earliest time at which the fault ends.
     pub(crate) fn end_ms(&self) -> u64 {
         match self.kind.definition().lasts {
-            Lasts::AsDrawn => self.start_ms.saturating_add(self.duration_ms),
-            Lasts::UntilEffective(_) => self.start_ms,
+            Lifetime::AsDrawn => self.start_ms.saturating_add(self.duration_ms),
+            Lifetime::UntilEffective(_) => self.start_ms,
         }
     }
 

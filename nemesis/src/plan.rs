@@ -1,7 +1,7 @@
 //! A plan lists the faults of a run with their start times and durations. The same seed gives the same plan, and a plan
 //! can be printed, stored and replayed.
 
-use crate::archive::Mishap;
+use crate::archive::ArchiveVariant;
 use crate::clock::Jump;
 use crate::corrupt::Bits;
 use crate::hold::Packets;
@@ -130,7 +130,7 @@ variants! {
     Members(Change),
     SlowLink(Quality),
     Clock(Jump),
-    Archive(Mishap),
+    Archive(ArchiveVariant),
     Upgrade(Direction),
     Hold(Packets),
     Corrupt(Bits),
@@ -161,7 +161,12 @@ impl Plan {
     }
 
     /// Returns a plan with these faults, numbered by position.
-    pub fn of(seed: u64, nodes: usize, duration: Duration, faults: &[PlannedFault]) -> Self {
+    pub fn from_faults(
+        seed: u64,
+        nodes: usize,
+        duration: Duration,
+        faults: &[PlannedFault],
+    ) -> Self {
         let numbered = (1..).zip(faults).map(|(number, fault)| PlannedFault {
             number,
             ..fault.clone()
@@ -246,7 +251,7 @@ impl fmt::Display for Plan {
             )?;
         }
         for variant in &self.left_out {
-            let min_nodes = variant.least_nodes();
+            let min_nodes = variant.min_nodes();
             writeln!(f, "left out: partition {variant} needs {min_nodes} nodes")?;
         }
         Ok(())

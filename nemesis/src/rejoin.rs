@@ -110,7 +110,7 @@ impl AbsentServer {
         self.snapshots = Mutex::new(SnapshotCounter::new(&ServerStatus::default()));
         let node = ctx.node(&self.node)?;
         let bytes = node
-            .bytes(&systems::data_folder(node.as_ref()))
+            .bytes(&systems::data_dir(node.as_ref()))
             .await
             .unwrap_or(0);
         ctx.servers()?.wipe(&self.node).await?;

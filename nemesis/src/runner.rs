@@ -307,7 +307,7 @@ impl<'a> Run<'a> {
         loop {
             let view = View::take(self.ctx).await;
             let is_due = fault.awaits_transient() || fault.kind == Kind::Join;
-            let Some(why_not_whole) = view.why_not_whole().filter(|_| !is_due) else {
+            let Some(why_not_whole) = view.why_unhealthy().filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
             let limit = if needs_leader && view.leader().is_none() {

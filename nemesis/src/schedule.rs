@@ -6,7 +6,7 @@
 //! different seeds give different runs.
 
 use crate::deck::{self, Draw};
-use crate::definition::{Lasts, Rhythm};
+use crate::definition::{Frequency, Lifetime};
 use crate::links::Shape;
 use crate::stream::Stream;
 use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
@@ -49,7 +49,7 @@ impl Schedule {
     /// Generates the plan for this seed. Fails if not even one fault fits into the duration.
     pub fn plan(&self, seed: u64) -> Result<Plan> {
         let mut plan = Plan::quiet(seed, self.nodes, self.duration);
-        let fits = |shape: &Shape| shape.least_nodes() <= self.nodes;
+        let fits = |shape: &Shape| shape.min_nodes() <= self.nodes;
         let (shapes, left_out) = self.shapes.iter().copied().partition(fits);
         plan.left_out = left_out;
         let mut kinds = self.kinds.clone();
@@ -102,8 +102,8 @@ impl Schedule {
             let (variant, target) = deck.draw(self.target.as_ref());
             let duration_ms = match kind.definition().lasts {
                 _ if kind == Kind::Join => late_ms.unwrap_or_default(),
-                Lasts::UntilEffective(expected) => expected,
-                Lasts::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
+                Lifetime::UntilEffective(expected) => expected,
+                Lifetime::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
             };
             let pause_ms = times.between(PAUSE_MS.0, PAUSE_MS.1);
             plan.faults.push(PlannedFault {
@@ -128,8 +128,8 @@ impl Schedule {
 fn reserved_ms(kind: Kind) -> u64 {
     let definition = kind.definition();
     let active = match definition.lasts {
-        Lasts::UntilEffective(expected) => expected,
-        Lasts::AsDrawn => mean(ACTIVE_MS),
+        Lifetime::UntilEffective(expected) => expected,
+        Lifetime::AsDrawn => mean(ACTIVE_MS),
     };
     active + definition.overhead_ms + mean(PAUSE_MS)
 }
@@ -144,8 +144,8 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
     let mut spread: Vec<(Kind, u64)> = Vec::new();
     for kind in kinds {
         match kind.definition().rhythm {
-            Rhythm::Rounds(times) => round.extend(vec![*kind; times]),
-            Rhythm::Every(every_ms) => {
+            Frequency::Rounds(times) => round.extend(vec![*kind; times]),
+            Frequency::Every(every_ms) => {
                 let count = spread_count(*kind, every_ms, available_ms, kinds.len() == 1);
                 available_ms -= count * reserved_ms(*kind);
                 spread.push((*kind, count));

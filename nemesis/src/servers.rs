@@ -1,6 +1,6 @@
 //! Signals the server processes that one fault targets, and waits for servers to respond.
 
-use crate::{Aim, Context, Effect, Error, Result, View, impact};
+use crate::{Context, Effect, Error, FaultTarget, Result, View, impact};
 use futures::future::{try_join, try_join_all};
 use serde_json::json;
 use std::time::Duration;
@@ -17,15 +17,15 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 #[derive(Default)]
 pub(crate) struct Servers(Vec<Process>);
 
-/// Returns the [`Aim`] for taking these nodes down, with its impact.
-pub(crate) fn aim_at(nodes: Vec<NodeId>, view: &View) -> Aim {
+/// Returns the [`FaultTarget`] for taking these nodes down, with its impact.
+pub(crate) fn aim_at(nodes: Vec<NodeId>, view: &View) -> FaultTarget {
     let impact = impact::compute(&view.nodes(), view.leader(), &nodes, &[]);
-    Aim {
+    FaultTarget {
         leader: view.leader().cloned(),
         hit_leader: impact.leader,
         hit_majority: impact.majority,
         nodes,
-        ..Aim::default()
+        ..FaultTarget::default()
     }
 }
 

@@ -152,7 +152,7 @@ impl Supervisor {
             if !self.has_seen_exit(&process)
                 && let Some(exit) = self.note_exit(ctx, process).await
             {
-                let record = FaultRecord::of_exit(
+                let record = FaultRecord::from_exit(
                     self.next_fault_number(),
                     exit.time,
                     node.to_string(),
@@ -175,7 +175,9 @@ impl Supervisor {
         let exit = describe_exit(ctx, &process).await;
         let start_timeout = ctx
             .servers()
-            .map_or(systems::USUALLY_ANSWERS, |servers| servers.answers_within());
+            .map_or(systems::DEFAULT_STARTUP_TIMEOUT, |servers| {
+                servers.answers_within()
+            });
         let mut servers = self.servers.lock();
         let server = servers.entry(exit.node.clone()).or_default();
         server.note_exit(process, &exit, start_timeout);

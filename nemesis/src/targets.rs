@@ -152,7 +152,7 @@ impl Target {
         };
         let mut chosen = match self {
             // The system does not report roles, so any node will do.
-            Target::Leader | Target::Follower if !view.tells_leader() => some(1, stream),
+            Target::Leader | Target::Follower if !view.reports_roles() => some(1, stream),
             Target::One => some(1, stream),
             Target::Leader => vec![leader()?.clone()],
             Target::Follower => {

@@ -86,12 +86,12 @@ impl View {
     }
 
     /// Returns whether servers report their roles. Some systems have no leader, or do not expose it.
-    pub fn tells_leader(&self) -> bool {
+    pub fn reports_roles(&self) -> bool {
         self.answers().next().is_none() || self.answers().any(|(_, status)| !status.role.is_empty())
     }
 
     /// Returns why the cluster is not healthy, or `None` if every server responds and follows the same leader.
-    pub fn why_not_whole(&self) -> Option<String> {
+    pub fn why_unhealthy(&self) -> Option<String> {
         for (node, response) in &self.servers {
             if let Err(error) = response {
                 let first = error.lines().next().unwrap_or_default();
@@ -102,7 +102,7 @@ impl View {
                 });
             }
         }
-        if !self.tells_leader() {
+        if !self.reports_roles() {
             return None;
         }
         let Some(leader) = self.leader() else {
@@ -169,24 +169,24 @@ pub(crate) mod tests {
         for (_, response) in &mut view.servers {
             *response = Ok(ServerStatus::default());
         }
-        assert_eq!(view.why_not_whole(), None);
+        assert_eq!(view.why_unhealthy(), None);
         let hit = Target::Leader.resolve(&view, &mut Stream::derive(1, "hit"));
         assert_eq!(hit.unwrap().len(), 1);
     }
 
     #[test]
     fn an_unhealthy_cluster_reports_the_reason() {
-        assert_eq!(led_by(3, Some(2)).why_not_whole(), None);
+        assert_eq!(led_by(3, Some(2)).why_unhealthy(), None);
         assert_eq!(
-            led_by(2, None).why_not_whole().unwrap(),
+            led_by(2, None).why_unhealthy().unwrap(),
             "no server is the leader: n1 follower, n2 follower"
         );
         let mut silent = led_by(3, Some(2));
         silent.servers[2].1 = Err("connection refused".into());
-        assert_eq!(silent.why_not_whole().unwrap(), "n3: connection refused");
+        assert_eq!(silent.why_unhealthy().unwrap(), "n3: connection refused");
         let mut stray = led_by(3, Some(2));
         stray.servers[0].1.as_mut().unwrap().leader = None;
-        assert_eq!(stray.why_not_whole().unwrap(), "n1 knows no leader");
+        assert_eq!(stray.why_unhealthy().unwrap(), "n1 knows no leader");
     }
 
     #[test]

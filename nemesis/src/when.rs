@@ -255,7 +255,7 @@ impl ConditionWatcher {
             {
                 return Some((
                     node.clone(),
-                    format!("{node} has logged: {}", text::shown::short(line, 200)),
+                    format!("{node} has logged: {}", text::shown::abbreviate(line, 200)),
                 ));
             }
             // Search the tail again, because the text may be only partly written.

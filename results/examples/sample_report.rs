@@ -10,7 +10,7 @@ mod specimen;
 #[path = "../tests/violations/mod.rs"]
 mod violations;
 
-use results::{Folder, junit, measure, plots, report, table};
+use results::{RunDir, junit, measure, plots, report, table};
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -46,7 +46,7 @@ fn main() -> Result<(), results::Error> {
     let plots = plots::draw(&recorded, &results);
     let drawn = started_at.elapsed() - measured;
     let spec = "name: smoke\nseed: 7\nsystem: strata\nsettings:\n  checkpoint.every: 1000\n  sync: always\n";
-    let folder = Folder::create(&root, &recorded.run.name, recorded.run.seed)?;
+    let folder = RunDir::create(&root, &recorded.run.name, recorded.run.seed)?;
     folder.write_spec(spec)?;
     folder.write_results(&results)?;
     folder.write_plots(&plots)?;

@@ -3,6 +3,9 @@
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::amounts::*;
+
 /// Formats a duration in milliseconds, or a dash for `None`.
 pub(crate) fn optional(ms: Option<f64>) -> String {
     ms.map_or("-".to_owned(), duration)
@@ -57,7 +60,7 @@ pub(crate) fn amplification(factor: Option<f64>) -> String {
 pub use text::shown::count;
 
 /// Formats a count with a noun in the singular or plural: `1 run`, `2 runs`.
-pub fn several(n: usize, what: &str) -> String {
+pub fn pluralize(n: usize, what: &str) -> String {
     format!(
         "{} {what}{}",
         count(n as u64),

@@ -13,17 +13,22 @@
 
 pub mod amounts;
 pub mod analysis;
+#[doc(hidden)]
+mod compat;
 pub mod records;
 pub mod report;
 
 pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
-pub use records::folder::{Error, Folder};
-pub use records::recorded::{LedgerFigures, Marks, Method, Program, Recorded, Run};
-pub use records::stretch::Stretch;
+pub use records::folder::{Error, RunDir};
+pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
+pub use records::stretch::RunInterval;
 pub use records::{backups, diagnosis, folder, hold, lines};
 pub use report::{explanation, junit, plots, table, web};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Comparisons of two sets of runs.
 pub mod compare {
@@ -89,8 +94,11 @@ mod tests {
     fn each_layer_uses_only_those_below() {
         let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
         let none: [String; 0] = [];
-        assert_eq!(others(&src.join("records"), &["records", "amounts"]), none);
-        let below = ["records", "amounts", "analysis"];
+        assert_eq!(
+            others(&src.join("records"), &["records", "amounts", "compat"]),
+            none
+        );
+        let below = ["records", "amounts", "compat", "analysis"];
         assert_eq!(others(&src.join("analysis"), &below), none);
         assert_ne!(
             others(&src.join("report"), &below),

@@ -21,7 +21,7 @@ fn page_of(case: &Case) -> String {
 }
 
 fn explanation(case: &Case) -> Explanation {
-    let explained = case.verdicts.values().find_map(Explanation::of);
+    let explained = case.verdicts.values().find_map(Explanation::from_verdict);
     explained.unwrap_or_else(|| panic!("{} is not explained", case.name))
 }
 

@@ -4,7 +4,7 @@ mod specimen;
 
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use checker::{Validity, Verdict};
-use results::measure::{FaultSummary, Gate, Moment, Results, Rto};
+use results::measure::{FaultSummary, Gate, MilestoneKind, Results, Rto};
 use results::{Recorded, measure};
 use specimen::MS;
 use std::sync::OnceLock;
@@ -131,14 +131,14 @@ fn the_lagging_follower_received_one_snapshot() {
 
 #[test]
 fn delta_snapshots_full_snapshots_and_the_log_are_distinguished() {
-    use results::measure::By;
+    use results::measure::CatchUpMethod;
     let catch_ups = |results: &Results, id| fault(results, id).returns.clone();
     let [catch_up] = &catch_ups(clean(), 4)[..] else {
         panic!("one server caught up");
     };
     assert_eq!(
         (catch_up.by, catch_up.images, catch_up.base),
-        (By::Delta, 1, Some(76_000))
+        (CatchUpMethod::Delta, 1, Some(76_000))
     );
     assert_eq!(
         (catch_up.bytes, catch_up.full_bytes),
@@ -156,7 +156,7 @@ fn delta_snapshots_full_snapshots_and_the_log_are_distinguished() {
         sample.status.snapshot_last_base = 0;
     }
     let catch_up = &catch_ups(&measure(&recorded), 4)[0];
-    assert_eq!((catch_up.by, catch_up.base), (By::Full, None));
+    assert_eq!((catch_up.by, catch_up.base), (CatchUpMethod::Full, None));
     for sample in &mut recorded.samples {
         sample.status.snapshots_installed = Some(0);
         sample.status.snapshots_installed_total = Some(0);
@@ -164,7 +164,7 @@ fn delta_snapshots_full_snapshots_and_the_log_are_distinguished() {
     let catch_up = &catch_ups(&measure(&recorded), 4)[0];
     assert_eq!(
         (catch_up.by, catch_up.bytes, catch_up.ratio),
-        (By::Log, 0, None)
+        (CatchUpMethod::Log, 0, None)
     );
 }
 
@@ -504,8 +504,8 @@ fn the_timeline_of_a_fault_has_every_milestone_with_a_time_or_a_reason() {
     };
     for fault in &results.faults {
         let timeline = &fault.rto.as_ref().unwrap().timeline;
-        let moments: Vec<Moment> = timeline.iter().map(|m| m.moment).collect();
-        assert_eq!(moments, Moment::ALL);
+        let moments: Vec<MilestoneKind> = timeline.iter().map(|m| m.moment).collect();
+        assert_eq!(moments, MilestoneKind::ALL);
         for milestone in timeline {
             assert_ne!(
                 milestone.at_ms.is_some(),
@@ -515,24 +515,24 @@ fn the_timeline_of_a_fault_has_every_milestone_with_a_time_or_a_reason() {
             );
         }
     }
-    assert_eq!(at(1, Moment::Effective).at_ms, Some(0.0));
-    near(at(1, Moment::FirstFailed).at_ms, 0.0, 25.0);
-    near(at(1, Moment::Detected).at_ms, 800.0, 50.0);
-    near(at(1, Moment::Elected).at_ms, 1_200.0, 50.0);
-    near(at(3, Moment::FirstOkNew).at_ms, 1_501.0, 0.001);
-    near(at(3, Moment::FirstOkKept).at_ms, 1_701.0, 0.001);
-    near(at(1, Moment::Healed).at_ms, 4_300.0, 0.001);
-    near(at(1, Moment::Rejoined).at_ms, 5_000.0, 50.0);
+    assert_eq!(at(1, MilestoneKind::Effective).at_ms, Some(0.0));
+    near(at(1, MilestoneKind::FirstFailed).at_ms, 0.0, 25.0);
+    near(at(1, MilestoneKind::Detected).at_ms, 800.0, 50.0);
+    near(at(1, MilestoneKind::Elected).at_ms, 1_200.0, 50.0);
+    near(at(3, MilestoneKind::FirstOkNew).at_ms, 1_501.0, 0.001);
+    near(at(3, MilestoneKind::FirstOkKept).at_ms, 1_701.0, 0.001);
+    near(at(1, MilestoneKind::Healed).at_ms, 4_300.0, 0.001);
+    near(at(1, MilestoneKind::Rejoined).at_ms, 5_000.0, 50.0);
     // Requests are slower for 800 ms after the outage, which delays the recovery of throughput and p99.
-    near(at(1, Moment::ThroughputBack).at_ms, 1_950.0, 150.0);
+    near(at(1, MilestoneKind::ThroughputBack).at_ms, 1_950.0, 150.0);
     let ordered = |id| {
         let time = |moment| at(id, moment).at_ms.unwrap();
-        time(Moment::ThroughputBack) <= time(Moment::P99Back)
-            && time(Moment::P99Back) <= rto(results, id).steady_ms.unwrap()
+        time(MilestoneKind::ThroughputBack) <= time(MilestoneKind::P99Back)
+            && time(MilestoneKind::P99Back) <= rto(results, id).steady_ms.unwrap()
     };
     assert!(ordered(1) && ordered(3));
     assert!(
-        at(2, Moment::FirstFailed)
+        at(2, MilestoneKind::FirstFailed)
             .reason
             .as_ref()
             .unwrap()
@@ -564,7 +564,9 @@ fn a_burst_after_an_outage_does_not_mask_it() {
     let results = measure(&recorded);
     let served = (outage.end - outage.start) as f64 / 1e6;
     let timeline = &rto(&results, 1).timeline;
-    let back = timeline.iter().find(|m| m.moment == Moment::ThroughputBack);
+    let back = timeline
+        .iter()
+        .find(|m| m.moment == MilestoneKind::ThroughputBack);
     let back = back.and_then(|milestone| milestone.at_ms).unwrap();
     assert!(back >= served && back < served + 150.0, "{back}");
     assert!(rto(&results, 1).steady_ms.unwrap() >= served);
@@ -596,7 +598,7 @@ fn a_censored_value_meets_no_upper_threshold() {
     let passed = |results: &Results| {
         expected.map(|one| {
             let expectations = results::suite::Expectations::parse([one]).unwrap();
-            expectations.judge(results)[0].passed
+            expectations.evaluate(results)[0].passed
         })
     };
     assert_eq!(passed(clean()), [true, true, true, true]);
@@ -634,7 +636,7 @@ fn a_node_that_had_not_caught_up_is_not_left_out() {
 fn operations_per_second_are_those_of_the_load_alone() {
     let rate = |results: &Results| {
         let metric = results::metrics::Metric::by_name("throughput.ok").unwrap();
-        metric.of(results).unwrap()
+        metric.exact_value(results).unwrap()
     };
     let line = |results: &Results| {
         let text = results::table::summary(results, false);

@@ -3,7 +3,7 @@
 mod specimen;
 
 use checker::Verdict;
-use results::{Folder, Recorded, Results, junit, measure, plots, report, table};
+use results::{Recorded, Results, RunDir, junit, measure, plots, report, table};
 use serde_json::Value;
 
 fn page(recorded: &Recorded) -> String {
@@ -15,7 +15,7 @@ fn page(recorded: &Recorded) -> String {
 #[test]
 fn results_json_has_the_keys_of_the_contract_and_reads_back() {
     let root = tempfile::tempdir().unwrap();
-    let folder = Folder::create(root.path(), "smoke", 7).unwrap();
+    let folder = RunDir::create(root.path(), "smoke", 7).unwrap();
     let results = measure(&specimen::recorded());
     folder.write_results(&results).unwrap();
     assert_eq!(folder.read_results().unwrap(), results);
@@ -54,7 +54,7 @@ fn results_json_has_the_keys_of_the_contract_and_reads_back() {
 #[test]
 fn a_run_measured_again_from_its_directory_gives_the_same_results() {
     let root = tempfile::tempdir().unwrap();
-    let folder = Folder::create(root.path(), "again", 7).unwrap();
+    let folder = RunDir::create(root.path(), "again", 7).unwrap();
     let recorded = specimen::recorded();
     let results = measure(&recorded);
     let faults = folder.append_faults().unwrap();
@@ -217,7 +217,7 @@ fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
     let results: Results = measure(&recorded);
     let plots = plots::draw(&recorded, &results);
     let root = tempfile::tempdir().unwrap();
-    let folder = Folder::create(root.path(), "plots", 7).unwrap();
+    let folder = RunDir::create(root.path(), "plots", 7).unwrap();
     folder.write_plots(&plots).unwrap();
     let mut names: Vec<String> = std::fs::read_dir(folder.plots())
         .unwrap()
@@ -240,7 +240,7 @@ fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
             "throughput.svg",
         ]
     );
-    for picture in plots.pictures() {
+    for picture in plots.all() {
         let svg = picture.document();
         assert!(svg.starts_with("<svg xmlns="), "{}", picture.name);
         assert!(svg.trim_end().ends_with("</svg>"), "{}", picture.name);

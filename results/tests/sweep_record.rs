@@ -2,7 +2,7 @@
 
 mod specimen;
 
-use results::sweep::{self, Scenario, Waited};
+use results::sweep::{self, Scenario, WaitTime};
 
 fn repeat(scenario: Scenario) -> sweep::Repeat {
     let recorded = specimen::recorded();
@@ -10,9 +10,9 @@ fn repeat(scenario: Scenario) -> sweep::Repeat {
     sweep::repeat(scenario, &recorded, &results)
 }
 
-fn ms(waited: Option<Waited>) -> f64 {
+fn ms(waited: Option<WaitTime>) -> f64 {
     match waited {
-        Some(Waited::Ms(ms)) => ms,
+        Some(WaitTime::Ms(ms)) => ms,
         other => panic!("{other:?}"),
     }
 }

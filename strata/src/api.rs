@@ -1,6 +1,6 @@
 //! The request and response types of the HTTP API. `docs/strata/api.md` is the full reference.
 //!
-//! - `POST /v1/kv` takes a [`Request`]. It responds with status 200 and an [`Answer`], or with an [`ApiError`] and
+//! - `POST /v1/kv` takes a [`Request`]. It responds with status 200 and an [`ApiResponse`], or with an [`ApiError`] and
 //!   status 409 (`cas-mismatch`, `condition-failed`, `not-a-number`, `several-shards`), 400 (`bad-request`), 413
 //!   (`too-large`, see [`limits`]), 503 (definite: `no-leader`, `not-ready`, `overloaded`) or 504 (indefinite:
 //!   `timeout`).
@@ -22,8 +22,11 @@ pub use request::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::api::*;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct ApiResponse {
     /// The value for `get` (null if the key is absent), the sum for `add`, and null otherwise.
     pub value: Option<String>,
     /// The log index at which the operation took effect, or the read was served.

@@ -9,11 +9,11 @@ pub mod owner;
 pub(crate) mod unfinished;
 
 use crate::bugs::{Bug, planted};
-use crate::checkpoint::lazy::Rest;
+use crate::checkpoint::lazy::BackgroundLoader;
 use crate::checkpoint::{CheckpointError, Checkpoints, Loaded, Manifest, Policy};
 use crate::disk::Disk;
 use crate::log::{self, DeltaLog, LogError, Replayed, Segments};
-use crate::raft::{Impossible, RecoveredLog};
+use crate::raft::{InvariantViolation, RecoveredLog};
 use crate::replica::{self, Replica};
 use crate::shards::{Layout, folder};
 use crate::types::{Lineage, ServerId, ShardId, SnapshotMeta};
@@ -32,12 +32,12 @@ pub enum StoreError {
     #[error(transparent)]
     Owner(#[from] OwnerError),
     #[error(transparent)]
-    Shards(#[from] folder::FolderError),
+    Shards(#[from] folder::ShardDirError),
     /// The log is missing. Every server creates a segment on startup, so it must have been deleted.
     #[error(
         "{}: all log segments are missing; nothing was changed. Restore them from a copy, \
          or replace this server (remove it, empty its data directory, and add it again)",
-        log::FOLDER
+        log::DIR
     )]
     NoLog,
     #[error(
@@ -74,14 +74,14 @@ impl RecoveredShard {
         self,
         config: replica::Config,
         verify: bool,
-    ) -> Result<(Replica, Checkpoints, Option<Rest>), Impossible> {
+    ) -> Result<(Replica, Checkpoints, Option<BackgroundLoader>), InvariantViolation> {
         let Self {
             restored,
             loaded,
             boot,
             mut checkpoints,
         } = self;
-        checkpoints.prove(verify);
+        checkpoints.set_verify_writes(verify);
         if let Some(memory) = config.memory {
             checkpoints.serve_cold(memory, loaded.rest.as_ref());
         }
@@ -177,9 +177,9 @@ fn open_shards(
         return Err(StoreError::NoLog);
     }
     folder::divide(disk.as_ref(), layout, no_log)?;
-    let parts = layout.all().map(|shard| folder::of_shard(&disk, shard));
+    let parts = layout.all().map(|shard| folder::open_shard(&disk, shard));
     let parts = parts.collect::<Result<Vec<_>, _>>();
-    let parts = parts.map_err(folder::FolderError::Io)?;
+    let parts = parts.map_err(folder::ShardDirError::Io)?;
     let checkpoints = Checkpoints::open_shards(parts, min_boot, policy)?;
     let (log, replayed) = DeltaLog::open_shards(disk, segments, layout.shards(), threads)?;
     Ok(Opened {
@@ -202,7 +202,7 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     folder::divide(into.as_ref(), layout, true).map_err(StoreError::from)?;
     // Write the log first. A directory with a log but no manifest is rejected, so a crash cannot leave one that looks
     // complete.
-    let segments = Segments::of(SEGMENT_BYTES);
+    let segments = Segments::with_size(SEGMENT_BYTES);
     let (mut written, _) = DeltaLog::open_shards(into.clone(), segments, layout.shards(), 1)
         .map_err(StoreError::from)?;
     let sources = layout.all().zip(sources);
@@ -212,7 +212,8 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     // The first shard's manifest is written last because it is also the manifest of the directory.
     let mut made = Vec::new();
     for (shard, logged) in logged.into_iter().enumerate().rev() {
-        let part = folder::of_shard(into, ShardId(shard as u16)).map_err(folder::FolderError::Io);
+        let part =
+            folder::open_shard(into, ShardId(shard as u16)).map_err(folder::ShardDirError::Io);
         made.push(files(part.map_err(StoreError::from)?, logged)?);
     }
     unfinished::end(into.as_ref()).map_err(StoreError::from)?;
@@ -248,7 +249,8 @@ impl Opened {
     }
 
     /// Like [`Opened::load_shards`], but where possible leaves most of each checkpoint to be loaded later by its
-    /// [`crate::checkpoint::lazy::Rest`]. `memory` limits the bytes of each shard's state that are kept in memory.
+    /// [`crate::checkpoint::lazy::BackgroundLoader`]. `memory` limits the bytes of each shard's state that are kept in
+    /// memory.
     ///
     /// A shard whose checkpoint is corrupt is returned without a state (see [`Loaded::broken`]). Partial files left by
     /// a crash are not removed, because deleting a large file is slow; see [`Checkpoints::remove_unreferenced`].

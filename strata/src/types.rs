@@ -5,6 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::types::*;
+
 /// A position in the replicated log; the first entry has index 1. Also the LSN of the delta log.
 pub type Index = u64;
 pub type Term = u64;
@@ -24,7 +27,7 @@ pub struct ShardId(pub u16);
 
 impl ShardId {
     /// Returns the shard's index in a list of all shards.
-    pub fn place(self) -> usize {
+    pub fn index(self) -> usize {
         self.0.into()
     }
 }
@@ -103,7 +106,7 @@ pub struct Membership {
 
 impl Membership {
     /// Creates a membership that has only voters.
-    pub fn of(voters: impl IntoIterator<Item = ServerId>) -> Self {
+    pub fn from_voters(voters: impl IntoIterator<Item = ServerId>) -> Self {
         Self {
             voters: voters.into_iter().collect(),
             ..Self::default()
@@ -167,7 +170,7 @@ impl fmt::Display for ServerId {
 /// A checksum of a state: the sum of the hashes of all its entries. Equal contents give equal checksums.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Root(pub u128);
+pub struct StateChecksum(pub u128);
 
 /// Identifies a history. It is 0 until a past state is restored, and changes with every restore. A joining server
 /// adopts it with its first snapshot.
@@ -187,28 +190,28 @@ impl Lineage {
     }
 }
 
-impl fmt::Display for Root {
+impl fmt::Display for StateChecksum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", self.0)
     }
 }
 
-impl fmt::Debug for Root {
+impl fmt::Debug for StateChecksum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Root({self})")
+        write!(f, "StateChecksum({self})")
     }
 }
 
-impl TryFrom<String> for Root {
+impl TryFrom<String> for StateChecksum {
     type Error = std::num::ParseIntError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        u128::from_str_radix(&text, 16).map(Root)
+        u128::from_str_radix(&text, 16).map(StateChecksum)
     }
 }
 
-impl From<Root> for String {
-    fn from(root: Root) -> Self {
+impl From<StateChecksum> for String {
+    fn from(root: StateChecksum) -> Self {
         root.to_string()
     }
 }
@@ -234,7 +237,7 @@ mod tests {
 
     #[test]
     fn earlier_versions_preserve_the_cluster_id() {
-        let mut members = Membership::of([1, 2].map(ServerId));
+        let mut members = Membership::from_voters([1, 2].map(ServerId));
         members.addresses = [(ServerId(2), "b:2".into())].into();
         let unnamed = postcard::to_stdvec(&members).unwrap();
         let earlier: Earlier = postcard::from_bytes(&unnamed).unwrap();

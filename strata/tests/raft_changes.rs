@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strata::raft::{
     Batch, Change, ChunkData, Config, Message, Proposed, Raft, RecoveredLog, Role, TransferConfig,
 };
-use strata::types::{Index, Membership, Root, ServerId, SnapshotMeta, Term};
+use strata::types::{Index, Membership, ServerId, SnapshotMeta, StateChecksum, Term};
 
 const SERVERS: u64 = 5;
 const TICK_MS: u64 = 10;
@@ -137,7 +137,7 @@ impl World {
                 let chunk = ChunkData {
                     data: vec![0; 10],
                     reached: request.from.is_empty().then(|| b"middle".to_vec()),
-                    root: Root(1),
+                    root: StateChecksum(1),
                 };
                 raft.chunk_read(&request, Some(chunk));
             }
@@ -369,7 +369,7 @@ impl World {
             .filter(|raft| raft.role() == Role::Leader)
             .max_by_key(|raft| raft.term())?;
         let members = leader.members();
-        let everyone = members.everyone();
+        let everyone = members.all_servers();
         let all = everyone.iter().all(|id| {
             let raft = self.servers[id].as_ref().expect("all servers are running");
             raft.members() == members && raft.commit() + 30 >= leader.last_index()

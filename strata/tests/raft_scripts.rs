@@ -30,10 +30,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;
 use std::path::Path;
 use strata::raft::{
-    AppendResult, Batch, Change, ChunkData, Config, Impossible, Message, Raft, RecoveredLog, Role,
-    TransferConfig, TransferResult,
+    AppendResult, Batch, Change, ChunkData, Config, InvariantViolation, Message, Raft,
+    RecoveredLog, Role, TransferConfig, TransferResult,
 };
-use strata::types::{Entry, EntryKind, Index, Membership, Root, ServerId, SnapshotMeta, Term};
+use strata::types::{
+    Entry, EntryKind, Index, Membership, ServerId, SnapshotMeta, StateChecksum, Term,
+};
 
 type Sent = (ServerId, ServerId, Message);
 
@@ -271,7 +273,7 @@ impl Cluster {
     fn act(
         &mut self,
         id: ServerId,
-        act: impl FnOnce(&mut Raft, &mut String) -> Result<(), Impossible>,
+        act: impl FnOnce(&mut Raft, &mut String) -> Result<(), InvariantViolation>,
     ) {
         let Some(raft) = self.servers.get_mut(&id) else {
             return;
@@ -283,7 +285,7 @@ impl Cluster {
         }
     }
 
-    fn process_ready(&mut self, id: ServerId) -> Result<(), Impossible> {
+    fn process_ready(&mut self, id: ServerId) -> Result<(), InvariantViolation> {
         loop {
             let raft = self.servers.get_mut(&id).unwrap();
             let ready = raft.ready();
@@ -332,7 +334,7 @@ impl Cluster {
                 let chunk = ChunkData {
                     data: vec![0; 10],
                     reached,
-                    root: Root(7),
+                    root: StateChecksum(7),
                 };
                 raft.chunk_read(&request, Some(chunk));
             }
@@ -630,7 +632,7 @@ fn a_snapshot_within_the_log_keeps_the_stored_entries_after_it() {
         raft.installed(SnapshotMeta {
             index,
             term: 1,
-            members: Membership::of(members.clone()),
+            members: Membership::from_voters(members.clone()),
         });
         assert_eq!(raft.ready().store.and_then(|batch| batch.mark), mark);
         assert_eq!(raft.last_index(), index.max(5));

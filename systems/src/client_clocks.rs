@@ -17,16 +17,16 @@ pub struct Skew {
 }
 
 impl ClientClocks {
-    pub fn set_wrong(&self, node: &NodeId, skew: Skew) {
+    pub fn set_skew(&self, node: &NodeId, skew: Skew) {
         self.0.lock().insert(node.clone(), (skew, 0));
     }
 
-    pub fn set_right(&self, node: &NodeId) {
+    pub fn clear_skew(&self, node: &NodeId) {
         self.0.lock().remove(node);
     }
 
     /// Returns how many requests have received a skewed timestamp since the skew was set.
-    pub fn wrong_readings(&self, node: &NodeId) -> u64 {
+    pub fn skewed_readings(&self, node: &NodeId) -> u64 {
         self.0.lock().get(node).map_or(0, |(_, readings)| *readings)
     }
 

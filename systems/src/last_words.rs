@@ -1,5 +1,8 @@
 //! Extracts the lines of a log that explain why a program exited.
 
+#[doc(hidden)]
+pub use crate::compat::last_words::*;
+
 /// Number of bytes to examine at the end of a log. It is large because some programs print the stacks of all their
 /// threads.
 pub const BYTES: u64 = 256 << 10;
@@ -22,7 +25,7 @@ const CRASHES: [&str; 8] = [
 
 /// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
 /// uninformative.
-pub fn of(log: &str) -> String {
+pub fn excerpt(log: &str) -> String {
     let lines: Vec<&str> = log.trim_end().lines().collect();
     let tail = lines.len().saturating_sub(LINES);
     let shown = match crash(&lines) {
@@ -33,7 +36,7 @@ pub fn of(log: &str) -> String {
     };
     let shown = shown
         .iter()
-        .map(|line| text::shown::short(line, LINE_CHARS));
+        .map(|line| text::shown::abbreviate(line, LINE_CHARS));
     shown.collect::<Vec<_>>().join("\n")
 }
 
@@ -74,7 +77,7 @@ pub fn cause(text: &str) -> String {
         }
     };
     let cause = cause.trim().trim_start_matches("Caused by: ");
-    text::shown::short(cause, LINE_CHARS).into_owned()
+    text::shown::abbreviate(cause, LINE_CHARS).into_owned()
 }
 
 /// Returns the innermost cause of a Java exception that is followed only by its frames and by a few errors, such as "Exiting".
@@ -213,7 +216,7 @@ mod tests {
                 "OSError: no port",
             ),
         ] {
-            let shown = super::of(&format!(
+            let shown = super::excerpt(&format!(
                 "{}{head}{}{end}",
                 "fine\n".repeat(50),
                 frame.repeat(90)

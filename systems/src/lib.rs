@@ -12,6 +12,8 @@
 
 pub mod backups;
 pub mod client_clocks;
+#[doc(hidden)]
+mod compat;
 pub mod described;
 mod guarantees;
 pub mod image;
@@ -46,6 +48,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Environment, NodeId, Process};
 
+#[doc(hidden)]
+pub use crate::compat::root::*;
+
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -59,16 +64,8 @@ pub enum Error {
 
 pub type Result<T> = std::result::Result<T, Error>;
 
-#[deprecated(note = "use text::similar")]
-pub mod suggest {
-    pub use text::similar::{hint, to as nearest};
-}
-
-#[deprecated(note = "renamed to Guarantees")]
-pub type Meaning = Guarantees;
-
 /// Shown as the default of a setting that is not passed to the server unless it is chosen.
-pub const SERVERS_OWN: &str = "the server's own";
+pub const SERVER_DEFAULT: &str = "the server's own";
 
 /// Documentation of a setting that `--set key=value` accepts.
 #[derive(Clone, Debug, Serialize)]
@@ -80,20 +77,20 @@ pub struct SettingDoc {
 }
 
 /// Returns a node's data directory, which holds all of its server's data and nothing else.
-pub fn data_folder(node: &dyn testbed::Node) -> PathBuf {
+pub fn data_dir(node: &dyn testbed::Node) -> PathBuf {
     node.dir().join("data")
 }
 
 /// Returns the directory of an archive that is kept inside the run. It is next to the node directories, so it survives
 /// their removal.
-pub fn archive_folder(node: &dyn testbed::Node) -> Option<PathBuf> {
+pub fn archive_dir(node: &dyn testbed::Node) -> Option<PathBuf> {
     Some(node.dir().parent()?.join("archive"))
 }
 
 const SHARED: &str = "shared";
 
 /// Returns the directory that all nodes and clients on this machine share.
-pub fn shared_folder(node: &dyn testbed::Node) -> PathBuf {
+pub fn shared_dir(node: &dyn testbed::Node) -> PathBuf {
     node.dir().with_file_name(SHARED)
 }
 
@@ -166,13 +163,13 @@ pub trait System: Send + Sync {
     fn shares_addresses(&self) -> bool {
         false
     }
-    /// Returns whether the system keeps data in [`shared_folder`].
+    /// Returns whether the system keeps data in [`shared_dir`].
     fn shares_folder(&self) -> bool {
         false
     }
     /// Returns the latency above which a response counts as an outage. Request timeouts are at least a multiple of it.
     fn late_after(&self) -> Duration {
-        USUALLY_LATE
+        DEFAULT_SLOW_RESPONSE
     }
     /// Describes the malformed responses that clients received in this run. If there are any, the history proves
     /// nothing.
@@ -227,10 +224,10 @@ pub trait System: Send + Sync {
 }
 
 /// Default limit on the time from a server's start to its first response, including loading its checkpoint.
-pub const USUALLY_ANSWERS: Duration = Duration::from_secs(15);
+pub const DEFAULT_STARTUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The default of [`System::late_after`].
-pub const USUALLY_LATE: Duration = Duration::from_millis(250);
+pub const DEFAULT_SLOW_RESPONSE: Duration = Duration::from_millis(250);
 
 /// Systems that run a server process on each node.
 #[async_trait]
@@ -241,7 +238,7 @@ pub trait Servers: Send + Sync {
     async fn start(&self, node: &NodeId) -> Result<Process>;
     /// Returns the maximum time from a server's start to its first response.
     fn answers_within(&self) -> Duration {
-        USUALLY_ANSWERS
+        DEFAULT_STARTUP_TIMEOUT
     }
     /// Kills or pauses a helper program until it is sent `Continue`. Returns its process id once the effect is
     /// confirmed.
@@ -387,7 +384,7 @@ pub trait Archive: Send + Sync {
     /// Replaces the data directory of a stopped server with the newest state in the archive. Returns a summary of what
     /// was restored.
     async fn restore(&self, node: &NodeId, limit: Duration) -> Result<String>;
-    /// Returns whether the archive is in [`archive_folder`], where faults can be injected into it.
+    /// Returns whether the archive is in [`archive_dir`], where faults can be injected into it.
     fn is_in_run(&self) -> bool;
 }
 

@@ -31,7 +31,7 @@ struct Server {
 }
 
 impl Processes {
-    pub fn of(system: &'static str) -> Self {
+    pub fn new(system: &'static str) -> Self {
         Self {
             system,
             servers: Mutex::default(),
@@ -179,7 +179,7 @@ impl Server {
         if text.trim().is_empty() {
             return format!("its log {log} is empty");
         }
-        format!("its log {log} ends:\n{}", last_words::of(&text))
+        format!("its log {log} ends:\n{}", last_words::excerpt(&text))
     }
 }
 

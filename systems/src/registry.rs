@@ -43,7 +43,7 @@ const SYSTEMS: [Entry; 2] = [
         build: |options| {
             Ok(Arc::new(match options.binary {
                 Some(binary) => Strata::new(binary, options.settings)?,
-                None => Strata::carried(options.settings)?,
+                None => Strata::built_in(options.settings)?,
             }))
         },
     },

@@ -15,7 +15,7 @@ pub struct Releases {
 }
 
 impl Releases {
-    pub fn of(program: &str) -> Self {
+    pub fn new(program: &str) -> Self {
         let name = program.rsplit('/').next().unwrap_or(program).to_owned();
         Self {
             name,

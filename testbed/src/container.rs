@@ -163,7 +163,7 @@ impl Container {
                 } else {
                     fs::create_dir_all(&mount.outside)?
                 }
-                Tree::of(&mount.outside)?.sync()?;
+                Tree::from_path(&mount.outside)?.sync()?;
             }
             bind(&mount.outside, &inside)?;
         }

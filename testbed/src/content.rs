@@ -8,6 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex};
 use std::time::SystemTime;
 
+#[doc(hidden)]
+pub use crate::compat::content::*;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
     /// The hash in hexadecimal.
@@ -21,7 +24,7 @@ type FileVersion = (PathBuf, u64, Option<SystemTime>);
 static CACHE: LazyLock<Mutex<HashMap<FileVersion, Content>>> = LazyLock::new(Mutex::default);
 
 /// Returns the hash and size of a file. An unchanged file is read only once.
-pub fn of(path: &Path) -> io::Result<Content> {
+pub fn from_file(path: &Path) -> io::Result<Content> {
     let metadata = std::fs::metadata(path)?;
     let version = (path.to_owned(), metadata.len(), metadata.modified().ok());
     // Hold the lock while reading, because concurrent callers usually want the same file.

@@ -8,8 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use faultfs::{
-    Activity, Filesystem, Flip, Freeze, ParsePointError, Point, PointAction, Tear, Trouble,
+    Activity, DiskFault, Filesystem, Flip, Freeze, ParsePointError, Point, PointAction, TornWrite,
 };
+
+#[doc(hidden)]
+pub use crate::compat::disk::*;
 
 /// The error message for an environment without fault-injecting disks.
 pub const NO_DISKS: &str =
@@ -18,7 +21,7 @@ pub const NO_DISKS: &str =
 /// The fault-injecting disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
     /// Sets the disk fault, which lasts until the next call.
-    fn set_trouble(&self, trouble: Trouble);
+    fn set_trouble(&self, trouble: DiskFault);
     /// Returns the number of requests that the current fault has affected.
     fn met(&self) -> u64;
     /// Writes and syncs an unlinked file, and returns how long that took.
@@ -26,7 +29,7 @@ pub trait Disk: Send + Sync {
     /// Discards all unsynced data and returns the number of bytes lost. The node's programs must have exited.
     fn lose_power(&self) -> Result<u64>;
     /// Discards part of the unsynced data. Returns the numbers of lost and surviving bytes.
-    fn tear(&self, tear: Tear) -> Result<(u64, u64)>;
+    fn tear(&self, tear: TornWrite) -> Result<(u64, u64)>;
     /// Flips one bit at each of `count` offsets that hold data. The node's programs must have exited.
     fn corrupt(&self, seed: u64, count: usize) -> Result<Vec<Flip>> {
         self.corrupt_among(seed, count, &|_| true)
@@ -161,7 +164,7 @@ impl From<faultfs::Error> for Error {
 }
 
 impl Disk for faultfs::Disk {
-    fn set_trouble(&self, trouble: Trouble) {
+    fn set_trouble(&self, trouble: DiskFault) {
         self.set_trouble(trouble);
     }
 
@@ -177,7 +180,7 @@ impl Disk for faultfs::Disk {
         Ok(self.lose_power()?)
     }
 
-    fn tear(&self, tear: Tear) -> Result<(u64, u64)> {
+    fn tear(&self, tear: TornWrite) -> Result<(u64, u64)> {
         Ok(self.tear(tear)?)
     }
 

@@ -8,10 +8,13 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::environments::*;
+
 /// The requested environment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Wanted {
+pub enum EnvironmentKind {
     /// The first local environment that works on this machine.
     #[default]
     Auto,
@@ -24,7 +27,7 @@ pub enum Wanted {
 }
 
 /// The error message for an environment whose links cannot be degraded.
-pub const NO_SHAPES: &str = "this environment can only block links; use --env netns, or ssh or vagrant on hosts where `tc` has netem";
+pub const NO_TRAFFIC_SHAPING: &str = "this environment can only block links; use --env netns, or ssh or vagrant on hosts where `tc` has netem";
 
 /// The error message for an environment whose nodes have no clocks of their own.
 pub const NO_CLOCKS: &str = "the nodes share this machine's clock; use --env netns, ssh or vagrant";
@@ -32,7 +35,7 @@ pub const NO_CLOCKS: &str = "the nodes share this machine's clock; use --env net
 /// A kind of environment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
-    pub wanted: Wanted,
+    pub wanted: EnvironmentKind,
     /// The name in `--env NAME`.
     pub name: &'static str,
     pub help: &'static str,
@@ -49,7 +52,7 @@ pub struct Description {
 /// All environments: the local ones in order of preference, then the remote ones.
 pub const ALL: [Description; 4] = [
     Description {
-        wanted: Wanted::Netns,
+        wanted: EnvironmentKind::Netns,
         name: "netns",
         help: "nodes in namespaces of this machine, with a packet switch between them",
         elsewhere: false,
@@ -63,7 +66,7 @@ pub const ALL: [Description; 4] = [
         disks: true,
     },
     Description {
-        wanted: Wanted::Loopback,
+        wanted: EnvironmentKind::Loopback,
         name: "loopback",
         help: "nodes on addresses of the loopback interface, with proxies between them; works everywhere",
         elsewhere: false,
@@ -72,7 +75,7 @@ pub const ALL: [Description; 4] = [
         disks: false,
     },
     Description {
-        wanted: Wanted::Ssh,
+        wanted: EnvironmentKind::Ssh,
         name: "ssh",
         help: "remote machines listed in an inventory",
         elsewhere: true,
@@ -81,7 +84,7 @@ pub const ALL: [Description; 4] = [
         disks: true,
     },
     Description {
-        wanted: Wanted::Vagrant,
+        wanted: EnvironmentKind::Vagrant,
         name: "vagrant",
         help: "the virtual machines of a Vagrantfile",
         elsewhere: true,
@@ -95,8 +98,8 @@ pub const ALL: [Description; 4] = [
 /// `netns`, the program must have called [`netns::enter`] first.
 pub async fn open(name: &str, nodes: usize, dir: &Path) -> Result<Arc<dyn Environment>> {
     match by_name(name).map(|known| known.wanted) {
-        Some(Wanted::Netns) => Ok(netns::Netns::new(nodes, dir).await?),
-        Some(Wanted::Loopback) => Ok(loopback::Loopback::new(nodes, dir).await?),
+        Some(EnvironmentKind::Netns) => Ok(netns::Netns::new(nodes, dir).await?),
+        Some(EnvironmentKind::Loopback) => Ok(loopback::Loopback::new(nodes, dir).await?),
         _ => Err(Error::Unsupported(format!(
             "unknown local environment {name} (known: netns, loopback)"
         ))),
@@ -112,19 +115,19 @@ pub fn names() -> String {
     format!("auto, {}", ALL.map(|known| known.name).join(", "))
 }
 
-impl Wanted {
-    /// Returns the environment's description, or `None` for [`Wanted::Auto`].
+impl EnvironmentKind {
+    /// Returns the environment's description, or `None` for [`EnvironmentKind::Auto`].
     pub fn description(self) -> Option<&'static Description> {
         ALL.iter().find(|known| known.wanted == self)
     }
 
-    /// Returns whether the nodes run on other machines. [`Wanted::Auto`] always chooses a local environment.
-    pub fn elsewhere(self) -> bool {
+    /// Returns whether the nodes run on other machines. [`EnvironmentKind::Auto`] always chooses a local environment.
+    pub fn is_remote(self) -> bool {
         self.description().is_some_and(|known| known.elsewhere)
     }
 }
 
-impl FromStr for Wanted {
+impl FromStr for EnvironmentKind {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {

@@ -5,13 +5,16 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
+#[doc(hidden)]
+pub use crate::compat::files::*;
+
 /// Creates a directory and its parents.
-pub fn make_folder(path: &Path) -> Result<()> {
+pub fn create_dir(path: &Path) -> Result<()> {
     fs::create_dir_all(path).map_err(at(path))
 }
 
 /// Removes a directory recursively, if it exists. A mount point is emptied but stays.
-pub fn remove_folder(path: &Path) -> Result<()> {
+pub fn remove_dir(path: &Path) -> Result<()> {
     use io::ErrorKind::{NotFound, ResourceBusy};
     match fs::remove_dir_all(path) {
         Err(error) if !matches!(error.kind(), NotFound | ResourceBusy) => Err(at(path)(error)),
@@ -91,13 +94,13 @@ mod tests {
     fn a_directory_is_created_measured_and_removed() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("a/b");
-        make_folder(&dir).unwrap();
-        make_folder(&dir).unwrap();
+        create_dir(&dir).unwrap();
+        create_dir(&dir).unwrap();
         fs::write(dir.join("x"), [0; 100]).unwrap();
         fs::write(root.path().join("a/y"), [0; 11]).unwrap();
         assert_eq!(bytes(&root.path().join("a")).unwrap(), 111);
-        remove_folder(&dir).unwrap();
-        remove_folder(&dir).unwrap();
+        remove_dir(&dir).unwrap();
+        remove_dir(&dir).unwrap();
         assert_eq!(bytes(&root.path().join("a")).unwrap(), 11);
         let error = bytes(&dir).unwrap_err().to_string();
         assert!(error.contains("a/b"), "{error}");

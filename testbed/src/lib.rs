@@ -17,6 +17,8 @@
 //! | [`remote`] | nodes on other machines, through an agent on each |
 //! | [`doctor`] | detection of this machine's capabilities, and the choice of an environment |
 
+#[doc(hidden)]
+mod compat;
 pub mod container;
 pub mod content;
 pub mod disk;
@@ -43,6 +45,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// A node's name: `n1`, `n2`, ... The clients run on [`NodeId::controller`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -144,7 +149,7 @@ pub struct LinkQuality {
 /// An interval in which the controller had no connection to a remote node. The node's servers and faults continue,
 /// unless the interval exceeds the agent's idle timeout.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Gap {
+pub struct ConnectionOutage {
     pub node: NodeId,
     pub lost: Instant,
     /// When the connection was restored, or `None` if it is still down.
@@ -241,11 +246,11 @@ pub trait Node: Send + Sync {
 
     /// Creates a directory and its parents. Idempotent.
     async fn make_folder(&self, path: &Path) -> Result<()> {
-        files::make_folder(path)
+        files::create_dir(path)
     }
     /// Removes a directory recursively. Idempotent.
     async fn remove_folder(&self, path: &Path) -> Result<()> {
-        files::remove_folder(path)
+        files::remove_dir(path)
     }
     /// Creates or replaces a file in an existing directory.
     async fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
@@ -265,7 +270,7 @@ pub trait Node: Send + Sync {
     }
     /// Returns the total CPU time of all threads of a process. Fails if it has exited.
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
-        process::stat::processor_time(process)
+        process::stat::cpu_time(process)
     }
 }
 
@@ -290,7 +295,7 @@ pub trait Network: Send + Sync {
     }
     /// Returns why [`Network::shape`] is unsupported, or `None` if it is supported.
     fn no_shapes(&self) -> Option<String> {
-        Some(environments::NO_SHAPES.into())
+        Some(environments::NO_TRAFFIC_SHAPING.into())
     }
     /// Sets the link's loss, duplication and delay. A cut link stays cut. Fails if the network does not work at the
     /// packet level.
@@ -379,7 +384,7 @@ pub trait Environment: Send + Sync {
         None
     }
     /// Returns the intervals so far in which the controller had no connection to a node.
-    fn gaps(&self) -> Vec<Gap> {
+    fn gaps(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }
     /// Kills every process and undoes all changes. Idempotent.

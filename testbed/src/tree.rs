@@ -19,7 +19,7 @@ pub struct Tree(BTreeMap<PathBuf, (PathBuf, fs::Metadata)>);
 
 impl Tree {
     /// Creates a tree from a directory and its contents, or from one file.
-    pub fn of(path: &Path) -> io::Result<Self> {
+    pub fn from_path(path: &Path) -> io::Result<Self> {
         let mut tree = Self::default();
         tree.add(Path::new("."), path)?;
         Ok(tree)
@@ -263,7 +263,7 @@ mod tests {
     }
 
     fn files(root: &Path) -> Vec<String> {
-        let all = Tree::of(root).unwrap().0.into_iter();
+        let all = Tree::from_path(root).unwrap().0.into_iter();
         let files = all.filter(|(_, (_, info))| info.is_file());
         files.map(|(name, _)| name.display().to_string()).collect()
     }
@@ -297,9 +297,9 @@ mod tests {
         unpack_layer(&from, &["a/b", "link -> /a/b"]).unwrap();
         fs::write(from.join("c"), "text").unwrap();
         fs::hard_link(from.join("c"), from.join("d")).unwrap();
-        let sha256 = |path| Tree::of(path).unwrap().sha256().unwrap();
+        let sha256 = |path| Tree::from_path(path).unwrap().sha256().unwrap();
         let mut packed = Vec::new();
-        Tree::of(&from).unwrap().pack(&mut packed).unwrap();
+        Tree::from_path(&from).unwrap().pack(&mut packed).unwrap();
         assert!(receive(&packed[..packed.len() - 2], &to).is_err() && !to.exists());
         receive(packed.as_slice(), &to).unwrap();
         assert_eq!(sha256(&from), sha256(&to));

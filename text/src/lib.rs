@@ -12,6 +12,8 @@
 //! This crate is independent of histories and tests. All code that reads a user's file or displays user-provided text
 //! goes through it.
 
+#[doc(hidden)]
+mod compat;
 pub mod shell;
 pub mod units;
 pub mod yaml;

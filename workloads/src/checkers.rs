@@ -6,7 +6,7 @@ use checker::explain::sequential::Sequential;
 use checker::explain::verify::{Limits, Refutation};
 use checker::history::Operation;
 use checker::store::BLOCK;
-use checker::{Budget, Checker, Event, History, Key, Mop, Op, Verdict, Watch};
+use checker::{Budget, Checker, Event, History, Key, Mop, OnlineChecker, Op, Verdict};
 use std::collections::BTreeMap;
 
 /// Returns the checkers of a model from [`checker::checkers_for`].
@@ -61,7 +61,7 @@ impl Checker for Scoped {
         self.checker.object().map(|_| self as &dyn Sequential)
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn Watch>> {
+    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         Some(Box::new(ScopedWatch {
             blocks: self.blocks.clone(),
             watch: self.checker.watch(budget)?,
@@ -107,10 +107,10 @@ impl Sequential for Scoped {
 /// The online counterpart of [`Scoped`], which runs while the history is recorded.
 struct ScopedWatch {
     blocks: Vec<i64>,
-    watch: Box<dyn Watch>,
+    watch: Box<dyn OnlineChecker>,
 }
 
-impl Watch for ScopedWatch {
+impl OnlineChecker for ScopedWatch {
     fn observe(&mut self, event: &Event) {
         if concerns(&event.op, &self.blocks) {
             self.watch.observe(event);

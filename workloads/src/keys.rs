@@ -3,13 +3,16 @@
 //! Keys are numbered in blocks ([`BLOCK`]), and each block holds objects of one [`BlockType`]. The table of workloads
 //! in `catalog/mod.rs` assigns the blocks, and generates a constant here with the first key of each workload.
 
+#[doc(hidden)]
+pub use crate::compat::keys::*;
+
 pub use crate::catalog::first_keys::*;
 use checker::store::{BLOCK, BlockType, COUNTERS, LISTS, SETS};
 
 // The remaining keys are written by the harness itself, and do not appear in the history.
 
 /// The data that is preloaded before a run and overwritten in the background.
-pub const FILLING: i64 = 1_024 * BLOCK;
+pub const PRELOAD: i64 = 1_024 * BLOCK;
 pub const PROBES: i64 = 1_025 * BLOCK;
 pub const WARM_UP: i64 = 1_026 * BLOCK;
 // Faults write their markers and filler in block 1,027.
@@ -39,7 +42,7 @@ impl Blocks {
             assert!(
                 !matches!(
                     block * BLOCK,
-                    PROBED_LISTS | PROBED_SETS | PROBED_COUNTERS | FILLING..
+                    PROBED_LISTS | PROBED_SETS | PROBED_COUNTERS | PRELOAD..
                 ),
                 "this block of keys is reserved for the harness"
             );

@@ -18,6 +18,8 @@
 
 mod catalog;
 mod checkers;
+#[doc(hidden)]
+mod compat;
 mod final_reads;
 pub mod generator;
 pub mod keys;
@@ -31,11 +33,14 @@ pub use bank::Bank;
 pub use catalog::{ALL, bank, ledger, register, transactions, transfers};
 pub use ledger::Ledger;
 pub use register::Register;
-pub use registry::{Choice, Description, UnknownWorkload, by_name};
+pub use registry::{Description, UnknownWorkload, WorkloadOption, by_name};
 pub use transfers::Transfers;
 pub use union::Union;
 
 use checker::{Checker, Event, Op, ProcessId};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// The state that a generator sees when it is polled for the next operation.
 #[derive(Clone, Copy, Debug)]

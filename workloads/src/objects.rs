@@ -16,6 +16,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::objects::*;
+
 /// Size of the range from which one object's values and elements are numbered.
 pub const VALUES_PER_OBJECT: i64 = 1_000_000;
 
@@ -36,7 +39,7 @@ impl<F: FnMut(u64) -> Op + Send> Object for F {
 }
 
 /// The source of an object's keys, unique values and random numbers.
-pub struct Supply {
+pub struct ObjectContext {
     /// The keys of this object.
     pub keys: Vec<Key>,
     pub rng: Pcg64,
@@ -45,7 +48,7 @@ pub struct Supply {
 
 /// The final reads of an object.
 #[derive(Clone, Copy, Debug)]
-pub enum Finale {
+pub enum FinalReads {
     /// There are no final reads.
     None,
     /// Each of these operations is retried until it succeeds.
@@ -61,8 +64,8 @@ pub struct ObjectKind {
     pub first_key: i64,
     /// Number of keys per object.
     pub width: i64,
-    pub make: fn(Supply) -> Box<dyn Object>,
-    pub finale: Finale,
+    pub make: fn(ObjectContext) -> Box<dyn Object>,
+    pub finale: FinalReads,
     /// Whether the model treats all keys as one object, so that the objects must be checked separately.
     pub one_by_one: bool,
 }
@@ -108,8 +111,8 @@ impl ObjectKind {
     /// Defines objects that have one key each.
     pub(crate) const fn single(
         first_key: i64,
-        finale: Finale,
-        make: fn(Supply) -> Box<dyn Object>,
+        finale: FinalReads,
+        make: fn(ObjectContext) -> Box<dyn Object>,
     ) -> Self {
         Self {
             first_key,
@@ -135,7 +138,7 @@ impl ObjectKind {
     }
 }
 
-impl Supply {
+impl ObjectContext {
     /// Returns a value that has not been used for this object before.
     pub fn fresh(&mut self) -> i64 {
         self.last_value += 1;
@@ -166,7 +169,7 @@ impl Workload for Objects {
         let numbers = 0..BLOCK / kind.width;
         one_after_another(numbers, self.ops, self.threads, &self.used, move |number| {
             let rng = seed::stream(seed, &format!("{name}/{number}"));
-            (kind.make)(Supply {
+            (kind.make)(ObjectContext {
                 keys: kind.keys(number),
                 rng,
                 last_value: number * VALUES_PER_OBJECT,
@@ -178,9 +181,9 @@ impl Workload for Objects {
         let used = self.used.lock();
         let keys = used.iter().map(|number| self.kind.keys(*number));
         match self.kind.finale {
-            Finale::None => Box::new(Any::new([])),
-            Finale::Read(reads) => until_ok(keys.flat_map(|keys| reads(&keys))),
-            Finale::Drain(take) => Box::new(Drain::new(keys.map(|keys| take(&keys[0])))),
+            FinalReads::None => Box::new(Any::new([])),
+            FinalReads::Read(reads) => until_ok(keys.flat_map(|keys| reads(&keys))),
+            FinalReads::Drain(take) => Box::new(Drain::new(keys.map(|keys| take(&keys[0])))),
         }
     }
 
@@ -239,9 +242,3 @@ impl Generator for OneObject {
         self.object.observe(event.process.0 % self.threads, event);
     }
 }
-
-#[deprecated(note = "renamed to Supply")]
-pub type Place = Supply;
-
-#[deprecated(note = "renamed to ObjectKind")]
-pub type Kind = ObjectKind;

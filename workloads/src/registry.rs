@@ -16,12 +16,12 @@ pub struct Description {
     pub weight: u32,
     pub about: &'static str,
     /// The options that `NAME:OPTION=NUMBER` can set.
-    pub options: &'static [Choice],
+    pub options: &'static [WorkloadOption],
 }
 
 /// An option of a workload. `least` and `most` are its minimum and maximum values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Choice {
+pub struct WorkloadOption {
     pub name: &'static str,
     pub default: u64,
     pub least: u64,

@@ -2,8 +2,8 @@
 //! is no real clock or network, so a seed always gives the same history.
 //!
 //! The store is the reference store ([`checker::store`]), and is atomic: each operation takes effect at one instant
-//! between its invocation and its completion. In an [`Imperfect`](Mood) simulation, some operations fail and some have
-//! an indefinite outcome. The latter take effect immediately, later, or never.
+//! between its invocation and its completion. In an [`Imperfect`](FailureModel) simulation, some operations fail and
+//! some have an indefinite outcome. The latter take effect immediately, later, or never.
 
 use crate::{Context, Generator, Next, Workload, seed};
 use checker::{Event, History, Op, Phase, ProcessId, Reason, Ret};
@@ -14,9 +14,12 @@ use std::collections::{BTreeSet, BinaryHeap};
 
 pub use checker::store::Store;
 
+#[doc(hidden)]
+pub use crate::compat::simulate::*;
+
 /// The failure behavior of the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mood {
+pub enum FailureModel {
     /// Every operation gets a response.
     Perfect,
     /// `fail` percent of the operations fail without effect, and `info` percent have an indefinite outcome.
@@ -28,7 +31,7 @@ pub enum Mood {
 pub struct Simulation {
     pub seed: u64,
     pub threads: u64,
-    pub mood: Mood,
+    pub mood: FailureModel,
     /// Minimum and maximum latency of an operation, in nanoseconds.
     pub latency: (u64, u64),
     /// Virtual nanoseconds after which the generator is no longer polled.
@@ -54,7 +57,7 @@ impl Default for Simulation {
         Self {
             seed: 42,
             threads: 5,
-            mood: Mood::Perfect,
+            mood: FailureModel::Perfect,
             latency: (1_000_000, 20_000_000),
             end: 60_000_000_000,
         }
@@ -68,13 +71,13 @@ impl Simulation {
     /// Panics if the generator waits for an event that cannot happen, or picks a process that is not free.
     pub fn run(&self, generator: &mut dyn Generator) -> History {
         let mut history = History::default();
-        self.go_on(&mut Store::default(), &mut history, generator);
+        self.resume(&mut Store::default(), &mut history, generator);
         history
     }
 
     /// Like [`run`](Self::run), but continues an existing store and history with new processes, such as for the final
     /// reads after a main phase.
-    pub fn go_on(&self, store: &mut Store, history: &mut History, generator: &mut dyn Generator) {
+    pub fn resume(&self, store: &mut Store, history: &mut History, generator: &mut dyn Generator) {
         let mut rng = seed::stream(self.seed, "simulate");
         let start = history.events.last().map_or(0, |event| event.time + 1);
         let used = history.events.iter().map(|event| event.process.0 + 1).max();
@@ -169,10 +172,10 @@ impl Simulation {
         let mut effect_at = rng.random_range(time..=completion);
         let draw = rng.random_range(0..100);
         let (phase, effect) = match self.mood {
-            Mood::Imperfect { fail, .. } if draw < fail => {
+            FailureModel::Imperfect { fail, .. } if draw < fail => {
                 (Phase::Fail(Reason::new("refused")), false)
             }
-            Mood::Imperfect { fail, info } if draw < fail + info => {
+            FailureModel::Imperfect { fail, info } if draw < fail + info => {
                 let happens = rng.random_bool(0.5);
                 // The effect may happen long after the client has given up.
                 effect_at += rng.random_range(0..=10 * self.latency.1);
@@ -200,8 +203,8 @@ pub fn operations(workload: &dyn Workload) -> Vec<Op> {
     };
     let (mut store, mut history) = (Store::default(), History::default());
     let seed = simulation.seed;
-    simulation.go_on(&mut store, &mut history, &mut workload.generator(seed));
-    simulation.go_on(&mut store, &mut history, &mut workload.finale(seed));
+    simulation.resume(&mut store, &mut history, &mut workload.generator(seed));
+    simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
     let mut seen = BTreeSet::new();
     let ops = history.events.into_iter().map(|event| event.op);
     ops.filter(|op| seen.insert(op.name())).collect()

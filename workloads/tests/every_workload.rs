@@ -4,10 +4,10 @@ use checker::{Budget, History, Key, Mop, Op, Phase, Ret, Validity, Value, check_
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use workloads::generator::Limit;
-use workloads::simulate::{Mood, Simulation, Store};
+use workloads::simulate::{FailureModel, Simulation, Store};
 use workloads::{ALL, Workload, by_name};
 
-fn simulation(mood: Mood) -> Simulation {
+fn simulation(mood: FailureModel) -> Simulation {
     Simulation {
         seed: 42,
         threads: 10,
@@ -16,17 +16,17 @@ fn simulation(mood: Mood) -> Simulation {
     }
 }
 
-const IMPERFECT: Mood = Mood::Imperfect { fail: 3, info: 3 };
+const IMPERFECT: FailureModel = FailureModel::Imperfect { fail: 3, info: 3 };
 
 /// Runs a main phase of `ops` operations and the final reads. Returns the history and the index at which the final
 /// reads begin.
-fn run(workload: &dyn Workload, mood: Mood, ops: u64) -> (History, usize) {
+fn run(workload: &dyn Workload, mood: FailureModel, ops: u64) -> (History, usize) {
     let simulation = simulation(mood);
     let (mut store, mut history) = (Store::default(), History::default());
     let mut main = Limit::new(ops, workload.generator(simulation.seed));
-    simulation.go_on(&mut store, &mut history, &mut main);
+    simulation.resume(&mut store, &mut history, &mut main);
     let finale = history.events.len();
-    simulation.go_on(
+    simulation.resume(
         &mut store,
         &mut history,
         &mut workload.finale(simulation.seed),
@@ -45,7 +45,7 @@ fn invocations(history: &History) -> impl Iterator<Item = &Op> {
 fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
-        let (history, _) = run(workload.as_ref(), Mood::Perfect, 300);
+        let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 300);
         let ops: Vec<&Op> = invocations(&history).collect();
         // In `transfers`, a transfer may cross shards, so it is not atomic.
         let together = known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
@@ -57,7 +57,7 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
                 op => op.key().into_iter().collect(),
             };
             for key in keys {
-                let known_as = checker::store::is_used_with_others(key);
+                let known_as = checker::store::is_multi_key(key);
                 assert_eq!(known_as, together, "{}: {op:?}", known.name);
             }
         }
@@ -161,7 +161,7 @@ fn a_workload_uses_its_registered_model() {
 fn the_reference_store_serves_every_operation_and_most_succeed() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
-        let (history, _) = run(workload.as_ref(), Mood::Perfect, 2_000);
+        let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 2_000);
         let (mut ok, mut failed) = (0, BTreeMap::<&str, u64>::new());
         for event in &history.events {
             match &event.phase {
@@ -201,15 +201,15 @@ fn no_two_workloads_share_a_key() {
 
 #[test]
 fn no_workload_owns_the_keys_of_the_harness() {
-    use workloads::keys::{FILLING, PROBES};
+    use workloads::keys::{PRELOAD, PROBES};
     let probe = |key: i64| Op::Read { key: key.into() };
     for known in ALL {
         let workload = by_name(known.name).unwrap();
-        for key in [FILLING, PROBES - 1, PROBES, i64::MAX] {
+        for key in [PRELOAD, PROBES - 1, PROBES, i64::MAX] {
             assert!(!workload.owns(&probe(key)), "{} {key}", known.name);
         }
         let last = workload.blocks().into_iter().max().unwrap();
-        assert!(last + checker::store::BLOCK <= FILLING, "{}", known.name);
+        assert!(last + checker::store::BLOCK <= PRELOAD, "{}", known.name);
     }
 }
 
@@ -254,7 +254,7 @@ fn the_final_reads_cover_every_used_key() {
 fn queues_are_empty_in_the_end() {
     for name in ["fifo-queue", "total-queue", "stack"] {
         let workload = by_name(name).unwrap();
-        let (history, _) = run(workload.as_ref(), Mood::Perfect, 3_000);
+        let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 3_000);
         let (mut put, mut taken) = (BTreeSet::new(), BTreeSet::new());
         for event in &history.events {
             match (&event.op, &event.phase) {
@@ -283,7 +283,7 @@ fn a_bank_opens_once_whatever_fails_and_keeps_its_total() {
         let simulation = Simulation {
             seed,
             threads: 4,
-            mood: Mood::Imperfect { fail: 30, info: 30 },
+            mood: FailureModel::Imperfect { fail: 30, info: 30 },
             ..Simulation::default()
         };
         let mut main = Limit::new(400, workload.generator(seed));
@@ -318,7 +318,7 @@ fn threads_release_the_locks_they_hold() {
 #[test]
 fn transactions_are_of_the_size_that_was_chosen() {
     let workload = by_name("list-append:keys=3:steps=2:writes-per-key=5").unwrap();
-    let (history, _) = run(workload.as_ref(), Mood::Perfect, 1_000);
+    let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 1_000);
     let mut writes = BTreeMap::<Key, Vec<i64>>::new();
     for op in invocations(&history).take(1_000) {
         let Op::Txn { ops } = op else {

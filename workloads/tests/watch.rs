@@ -3,7 +3,7 @@
 use checker::subscriptions::Subscriptions;
 use checker::{Budget, Checker, History, Phase, Ret, Validity, Verdict};
 use workloads::generator::Limit;
-use workloads::simulate::{Mood, Simulation, Store};
+use workloads::simulate::{FailureModel, Simulation, Store};
 
 /// Checks a sequential history. Each operation is written as `f argument [type [result]]`.
 fn verdict_of(operations: &str) -> Verdict {
@@ -91,16 +91,16 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
         let simulation = Simulation {
             seed,
             threads: 2 + seed % 7,
-            mood: Mood::Imperfect { fail: 10, info: 10 },
+            mood: FailureModel::Imperfect { fail: 10, info: 10 },
             ..Simulation::default()
         };
         let (mut store, mut history) = (Store::default(), History::default());
-        simulation.go_on(
+        simulation.resume(
             &mut store,
             &mut history,
             &mut Limit::new(300, workload.generator(seed)),
         );
-        simulation.go_on(&mut store, &mut history, &mut workload.finale(seed));
+        simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
         let several = history

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::Duration;
 use workloads::generator::{Limit, Phases, TimeLimit};
-use workloads::simulate::{Mood, Simulation, Store};
+use workloads::simulate::{FailureModel, Simulation, Store};
 use workloads::{Generator, Workload, by_name};
 
 fn imperfect(seed: u64) -> Simulation {
     Simulation {
         seed,
         threads: 10,
-        mood: Mood::Imperfect { fail: 3, info: 3 },
+        mood: FailureModel::Imperfect { fail: 3, info: 3 },
         ..Simulation::default()
     }
 }
@@ -22,8 +22,8 @@ fn run(workload: &dyn Workload, simulation: Simulation, ops: u64) -> History {
     let mut store = Store::default();
     let mut history = History::default();
     let mut main = Limit::new(ops, workload.generator(simulation.seed));
-    simulation.go_on(&mut store, &mut history, &mut main);
-    simulation.go_on(
+    simulation.resume(&mut store, &mut history, &mut main);
+    simulation.resume(
         &mut store,
         &mut history,
         &mut workload.finale(simulation.seed),
@@ -68,15 +68,15 @@ fn a_store_that_loses_its_last_second_is_detected() {
             end: 1_000_000_000,
             ..simulation
         };
-        second.go_on(&mut store, &mut history, &mut main);
+        second.resume(&mut store, &mut history, &mut main);
         let synced = store.clone();
         let synced_at = history.events.last().unwrap().time;
-        second.go_on(&mut store, &mut history, &mut main);
+        second.resume(&mut store, &mut history, &mut main);
         let lost_from = synced_at..history.events.last().unwrap().time;
         store = synced;
-        simulation.go_on(&mut store, &mut history, &mut workload.finale(seed));
+        simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
         let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
-        let figures = ledger.judge(&history).figures;
+        let figures = ledger.analyze(&history).figures;
         assert!(figures.lost > 10, "{figures:?}");
         let window = (lost_from.end - lost_from.start) as f64 / 1e9;
         assert!(
@@ -180,15 +180,15 @@ fn a_ledger_never_repeats_a_number_and_rolls_over_its_lists() {
 fn the_final_reads_retry_every_key_until_they_succeed() {
     let workload = by_name("register+ledger").unwrap();
     let simulation = Simulation {
-        mood: Mood::Imperfect { fail: 30, info: 10 },
+        mood: FailureModel::Imperfect { fail: 30, info: 10 },
         ..imperfect(3)
     };
     let mut store = Store::default();
     let mut history = History::default();
     let mut main = Limit::new(6_000, workload.generator(3));
-    simulation.go_on(&mut store, &mut history, &mut main);
+    simulation.resume(&mut store, &mut history, &mut main);
     let main_events = history.events.len();
-    simulation.go_on(&mut store, &mut history, &mut workload.finale(3));
+    simulation.resume(&mut store, &mut history, &mut workload.finale(3));
     let used: BTreeSet<&Key> = history.events[..main_events]
         .iter()
         .filter_map(|event| event.op.key())

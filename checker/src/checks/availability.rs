@@ -51,7 +51,7 @@ impl Default for Availability {
 }
 
 impl Availability {
-    pub fn judge(self, attempts: &[Attempt], faults: &[FaultWindow]) -> Verdict {
+    pub fn check(self, attempts: &[Attempt], faults: &[FaultWindow]) -> Verdict {
         let outages = self.outages(attempts, faults);
         let served = attempts.iter().filter(|attempt| attempt.served.is_some());
         let long: Vec<&Outage> = outages
@@ -232,7 +232,7 @@ mod tests {
     }
 
     fn judge(attempts: &[Attempt], faults: &[FaultWindow]) -> Verdict {
-        Availability::default().judge(attempts, faults)
+        Availability::default().check(attempts, faults)
     }
 
     #[test]

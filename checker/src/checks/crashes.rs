@@ -8,6 +8,9 @@ use crate::findings::ms;
 use crate::verdict::Verdict;
 use serde_json::json;
 
+#[doc(hidden)]
+pub use crate::compat::crashes::*;
+
 /// The exit of a server process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
@@ -21,7 +24,7 @@ pub struct Exit {
 }
 
 /// Checks the exits of `servers` monitored processes. The verdict is unknown if none was monitored.
-pub fn judge(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict {
+pub fn check(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict {
     let excused = |exit: &Exit| {
         faults
             .iter()
@@ -98,12 +101,12 @@ mod tests {
     #[test]
     fn only_a_killed_server_may_exit_and_only_during_the_fault() {
         let kill = [window("kill", "n1")];
-        assert_eq!(judge(&[exit("n1", 15)], &kill, 3).valid, Validity::Valid);
+        assert_eq!(check(&[exit("n1", 15)], &kill, 3).valid, Validity::Valid);
         for other in [exit("n2", 15), exit("n1", 21), exit("n1", 9)] {
-            assert_eq!(judge(&[other], &kill, 3).valid, Validity::Invalid);
+            assert_eq!(check(&[other], &kill, 3).valid, Validity::Invalid);
         }
         let pause = [window("pause", "n1")];
-        let verdict = judge(&[exit("n1", 15), exit("n2", 12)], &pause, 3);
+        let verdict = check(&[exit("n1", 15), exit("n2", 12)], &pause, 3);
         assert_eq!(
             verdict.reason,
             "server crash: n2 exited unexpectedly (detected at 0.0 s): signal 6 (during pause of n1) (2 unexpected \
@@ -118,19 +121,19 @@ mod tests {
             with_host: true,
             ..exit("n3", 15)
         };
-        let verdict = judge(std::slice::from_ref(&lost), &[], 3);
+        let verdict = check(std::slice::from_ref(&lost), &[], 3);
         assert_eq!(verdict.valid, Validity::Unknown);
         assert_eq!(
             verdict.reason,
             "the server on n3 went down with its machine by 0.0 s: signal 6"
         );
         let both = [lost, exit("n1", 16)];
-        assert_eq!(judge(&both, &[], 3).valid, Validity::Invalid);
+        assert_eq!(check(&both, &[], 3).valid, Validity::Invalid);
     }
 
     #[test]
     fn the_verdict_is_unknown_without_servers() {
-        assert_eq!(judge(&[], &[], 3).valid, Validity::Valid);
-        assert_eq!(judge(&[], &[], 0).valid, Validity::Unknown);
+        assert_eq!(check(&[], &[], 3).valid, Validity::Valid);
+        assert_eq!(check(&[], &[], 0).valid, Validity::Unknown);
     }
 }

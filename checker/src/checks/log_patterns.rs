@@ -10,6 +10,9 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
+#[doc(hidden)]
+pub use crate::compat::log_patterns::*;
+
 /// Maximum number of bytes of a line to search.
 const MAX_LINE_BYTES: usize = 64 << 10;
 /// Maximum number of characters of a matching line to report.
@@ -47,9 +50,6 @@ pub struct LogPatterns {
     patterns: Vec<(String, String)>,
     harmless: Vec<String>,
 }
-
-#[deprecated(note = "renamed to LogSearch")]
-pub type Search<'p> = LogSearch<'p>;
 
 /// The accumulated results of searching logs.
 #[derive(Debug)]

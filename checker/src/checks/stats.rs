@@ -78,7 +78,7 @@ pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
     let mut errors: BTreeMap<String, Counts> = BTreeMap::new();
     for (position, (reason, counts)) in reasons.into_iter().enumerate() {
         let reason = if position < MAX_REASONS {
-            shakedown_text::shown::short(reason, MAX_REASON_CHARS)
+            shakedown_text::shown::abbreviate(reason, MAX_REASON_CHARS)
         } else {
             "others".into()
         };

@@ -15,8 +15,8 @@ use crate::history::data::SCOPE_SEPARATOR;
 use crate::meter::Meter;
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{
-    Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Value, Verdict,
-    Watch,
+    Budget, Checker, Event, History, Key, Mop, MopResult, OnlineChecker, Op, Phase, ProcessId, Ret,
+    Value, Verdict,
 };
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeSet, VecDeque};
@@ -95,7 +95,7 @@ impl Checker for Timestamped {
 
     fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
         matches!(op, Op::Txn { ops } if !ops.iter().any(|step| matches!(step, Mop::Append { .. })))
-            && !matches!(ret, Some(Ret::Txn(seen)) if seen.iter().any(|seen| matches!(seen, Seen::List(_))))
+            && !matches!(ret, Some(Ret::Txn(seen)) if seen.iter().any(|seen| matches!(seen, MopResult::List(_))))
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
@@ -116,7 +116,7 @@ impl Checker for Timestamped {
         verdict
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn Watch>> {
+    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         // No time limit: there is no search, and a stream spends most of its time waiting for input.
         let budget = Budget {
             memory: budget.memory,
@@ -126,7 +126,7 @@ impl Checker for Timestamped {
     }
 }
 
-impl Watch for Replay {
+impl OnlineChecker for Replay {
     fn observe(&mut self, event: &Event) {
         if self.end.is_none() && matches!(event.op, Op::Txn { .. }) {
             self.end = self.take(event).and_then(|()| self.check_reads()).err();
@@ -228,14 +228,14 @@ impl Replay {
     fn commit(
         &mut self,
         ops: &[Mop],
-        seen: &[Seen],
+        seen: &[MopResult],
         invoked: u64,
         completed: u64,
     ) -> Result<(), Verdict> {
         let is = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
         let timestamp =
             |name: &str| match ops.iter().zip(seen).find(|(step, _)| is(step.key(), name)) {
-                Some((_, Seen::Value(Value::Int(at)))) => Ok(*at),
+                Some((_, MopResult::Value(Value::Int(at)))) => Ok(*at),
                 _ => Err(Verdict::unknown(format!(
                     "T{invoked} has no step [\"r\", \"{name}\", NUMBER]"
                 ))),
@@ -250,7 +250,9 @@ impl Replay {
         for (step, seen) in ops.iter().zip(seen) {
             match (step, seen) {
                 (Mop::Write { key, value }, _) => drop(own.insert(key, value)),
-                (Mop::Read { key }, Seen::Value(value)) if !is(key, START) && !is(key, COMMIT) => {
+                (Mop::Read { key }, MopResult::Value(value))
+                    if !is(key, START) && !is(key, COMMIT) =>
+                {
                     match own.get(key) {
                         Some(written) if *written == value => {}
                         Some(written) => {

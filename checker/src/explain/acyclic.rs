@@ -3,7 +3,7 @@
 use super::cycles::Flaw;
 use super::explanation::Anomaly;
 use crate::history::Operation;
-use crate::{Key, Mop, Op, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, Ret, Value};
 
 /// The operations that an anomaly is verified against.
 struct Operations<'o, 'a> {
@@ -75,10 +75,12 @@ fn is_intermediate_read(
         let overwritten = written[at + 1..]
             .iter()
             .any(|(other_key, _)| other_key == key);
-        let last = |seen: &Seen| match seen {
-            Seen::Value(read) => read == value,
-            Seen::List(items) => items.last().map(|last| Value::Int(*last)).as_ref() == Some(value),
-            Seen::Done => false,
+        let last = |seen: &MopResult| match seen {
+            MopResult::Value(read) => read == value,
+            MopResult::List(items) => {
+                items.last().map(|last| Value::Int(*last)).as_ref() == Some(value)
+            }
+            MopResult::Done => false,
         };
         overwritten
             && context.only_writer(writer, key, value)
@@ -98,7 +100,7 @@ fn is_dirty_update(
         && writes(failed).any(|(key, dirty)| {
             let replaced = || writes(other).filter(move |(other_key, _)| *other_key == key);
             let listed = context.reads().any(|(other_key, seen)| match seen {
-                Seen::List(items) if other_key == key => {
+                MopResult::List(items) if other_key == key => {
                     let at =
                         |value: &Value| items.iter().position(|item| Value::Int(*item) == *value);
                     let dirty = at(&dirty);
@@ -117,7 +119,7 @@ fn is_dirty_update(
 fn is_incompatible_order(first: &Operation<'_>, second: &Operation<'_>) -> bool {
     reads(first).any(|(key, one)| {
         reads(second).any(|(other_key, other)| match (one, other) {
-            (Seen::List(one), Seen::List(other)) if other_key == key => {
+            (MopResult::List(one), MopResult::List(other)) if other_key == key => {
                 !one.starts_with(other) && !other.starts_with(one)
             }
             _ => false,
@@ -127,7 +129,7 @@ fn is_incompatible_order(first: &Operation<'_>, second: &Operation<'_>) -> bool 
 
 /// Lost update: two committed transactions read the same version of an object, and both wrote it.
 fn is_lost_update(first: &Operation<'_>, second: &Operation<'_>) -> bool {
-    let before_writing = |operation: &Operation<'_>, key: &Key| -> Option<Seen> {
+    let before_writing = |operation: &Operation<'_>, key: &Key| -> Option<MopResult> {
         let step = seen(operation).find(|(step, _)| step.key() == key)?;
         matches!(step.0, Mop::Read { .. }).then(|| step.1.clone())
     };
@@ -147,15 +149,15 @@ fn is_garbage_read(context: &Operations<'_, '_>, reader: &Operation<'_>) -> bool
         !all.any(|(other_key, written)| other_key == key && written == *value)
     };
     reads(reader).any(|(key, seen)| match seen {
-        Seen::Value(value) => *value != Value::Nil && unwritten(key, value),
-        Seen::List(items) => items.iter().any(|item| unwritten(key, &Value::Int(*item))),
-        Seen::Done => false,
+        MopResult::Value(value) => *value != Value::Nil && unwritten(key, value),
+        MopResult::List(items) => items.iter().any(|item| unwritten(key, &Value::Int(*item))),
+        MopResult::Done => false,
     })
 }
 
 fn has_duplicate_elements(reader: &Operation<'_>) -> bool {
     reads(reader).any(|(_, seen)| match seen {
-        Seen::List(items) => {
+        MopResult::List(items) => {
             let mut sorted = items.to_vec();
             sorted.sort_unstable();
             sorted.windows(2).any(|pair| pair[0] == pair[1])
@@ -167,19 +169,19 @@ fn has_duplicate_elements(reader: &Operation<'_>) -> bool {
 /// Internal anomaly or future read: a read contradicts the transaction's earlier steps, or returns one of its later
 /// writes.
 fn is_internally_inconsistent(operation: &Operation<'_>) -> bool {
-    let steps: Vec<(&Mop, &Seen)> = seen(operation).collect();
+    let steps: Vec<(&Mop, &MopResult)> = seen(operation).collect();
     steps.iter().enumerate().any(|(at, (step, seen))| {
         let key = step.key();
-        let own = |(step, _): &&(&Mop, &Seen)| step.key() == key;
+        let own = |(step, _): &&(&Mop, &MopResult)| step.key() == key;
         match seen {
-            Seen::Done => false,
-            Seen::Value(read) => {
+            MopResult::Done => false,
+            MopResult::Value(read) => {
                 let last = steps[..at].iter().rfind(own);
                 let expected = last.map(|(step, seen)| match (step, seen) {
                     (Mop::Write { value, .. }, _) => Some(value.clone()),
-                    (_, Seen::Value(value)) => Some(value.clone()),
+                    (_, MopResult::Value(value)) => Some(value.clone()),
                     // Nil also represents an empty list.
-                    (_, Seen::List(items)) if items.is_empty() => Some(Value::Nil),
+                    (_, MopResult::List(items)) if items.is_empty() => Some(Value::Nil),
                     _ => None,
                 });
                 let later = || steps[at..].iter().any(|(later, _)| {
@@ -187,13 +189,13 @@ fn is_internally_inconsistent(operation: &Operation<'_>) -> bool {
                 });
                 expected.map_or_else(later, |expected| expected.as_ref() != Some(read))
             }
-            Seen::List(items) => {
+            MopResult::List(items) => {
                 let mut base: Option<&[i64]> = None;
                 let mut appended = Vec::new();
                 for (step, seen) in steps[..at].iter().filter(own) {
                     match (step, seen) {
                         (Mop::Append { value, .. }, _) => appended.push(*value),
-                        (_, Seen::List(read)) => {
+                        (_, MopResult::List(read)) => {
                             base = Some(read);
                             appended.clear();
                         }
@@ -216,7 +218,7 @@ fn is_internally_inconsistent(operation: &Operation<'_>) -> bool {
 
 impl<'a> Operations<'_, 'a> {
     /// Returns the reads of all committed transactions.
-    fn reads(&self) -> impl Iterator<Item = (&'a Key, &'a Seen)> + '_ {
+    fn reads(&self) -> impl Iterator<Item = (&'a Key, &'a MopResult)> + '_ {
         self.all.iter().flat_map(reads)
     }
 
@@ -246,15 +248,15 @@ fn writes<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, Value
 }
 
 /// Returns a committed transaction's reads in order.
-fn reads<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, &'a Seen)> {
+fn reads<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Key, &'a MopResult)> {
     seen(operation)
-        .filter(|(_, seen)| **seen != Seen::Done)
+        .filter(|(_, seen)| **seen != MopResult::Done)
         .map(|(step, seen)| (step.key(), seen))
 }
 
 /// Returns the steps of a committed transaction with their results.
-fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a Seen)> {
-    let seen: &[Seen] = match operation.ret() {
+fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a MopResult)> {
+    let seen: &[MopResult] = match operation.ret() {
         Some(Ret::Txn(seen)) => seen,
         _ => &[],
     };
@@ -262,10 +264,10 @@ fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a See
 }
 
 /// Returns whether a read returned `value`, either as its result or as an element of a list.
-fn shows(seen: &Seen, value: &Value) -> bool {
+fn shows(seen: &MopResult, value: &Value) -> bool {
     match (seen, value) {
-        (Seen::Value(read), value) => read == value,
-        (Seen::List(items), Value::Int(element)) => items.contains(element),
+        (MopResult::Value(read), value) => read == value,
+        (MopResult::List(items), Value::Int(element)) => items.contains(element),
         _ => false,
     }
 }

@@ -7,13 +7,16 @@ use crate::history::Operation;
 use crate::{Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
+#[doc(hidden)]
+pub use crate::compat::explain_claims::*;
+
 /// Maximum number of missing elements to search for in the whole history.
 const MAX_LOST_CANDIDATES: usize = 8;
 
 /// Describes how the operations in `core` violate the property of the named checker.
 ///
 /// Returns `None` if they do not violate it, or if the checker declares no independent confirmation.
-pub fn shown(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+pub fn confirm(checker: &str, core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let confirm = crate::registry::definition_of(checker)?.confirm?;
     confirm(core, all)
 }
@@ -29,7 +32,7 @@ pub(crate) fn wrong_elements(core: &[Operation<'_>], all: &[Operation<'_>]) -> O
 /// too large to try every order.
 ///
 /// Returns `None` if no violation is found, or if `core` contains other kinds of operation.
-pub fn of_lists(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
+pub fn confirm_list_violation(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
     let are = |known: fn(&Op) -> bool| core.iter().all(|operation| known(operation.op()));
     let adds = || {
         core.iter()

@@ -1,7 +1,7 @@
 //! Builds an [`Explanation`]: shrinks the history, confirms the counterexample, and selects what to draw.
 
 use super::drawing::{OPERATIONS_MAX, StuckPoint, choose, draw};
-use super::explanation::{Anomaly, Core, Explanation, Witness};
+use super::explanation::{Anomaly, Counterexample, Explanation, Verification};
 use super::shrink::{Hints, shrink_under};
 use super::verify::{Limits, ORDERS_MAX, Refutation};
 use super::{claims, cycles, faults};
@@ -68,7 +68,7 @@ pub fn explain_within(
     let mut remarks = Vec::new();
     let (core, part, drawn_history) =
         find_counterexample(checker, history, &hints, &decide, time, &mut remarks)?;
-    let core = Core {
+    let core = Counterexample {
         of: operations.len(),
         ..core
     };
@@ -129,7 +129,7 @@ pub fn explain_within(
             .as_ref()
             .map(|key| format!("key {key}"))
             .unwrap_or_default(),
-        core: Core { remarks, ..core },
+        core: Counterexample { remarks, ..core },
         operations: drawn,
         place,
         anomalies,
@@ -150,12 +150,12 @@ fn find_counterexample(
     decide: &dyn Fn(&History) -> Validity,
     time: Duration,
     remarks: &mut Vec<String>,
-) -> Option<(Core, History, History)> {
+) -> Option<(Counterexample, History, History)> {
     // A consumer's position depends on all of its polls, so removing some would create false skips and losses.
     if history.events.iter().any(|event| is_request(&event.op)) {
         let named = super::shrink::only(history, &hints.operations).ok()?;
         remarks.push("only the operations mentioned in the verdict are shown".to_owned());
-        return Some((Core::default(), named.clone(), named));
+        return Some((Counterexample::default(), named.clone(), named));
     }
     let Some(shrunk) = shrink_under(
         checker.object(),
@@ -168,13 +168,13 @@ fn find_counterexample(
     else {
         remarks.push("no smaller counterexample was found within the time limit".to_owned());
         let named = super::shrink::only(history, &hints.operations).ok()?;
-        return Some((Core::default(), named.clone(), named));
+        return Some((Counterexample::default(), named.clone(), named));
     };
     remarks.extend(shrunk.stopped);
-    let core = Core {
+    let core = Counterexample {
         operations: shrunk.operations.len(),
         minimal: shrunk.minimal,
-        ..Core::default()
+        ..Counterexample::default()
     };
     // The diagram should include the operations that the verdict's reason mentions.
     let has_more = shrunk.with_named.events.len() > shrunk.core.events.len();
@@ -265,7 +265,7 @@ impl Verifier<'_, '_> {
         operations: &[Operation<'_>],
         part: &History,
         decide: &dyn Fn(&History) -> Validity,
-    ) -> Witness {
+    ) -> Verification {
         let Some(object) = self.checker.object() else {
             return self.verify_claim(operations, part, decide);
         };
@@ -282,12 +282,13 @@ impl Verifier<'_, '_> {
         for operations in objects.values() {
             // With too many operations to try every order, look for a direct contradiction first.
             if operations.len() > ORDERS_MAX
-                && let Some(text) = claims::of_lists(&self.in_full_history(operations), self.all)
+                && let Some(text) =
+                    claims::confirm_list_violation(&self.in_full_history(operations), self.all)
             {
-                return Witness::independent(true, text);
+                return Verification::independent(true, text);
             }
             match object.refute(operations, limits) {
-                Refutation::Proven(text) => return Witness::independent(true, text),
+                Refutation::Proven(text) => return Verification::independent(true, text),
                 Refutation::Found(_) => {
                     open =
                         "an independent search found a legal order of these operations, which contradicts \
@@ -297,7 +298,7 @@ impl Verifier<'_, '_> {
                 Refutation::Open(text) => open = text,
             }
         }
-        Witness::independent(false, open)
+        Verification::independent(false, open)
     }
 
     /// Confirms the verdict of a checker that does not search for an order.
@@ -306,10 +307,10 @@ impl Verifier<'_, '_> {
         operations: &[Operation<'_>],
         part: &History,
         decide: &dyn Fn(&History) -> Validity,
-    ) -> Witness {
+    ) -> Verification {
         let name = self.checker.name();
-        if let Some(text) = claims::shown(name, &self.in_full_history(operations), self.all) {
-            return Witness::independent(true, text);
+        if let Some(text) = claims::confirm(name, &self.in_full_history(operations), self.all) {
+            return Verification::independent(true, text);
         }
         // Alone, the polls of Jepsen's `kafka` workload would be invalid merely for lack of their sends.
         let stands_alone = !operations.iter().any(|one| is_request(one.op()));
@@ -323,7 +324,7 @@ impl Verifier<'_, '_> {
                 "the violation was not reproduced with these operations in isolation".to_owned(),
             ),
         };
-        Witness {
+        Verification {
             confirmed,
             independent: false,
             text,
@@ -341,7 +342,7 @@ impl Verifier<'_, '_> {
     }
 }
 
-impl Witness {
+impl Verification {
     /// Creates the result of a verification that shares no code with the checker.
     fn independent(confirmed: bool, text: String) -> Self {
         Self {
@@ -375,9 +376,9 @@ fn anomalies(
         }
         let in_time = Instant::now() < deadline;
         anomaly.witness = match in_time.then(|| cycles::verify_among(operations, &anomaly)) {
-            None => Witness::independent(false, "the verification timed out".to_owned()),
-            Some(Ok(text)) => Witness::independent(true, text),
-            Some(Err(flaw)) => Witness::independent(false, flaw.to_string()),
+            None => Verification::independent(false, "the verification timed out".to_owned()),
+            Some(Ok(text)) => Verification::independent(true, text),
+            Some(Err(flaw)) => Verification::independent(false, flaw.to_string()),
         };
         anomalies.push(anomaly);
     }

@@ -8,7 +8,7 @@ use super::acyclic;
 use super::explanation::{Anomaly, CycleStep};
 use crate::history::Operation;
 use crate::transactions::verify::{Edges, is_a, look_up, name};
-use crate::transactions::{self, Datatype, EdgeKind, Name, Refuted, Scope};
+use crate::transactions::{self, AnomalyKind, Datatype, EdgeKind, Scope, VerifyError};
 use crate::{History, Key, Mop, Op};
 use std::collections::HashSet;
 
@@ -36,15 +36,15 @@ pub enum Flaw {
     #[error("independent verification is not implemented for {0}")]
     NoSecondLook(String),
     #[error(transparent)]
-    Refuted(Refuted),
+    Refuted(VerifyError),
 }
 
-impl From<Refuted> for Flaw {
-    fn from(refuted: Refuted) -> Self {
+impl From<VerifyError> for Flaw {
+    fn from(refuted: VerifyError) -> Self {
         match refuted {
-            Refuted::NoTransaction(index) => Flaw::Unknown(index),
-            Refuted::DidNotHappen(index) => Flaw::NotCommitted(index),
-            Refuted::NoDependency { from, to, kind } => Flaw::Unfounded {
+            VerifyError::NoTransaction(index) => Flaw::Unknown(index),
+            VerifyError::DidNotHappen(index) => Flaw::NotCommitted(index),
+            VerifyError::NoDependency { from, to, kind } => Flaw::Unfounded {
                 from,
                 to,
                 kind: kind.to_string(),
@@ -86,7 +86,7 @@ pub(super) fn verify_among(
         name: anomaly.name.clone(),
         why,
     };
-    let wanted: Name = anomaly
+    let wanted: AnomalyKind = anomaly
         .name
         .parse()
         .map_err(|_| misnamed("that is not the name of a cycle type"))?;
@@ -186,13 +186,13 @@ fn assumes_real_time((kind, scope): &(EdgeKind, Scope)) -> bool {
 }
 
 /// Returns whether `wanted` is the cycle's own type, rather than a broader type that includes it.
-fn has_exact_type(cycle: &Edges, wanted: Name) -> bool {
-    let Name::Cycle(shape, scope) = wanted else {
+fn has_exact_type(cycle: &Edges, wanted: AnomalyKind) -> bool {
+    let AnomalyKind::Cycle(shape, scope) = wanted else {
         return is_a(cycle, wanted);
     };
     let mut edges = cycle.clone();
     for edge in edges.iter_mut().filter(|edge| assumes_real_time(edge)) {
         edge.1 = Scope::Data;
     }
-    matches!(name(&edges), Name::Cycle(is, needs) if is == shape && needs <= scope)
+    matches!(name(&edges), AnomalyKind::Cycle(is, needs) if is == shape && needs <= scope)
 }

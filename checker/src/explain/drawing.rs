@@ -1,6 +1,6 @@
 //! Selects the operations to draw and collects the data that the diagram needs for each.
 
-use super::explanation::{Ending, LongestOrder, Shown, Taken};
+use super::explanation::{DrawnOperation, DrawnOutcome, LongestOrder, OrderStep};
 use super::frontier::Frontier;
 use super::sequential::Sequential;
 use super::shrink::Hints;
@@ -107,7 +107,7 @@ pub(super) fn draw(
     operations: &[Operation<'_>],
     window: &[usize],
     stuck: Option<usize>,
-) -> (Vec<Shown>, Vec<(u64, u64)>) {
+) -> (Vec<DrawnOperation>, Vec<(u64, u64)>) {
     let events = |operation: &Operation<'_>| {
         let end =
             known_end(operation).map(|event| (operation.completed_at, event.index, event.time));
@@ -133,22 +133,22 @@ pub(super) fn draw(
                 missed if missed.is_empty() => words::label(operation),
                 missed => format!("without {}: {}", missed.join(", "), words::label(operation)),
             };
-            Shown {
+            DrawnOperation {
                 index: operation.invocation.index,
                 process: operation.invocation.process.0,
                 label: match operation.op().key() {
                     Some(key) if keys.len() > 1 => format!("{key}: {label}"),
                     _ => label,
                 },
-                told: words::told(operation),
+                told: words::describe(operation),
                 from: operation.invocation.time,
                 to: known_end(operation).map(|event| event.time),
                 invoked_at: place(Some(operation.invoked_at)),
                 completed_at: known_end(operation).map(|_| place(operation.completed_at)),
                 fate: match operation.failure() {
-                    Some(_) => Ending::Failed,
-                    None if operation.is_ok() => Ending::Happened,
-                    None => Ending::Unknown,
+                    Some(_) => DrawnOutcome::Failed,
+                    None if operation.is_ok() => DrawnOutcome::Happened,
+                    None => DrawnOutcome::Unknown,
                 },
                 stuck: Some(*at) == stuck,
                 beside: false,
@@ -243,12 +243,12 @@ impl StuckPoint {
         let order = shown
             .skip(hidden)
             .map(|(own, after)| {
-                Some(Taken {
+                Some(OrderStep {
                     operation: drawn(*own)?,
                     after: after.clone(),
                 })
             })
-            .collect::<Option<Vec<Taken>>>()?;
+            .collect::<Option<Vec<OrderStep>>>()?;
         Some(LongestOrder {
             stuck: drawn(self.culprit)?,
             initial,

@@ -1,7 +1,7 @@
 //! The effects that operations produce and observe. Dependencies between operations are derived from them.
 
 use crate::history::Operation;
-use crate::{Key, Mop, Op, ProcessId, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, ProcessId, Ret, Value};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// A string is not split into substrings if its length times the number of distinct suffix lengths exceeds this.
@@ -155,11 +155,11 @@ pub(super) fn observed_effects<'a>(
         (Op::Txn { ops }, Some(Ret::Txn(seen))) => {
             for (op, seen) in ops.iter().zip(&**seen) {
                 match seen {
-                    Seen::Done => {}
-                    Seen::Value(value) => {
+                    MopResult::Done => {}
+                    MopResult::Value(value) => {
                         into(Effect::Value(op.key(), value), Dependency::Possible)
                     }
-                    Seen::List(items) => {
+                    MopResult::List(items) => {
                         for item in &**items {
                             into(Effect::Element(op.key(), *item), Dependency::Possible);
                         }

@@ -11,9 +11,9 @@ pub struct Explanation {
     /// The object that violates the model, for example `key 7`. Empty if there is no single object.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub object: String,
-    pub core: Core,
+    pub core: Counterexample,
     /// The operations to be drawn, in the order of their invocations.
-    pub operations: Vec<Shown>,
+    pub operations: Vec<DrawnOperation>,
     /// The longest legal order, for checkers that search for a linearization.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<LongestOrder>,
@@ -23,7 +23,7 @@ pub struct Explanation {
     /// The faults that were active while the operations ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpan>,
-    pub witness: Witness,
+    pub witness: Verification,
     /// The counterexample as a history file, so that it can be checked again.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub history: String,
@@ -31,7 +31,7 @@ pub struct Explanation {
 
 /// A summary of the counterexample (the "core") that shrinking produced.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Core {
+pub struct Counterexample {
     /// Number of operations in the counterexample.
     pub operations: usize,
     /// Number of operations in the whole history.
@@ -45,7 +45,7 @@ pub struct Core {
 
 /// An operation in a diagram.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Shown {
+pub struct DrawnOperation {
     /// Index of the invocation event.
     pub index: u64,
     pub process: u64,
@@ -61,7 +61,7 @@ pub struct Shown {
     /// even when timestamps are equal.
     pub invoked_at: usize,
     pub completed_at: Option<usize>,
-    pub fate: Ending,
+    pub fate: DrawnOutcome,
     /// Whether this is the offending operation, whose completion made the history invalid.
     #[serde(default)]
     pub stuck: bool,
@@ -73,7 +73,7 @@ pub struct Shown {
 /// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Ending {
+pub enum DrawnOutcome {
     Happened,
     Failed,
     /// The operation may have taken effect at any time after its invocation, or never.
@@ -91,7 +91,7 @@ pub struct LongestOrder {
     /// Number of operations at the start of the order that are not drawn.
     #[serde(default)]
     pub hidden: usize,
-    pub order: Vec<Taken>,
+    pub order: Vec<OrderStep>,
     /// Maximum number of steps of `order` that can precede the offending operation.
     pub before: usize,
     /// The states that the offending operation could observe in any order and that contradict its result.
@@ -105,7 +105,7 @@ pub struct LongestOrder {
 
 /// A step of a legal order.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Taken {
+pub struct OrderStep {
     pub operation: usize,
     /// The state after this step.
     pub after: String,
@@ -121,7 +121,7 @@ pub struct Anomaly {
     pub steps: Vec<CycleStep>,
     /// The result of independent verification, filled in when the explanation is built.
     #[serde(default)]
-    pub witness: Witness,
+    pub witness: Verification,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -143,7 +143,7 @@ pub struct CycleStep {
 
 /// The result of verifying a violation a second time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Witness {
+pub struct Verification {
     pub confirmed: bool,
     /// Whether the verification shares no code with the checker.
     #[serde(default)]

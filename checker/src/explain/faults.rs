@@ -130,7 +130,7 @@ fn color(kind: &str, event: &NemesisEvent) -> FaultColor {
     let recorded = event.value.get("color").cloned();
     recorded
         .and_then(|recorded| serde_json::from_value(recorded).ok())
-        .unwrap_or_else(|| FaultTraits::of_old_record(kind, "").color)
+        .unwrap_or_else(|| FaultTraits::from_old_record(kind, "").color)
 }
 
 #[cfg(test)]

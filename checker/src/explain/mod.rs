@@ -32,7 +32,8 @@ pub mod words;
 pub use compose::{explain, explain_within};
 pub use drawing::OPERATIONS_MAX;
 pub use explanation::{
-    Anomaly, Core, CycleStep, Ending, Explanation, FaultSpan, LongestOrder, Shown, Taken, Witness,
+    Anomaly, Counterexample, CycleStep, DrawnOperation, DrawnOutcome, Explanation, FaultSpan,
+    LongestOrder, OrderStep, Verification,
 };
 
 use crate::history::elements;
@@ -43,20 +44,14 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-#[deprecated(note = "renamed to LongestOrder")]
-pub type Place = LongestOrder;
-
-#[deprecated(note = "renamed to Ending")]
-pub type Fate = Ending;
-
-#[deprecated(note = "renamed to CycleStep")]
-pub type Step = CycleStep;
+#[doc(hidden)]
+pub use crate::compat::explain::*;
 
 /// The key of the explanation in a verdict's details.
 pub const DETAIL: &str = "explanation";
 
 /// A time limit for one explanation that suits interactive use.
-pub const TIME: Duration = Duration::from_secs(10);
+pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(10);
 
 /// Adds an explanation to the details of every invalid verdict from [`check_all`](crate::check_all). If explaining
 /// fails, the verdict is kept and records the failure.
@@ -105,7 +100,7 @@ pub fn explain_all_within(
 impl Explanation {
     /// Returns the explanation stored in a verdict. It may have been read from a file, so one with inconsistent indices
     /// is rejected.
-    pub fn of(verdict: &Verdict) -> Option<Self> {
+    pub fn from_verdict(verdict: &Verdict) -> Option<Self> {
         let explanation: Self =
             serde_json::from_value(verdict.details.get(DETAIL)?.clone()).ok()?;
         explanation.is_consistent().then_some(explanation)
@@ -113,7 +108,7 @@ impl Explanation {
 
     fn is_consistent(&self) -> bool {
         let operations = self.operations.len();
-        let is_in_range = |one: &Shown| {
+        let is_in_range = |one: &DrawnOperation| {
             one.invoked_at < 2 * operations
                 && one
                     .completed_at

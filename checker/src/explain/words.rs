@@ -2,13 +2,16 @@
 
 use crate::history::Operation;
 use crate::kafka::request::{Request, is_request};
-use crate::{Event, Mop, Op, Ret, Seen, Value};
+use crate::{Event, Mop, MopResult, Op, Ret, Value};
+
+#[doc(hidden)]
+pub use crate::compat::explain_words::*;
 
 /// Maximum number of list elements to print. A longer list is abbreviated to its last elements.
 const MAX_LIST_ITEMS: usize = 8;
 
 /// Describes an operation for use in a sentence: its process, action, time span and history index.
-pub fn told(operation: &Operation<'_>) -> String {
+pub fn describe(operation: &Operation<'_>) -> String {
     let invocation = operation.invocation;
     let (outcome, event) = match operation.completion {
         Some(event) if operation.is_ok() => ("", event),
@@ -27,13 +30,13 @@ pub fn told(operation: &Operation<'_>) -> String {
     format!(
         "process {} {} ({when}{comma}index {})",
         invocation.process,
-        did(operation),
+        action(operation),
         event.index
     )
 }
 
 /// Describes an operation in the past tense, such as `read 3` or `changed 1 to 2 by cas`.
-pub fn did(operation: &Operation<'_>) -> String {
+pub fn action(operation: &Operation<'_>) -> String {
     match (operation.op(), operation.ret()) {
         (Op::Read { .. }, Some(Ret::Value(value))) => format!("read {value}"),
         (Op::Write { value, .. }, _) => format!("wrote {value}"),
@@ -131,13 +134,13 @@ pub fn label(operation: &Operation<'_>) -> String {
 
 /// Formats the steps of a transaction with their results: `r(x, [1]) append(y, 2)`.
 pub fn steps(ops: &[Mop], ret: Option<&Ret>) -> String {
-    let seen: &[Seen] = match ret {
+    let seen: &[MopResult] = match ret {
         Some(Ret::Txn(seen)) => seen,
         _ => &[],
     };
     let step = |(at, op): (usize, &Mop)| match (op, seen.get(at)) {
-        (Mop::Read { key }, Some(Seen::Value(value))) => format!("r({key}, {value})"),
-        (Mop::Read { key }, Some(Seen::List(items))) => format!("r({key}, {})", list(items)),
+        (Mop::Read { key }, Some(MopResult::Value(value))) => format!("r({key}, {value})"),
+        (Mop::Read { key }, Some(MopResult::List(items))) => format!("r({key}, {})", list(items)),
         (Mop::Read { key }, _) => format!("r({key}, ?)"),
         (Mop::Write { key, value }, _) => format!("w({key}, {value})"),
         (Mop::Append { key, value }, _) => format!("append({key}, {value})"),
@@ -200,7 +203,7 @@ pub fn ms(event: &Event) -> f64 {
 }
 
 /// Formats a timestamp in a unit that suits its magnitude.
-pub fn moment(nanoseconds: u64) -> String {
+pub fn timestamp(nanoseconds: u64) -> String {
     let ms = nanoseconds as f64 / 1e6;
     match ms {
         ms if ms >= 10_000.0 => format!("{:.3} s", ms / 1e3),

@@ -1,7 +1,7 @@
 //! Extracts the register reads and writes of an operation or transaction.
 
 use super::{Case, Findings, who};
-use crate::history::{Operation, Seen};
+use crate::history::{MopResult, Operation};
 use crate::{Key, Mop, Op, Ret, Value};
 
 /// Returns the external reads of a successful operation: the value of each register before the operation's own writes.
@@ -16,7 +16,7 @@ pub(crate) fn observed<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, &'a Value
         (Op::Txn { ops }, Some(Ret::Txn(seen))) => {
             let mut observed: Vec<(&Key, &Value)> = Vec::new();
             for (at, (op, seen)) in ops.iter().zip(&**seen).enumerate() {
-                let (Mop::Read { key }, Seen::Value(value)) = (op, seen) else {
+                let (Mop::Read { key }, MopResult::Value(value)) = (op, seen) else {
                     continue;
                 };
                 let own =
@@ -41,21 +41,21 @@ pub(crate) fn is_fully_observed(op: &Op, ret: Option<&Ret>) -> bool {
         // An empty key list does not identify the registers that were read.
         Op::ReadAll { keys } => !keys.is_empty(),
         Op::Txn { ops } => {
-            let seen: &[Seen] = match ret {
+            let seen: &[MopResult] = match ret {
                 Some(Ret::Txn(seen)) => seen,
                 _ => &[],
             };
             !ops.iter().any(|op| matches!(op, Mop::Append { .. }))
-                && !seen.iter().any(|seen| matches!(seen, Seen::List(_)))
+                && !seen.iter().any(|seen| matches!(seen, MopResult::List(_)))
                 && is_internally_consistent(ops, seen)
         }
         _ => false,
     }
 }
 
-fn is_internally_consistent(ops: &[Mop], seen: &[Seen]) -> bool {
+fn is_internally_consistent(ops: &[Mop], seen: &[MopResult]) -> bool {
     let held = |at: usize| match (&ops[at], &seen[at]) {
-        (Mop::Write { value, .. }, _) | (_, Seen::Value(value)) => Some(value),
+        (Mop::Write { value, .. }, _) | (_, MopResult::Value(value)) => Some(value),
         _ => None,
     };
     (1..seen.len().min(ops.len())).all(|at| {

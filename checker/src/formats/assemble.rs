@@ -13,7 +13,7 @@ use super::operations::{self, Context, is_steps, keyed, needs_value};
 use super::pairs::{Family, Pairs};
 use super::reads::{NilPolicy, Shapes};
 use super::times::Times;
-use super::{Format, ReadError, Reading, kafka};
+use super::{Format, ParsedHistory, ReadError, kafka};
 use crate::checks::convergent_counter::FINAL_READS;
 use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
@@ -58,7 +58,7 @@ pub struct Assembler {
 
 /// The destination for the events of a stream, which are sent as soon as they are final.
 pub struct Outlet {
-    pub parts: SyncSender<Reading>,
+    pub parts: SyncSender<ParsedHistory>,
     /// Maximum number of bytes of events to buffer while waiting for a completion.
     pub memory: usize,
     pub format: Format,
@@ -176,7 +176,7 @@ impl Assembler {
             let problem = "a second header in the middle of the file";
             return Err(FieldError::new("version", problem));
         }
-        self.history.sessions_only = header.is_of_sessions();
+        self.history.sessions_only = header.has_only_session_order();
         if !self.has_model {
             self.shapes.expected = Expected::new(&header.model).shape;
         }
@@ -294,7 +294,7 @@ impl Assembler {
         self.is_open.drain(..count);
         self.sent += count;
         outlet.nil_reads.apply(&mut history);
-        let part = Reading {
+        let part = ParsedHistory {
             history,
             format: outlet.format,
             cut: false,
@@ -567,7 +567,7 @@ impl Assembler {
             None => value,
             Some(key) => match value.exactly() {
                 Some([on, value]) if *key == operations::key(on)? => value,
-                _ if !op.gives_nothing() || keyed(open.f, value).is_some() => {
+                _ if !op.has_no_result() || keyed(open.f, value).is_some() => {
                     let what = format!("[{key} ...], with the key of its invocation");
                     return Err(FieldError::expected("value", &what, value));
                 }

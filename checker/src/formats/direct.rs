@@ -4,7 +4,9 @@ use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
 use crate::history::{IGNORED_NIL_READ, elements};
 use crate::stats::{self, Counts};
 use crate::transactions::CommitOrder;
-use crate::{Budget, Checker, Event, History, Phase, UnknownModel, Verdict, Watch, checkers_for};
+use crate::{
+    Budget, Checker, Event, History, OnlineChecker, Phase, UnknownModel, Verdict, checkers_for,
+};
 use shakedown_text::input::{self, Text};
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
@@ -13,7 +15,7 @@ use std::sync::mpsc;
 
 /// The verdicts for a file, and how the file was interpreted.
 #[derive(Clone, Debug)]
-pub struct Judged {
+pub struct FileVerdicts {
     pub model: String,
     pub format: Format,
     pub events: usize,
@@ -46,7 +48,7 @@ pub fn check_sessions(
     options: Options,
     model: &str,
     budget: Budget,
-) -> Option<Judged> {
+) -> Option<FileVerdicts> {
     let (datatype, level) = model.split_once('=')?;
     // The fallback could not read a pipe a second time.
     let level = CommitOrder::by_name(datatype, level).filter(|_| path.is_file())?;
@@ -82,7 +84,7 @@ pub fn check_sessions(
         errors.into_iter().collect(),
         false,
     );
-    Some(Judged {
+    Some(FileVerdicts {
         model: model.to_owned(),
         format,
         events: 2 * (ok + fail) as usize,
@@ -109,7 +111,7 @@ pub fn check_stream(
     model: Option<&str>,
     budget: Budget,
     mut progress: impl FnMut(usize),
-) -> Result<Judged, StreamError> {
+) -> Result<FileVerdicts, StreamError> {
     let mut stream = model.map(|model| Stream::new(model, budget)).transpose()?;
     let (sender, parts) = mpsc::sync_channel(MAX_QUEUED_BATCHES);
     let name = file.to_owned();
@@ -125,7 +127,7 @@ pub fn check_stream(
             sender,
         )
     });
-    let mut checked = Judged {
+    let mut checked = FileVerdicts {
         model: String::new(),
         format: Format::Jsonl,
         events: 0,
@@ -180,7 +182,7 @@ pub fn check_stream(
 struct Stream {
     model: String,
     checkers: Vec<Box<dyn Checker>>,
-    online_checkers: Vec<(String, Box<dyn Watch>)>,
+    online_checkers: Vec<(String, Box<dyn OnlineChecker>)>,
     counts: Vec<(&'static str, Counts)>,
     has_ignored_nil_reads: bool,
     /// Describes the first operation that no checker covers. Later events cannot be checked.

@@ -168,7 +168,7 @@ fn line<'t>(
         return Err((offset, "the event has no operation".to_owned()));
     }
     let invalid_value = |problem: &str| {
-        let value = shown::short(rest.trim(), MAX_QUOTED_CHARS);
+        let value = shown::abbreviate(rest.trim(), MAX_QUOTED_CHARS);
         (
             text.len() - rest.len(),
             format!("{value:?} is not a value: {problem}"),

@@ -47,7 +47,7 @@ use crate::names::named;
 use crate::{History, Op, Ret};
 use assemble::{Assembler, Outlet};
 use datum::{Datum, Notation, Tape};
-pub use direct::{Judged, StreamError, check_sessions, check_stream};
+pub use direct::{FileVerdicts, StreamError, check_sessions, check_stream};
 use expected::{Expected, Shape};
 use line::FieldError;
 use operations::Context;
@@ -57,6 +57,9 @@ pub use source::{LINE_BYTES_MAX, ReadError};
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc::SyncSender;
+
+#[doc(hidden)]
+pub use crate::compat::formats::*;
 
 named! {
     /// A history file format.
@@ -102,7 +105,7 @@ pub struct Options {
 
 /// A parsed history, and how its file was interpreted.
 #[derive(Clone, Debug)]
-pub struct Reading {
+pub struct ParsedHistory {
     pub history: History,
     pub format: Format,
     /// Whether the input exceeded [`Options::text_max`], so that the history is only a prefix.
@@ -132,14 +135,14 @@ const NATIVE_OPTIONS: Options = Options {
 impl Header {
     /// Returns whether the history was converted from a format that records only the order within each session. The
     /// name of that format is then stored as the workload.
-    pub fn is_of_sessions(&self) -> bool {
+    pub fn has_only_session_order(&self) -> bool {
         let mut formats = Format::ALL.into_iter();
-        formats.any(|format| format.is_of_sessions() && format.name() == self.workload)
+        formats.any(|format| format.has_only_session_order() && format.name() == self.workload)
     }
 }
 
 /// Reads a history file.
-pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<Reading, ReadError> {
+pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<ParsedHistory, ReadError> {
     let file = path.as_ref().display().to_string();
     let input = input::open(path.as_ref()).map_err(|source| ReadError::Io {
         file: file.clone(),
@@ -150,7 +153,7 @@ pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<Reading, Re
 
 /// Reads a history in any supported format, encoding and compression. `file` is its name in error messages, and its
 /// extension helps to detect the format.
-pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<Reading, ReadError> {
+pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<ParsedHistory, ReadError> {
     read_into(input, file, options, None, None)
 }
 
@@ -164,7 +167,7 @@ pub fn read_for_model(
     file: &str,
     options: Options,
     model: Option<&str>,
-) -> Result<Reading, ReadError> {
+) -> Result<ParsedHistory, ReadError> {
     read_into(input, file, options, model, None)
 }
 
@@ -175,7 +178,7 @@ fn read_in_parts(
     options: Options,
     model: Option<&str>,
     memory: usize,
-    parts: SyncSender<Reading>,
+    parts: SyncSender<ParsedHistory>,
 ) -> Result<(), ReadError> {
     let last = read_into(input, file, options, model, Some((parts.clone(), memory)))?;
     // The receiver is gone if it already has a verdict.
@@ -188,8 +191,8 @@ fn read_into(
     file: &str,
     options: Options,
     model: Option<&str>,
-    parts: Option<(SyncSender<Reading>, usize)>,
-) -> Result<Reading, ReadError> {
+    parts: Option<(SyncSender<ParsedHistory>, usize)>,
+) -> Result<ParsedHistory, ReadError> {
     let at = |source: io::Error| ReadError::Io {
         file: file.to_owned(),
         source,
@@ -237,7 +240,7 @@ fn read_into(
         Format::Plume => (sessions::plume(&mut text, file)?.history(), Vec::new()),
         Format::Awdit => (sessions::awdit(&mut text, file)?.history(), Vec::new()),
     };
-    if format.is_of_sessions() {
+    if format.has_only_session_order() {
         // Record the source format, so that it survives conversion to the native format.
         history.header = Some(Header {
             version: jsonl::VERSION,
@@ -255,7 +258,7 @@ fn read_into(
     };
     notes.extend(nil_reads.apply(&mut history));
     notes.extend(unread);
-    Ok(Reading {
+    Ok(ParsedHistory {
         history,
         format,
         cut,
@@ -281,7 +284,7 @@ fn sessions_note(origin: &str) -> String {
 
 impl Format {
     /// Returns whether the format records only the order within each session.
-    pub fn is_of_sessions(self) -> bool {
+    pub fn has_only_session_order(self) -> bool {
         matches!(self, Format::Plume | Format::Awdit)
     }
 
@@ -327,7 +330,7 @@ fn is_json(start: &str) -> bool {
 /// Parses the `value` of an `ok` event in the native format as the result of `op`. An error describes the expected
 /// value.
 pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String> {
-    if op.gives_nothing() {
+    if op.has_no_result() {
         return Ok(Ret::Done);
     }
     let mut tape = Tape::new(Notation::Json);

@@ -9,7 +9,7 @@ use crate::history::data::{DATA_PREFIX, canonical_number};
 use crate::history::elements;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::kafka::UNKNOWN_OFFSET;
-use crate::{Key, Mop, Op, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, Ret, Value};
 use rustc_hash::FxHashMap;
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -438,8 +438,8 @@ impl Context<'_> {
             return Err(FieldError::expected("value", what, datum));
         }
         let seen = invoked.iter().map(|step| match step {
-            Mop::Read { .. } => Seen::Value(malformed.clone()),
-            _ => Seen::Done,
+            Mop::Read { .. } => MopResult::Value(malformed.clone()),
+            _ => MopResult::Done,
         });
         let ops = Arc::clone(invoked);
         Ok((Op::Txn { ops }, Ret::Txn(seen.collect())))
@@ -480,7 +480,7 @@ impl Context<'_> {
     }
 
     #[inline]
-    fn step(self, datum: Datum<'_>) -> Result<(Mop, Seen), FieldError> {
+    fn step(self, datum: Datum<'_>) -> Result<(Mop, MopResult), FieldError> {
         let invalid_step = || FieldError::expected("value", STEPS, datum);
         let [f, on, what] = datum.exactly().ok_or_else(invalid_step)?;
         let key = self.key(on)?;
@@ -490,19 +490,19 @@ impl Context<'_> {
                     Datum::List(items) | Datum::Set(items)
                         if !self.shapes.hold_collections.contains(&key) =>
                     {
-                        Seen::List(self.elements(items)?.into())
+                        MopResult::List(self.elements(items)?.into())
                     }
-                    held => Seen::Value(held.to_value()),
+                    held => MopResult::Value(held.to_value()),
                 };
                 (Mop::Read { key }, seen)
             }
             Some("w" | "write") => {
                 let value = what.to_value();
-                (Mop::Write { key, value }, Seen::Done)
+                (Mop::Write { key, value }, MopResult::Done)
             }
             Some("append") => {
                 let value = added(what)?;
-                (Mop::Append { key, value }, Seen::Done)
+                (Mop::Append { key, value }, MopResult::Done)
             }
             _ => return Err(invalid_step()),
         })

@@ -8,7 +8,7 @@ use super::datum::malformed;
 use super::expected::Shape;
 use crate::history::elements;
 use crate::history::{IGNORED_NIL_READ, Operation};
-use crate::{History, Key, Mop, Op, Phase, Reason, Ret, Seen, Value};
+use crate::{History, Key, Mop, MopResult, Op, Phase, Reason, Ret, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 /// Facts collected during parsing. For most histories they show that no second pass is needed.
@@ -56,12 +56,12 @@ impl Shapes {
     }
 
     /// Records the results of a transaction's steps.
-    pub fn committed(&mut self, seen: &[Seen]) {
+    pub fn committed(&mut self, seen: &[MopResult]) {
         for seen in seen {
             match seen {
-                Seen::List(_) => self.steps_use_lists = true,
-                Seen::Done | Seen::Value(Value::Nil) => {}
-                Seen::Value(_) => self.steps_use_registers = true,
+                MopResult::List(_) => self.steps_use_lists = true,
+                MopResult::Done | MopResult::Value(Value::Nil) => {}
+                MopResult::Value(_) => self.steps_use_registers = true,
             }
         }
     }
@@ -245,13 +245,13 @@ impl Shapes {
             };
             for (at, step) in ops.iter().enumerate() {
                 let fitting = match &seen[at] {
-                    Seen::List(items) if kind(step.key()) == Kind::Register => {
-                        Seen::Value(as_value(items))
+                    MopResult::List(items) if kind(step.key()) == Kind::Register => {
+                        MopResult::Value(as_value(items))
                     }
-                    Seen::Value(value)
+                    MopResult::Value(value)
                         if *value != Value::Nil && kind(step.key()) == Kind::List =>
                     {
-                        Seen::List(as_list(value).into())
+                        MopResult::List(as_list(value).into())
                     }
                     _ => continue,
                 };

@@ -5,7 +5,7 @@
 //! the second ones, and so on.
 
 use super::source::{Next, ReadError, Source};
-use crate::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
+use crate::{Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::io::BufRead;
 use std::ops::Range;
@@ -127,9 +127,9 @@ impl Table {
             .filter(|step| step.is_write() && step.value == 0);
         let zeros: FxHashSet<u32> = zeros.map(|step| step.key).collect();
         let seen = |step: &Step| match step.value {
-            _ if step.is_write() => Seen::Done,
-            0 if self.zero_is_nil && !zeros.contains(&step.key) => Seen::Value(Value::Nil),
-            value => Seen::Value(value.into()),
+            _ if step.is_write() => MopResult::Done,
+            0 if self.zero_is_nil && !zeros.contains(&step.key) => MopResult::Value(Value::Nil),
+            value => MopResult::Value(value.into()),
         };
         let to_mop = |step: &Step| match (Key::Int(self.keys[step.key as usize]), step.is_write()) {
             (key, true) => Mop::Write {

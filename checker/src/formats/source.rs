@@ -133,7 +133,7 @@ impl<'r> Source<'r> {
             file: self.file.clone(),
             line,
             column,
-            problem: shown::short(&problem.into(), MAX_PROBLEM_CHARS).into_owned(),
+            problem: shown::abbreviate(&problem.into(), MAX_PROBLEM_CHARS).into_owned(),
         }
     }
 

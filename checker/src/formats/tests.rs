@@ -1,5 +1,5 @@
 use super::*;
-use crate::{Event, Key, Mop, Op, Phase, Reason, Ret, Seen, Validity, Value};
+use crate::{Event, Key, Mop, MopResult, Op, Phase, Reason, Ret, Validity, Value};
 
 fn read_as(format: Format, text: &str) -> Result<History, String> {
     let options = Options {
@@ -144,10 +144,10 @@ fn transactions_keep_what_each_step_saw() {
     };
     assert_eq!(ops[3], Mop::Read { key: ":x".into() });
     let seen = [
-        Seen::Done,
-        Seen::List([4, 5].into()),
-        Seen::Done,
-        Seen::Value(Value::Int(2)),
+        MopResult::Done,
+        MopResult::List([4, 5].into()),
+        MopResult::Done,
+        MopResult::Value(Value::Int(2)),
     ];
     assert_eq!(history.events[1].phase, Phase::Ok(Ret::Txn(seen.into())));
 }

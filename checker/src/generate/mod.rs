@@ -22,7 +22,7 @@
 //!     ..History::default()
 //! };
 //! assert_eq!(history.generate()?, history.generate()?);
-//! # Ok::<(), shakedown_judge::generate::CannotGenerate>(())
+//! # Ok::<(), shakedown_judge::generate::GenerateError>(())
 //! ```
 
 mod bank;
@@ -46,6 +46,9 @@ pub use planted::{Planted, UnknownPlanted};
 use crate::Event;
 use crate::history::Header;
 
+#[doc(hidden)]
+pub use crate::compat::generate::*;
+
 /// The parameters of a synthetic history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {
@@ -67,7 +70,7 @@ pub struct History {
 
 /// The reason why a history cannot be generated.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum CannotGenerate {
+pub enum GenerateError {
     #[error("operations, processes and keys must be at least 1")]
     Empty,
     #[error("the fraction of crashed operations is {0}, but must be between 0 and 1")]
@@ -99,7 +102,7 @@ impl Default for History {
 
 impl History {
     /// Generates the history, including its header.
-    pub fn generate(&self) -> Result<crate::History, CannotGenerate> {
+    pub fn generate(&self) -> Result<crate::History, GenerateError> {
         let mut events = Vec::with_capacity(2 * self.operations + 64);
         self.stream(|event| events.push(event))?;
         Ok(crate::History {
@@ -110,7 +113,7 @@ impl History {
     }
 
     /// Passes the events to `take` one at a time, so that the history need not fit in memory.
-    pub fn stream(&self, take: impl FnMut(Event)) -> Result<(), CannotGenerate> {
+    pub fn stream(&self, take: impl FnMut(Event)) -> Result<(), GenerateError> {
         self.stream_planting_after(self.operations / 2, take)
     }
 
@@ -119,19 +122,19 @@ impl History {
         &self,
         operations: usize,
         take: impl FnMut(Event),
-    ) -> Result<(), CannotGenerate> {
+    ) -> Result<(), GenerateError> {
         if self.operations == 0 || self.processes == 0 || self.keys == 0 {
-            return Err(CannotGenerate::Empty);
+            return Err(GenerateError::Empty);
         }
         if !(0.0..=1.0).contains(&self.crashed) {
-            return Err(CannotGenerate::Crashed(self.crashed));
+            return Err(GenerateError::Crashed(self.crashed));
         }
         if let Some(planted) = self.planted
             && !self.model.plantable().contains(&planted)
         {
             let possible = self.model.plantable().iter();
             let possible: Vec<&str> = possible.map(|planted| planted.name()).collect();
-            return Err(CannotGenerate::Misfit {
+            return Err(GenerateError::Misfit {
                 planted,
                 kind: self.model,
                 possible: possible.join(", "),

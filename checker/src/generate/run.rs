@@ -2,7 +2,7 @@
 
 use super::script::Script;
 use super::world::{self, Applied, Completion, Values, World};
-use super::{CannotGenerate, History};
+use super::{GenerateError, History};
 use crate::store::Store;
 use crate::{Event, Op, Phase, ProcessId, Reason, Ret};
 use rand::{RngExt, SeedableRng};
@@ -63,7 +63,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
     }
 
     /// Runs the simulation. At least `plant_after` operations precede the violation.
-    pub fn run(mut self, plant_after: usize) -> Result<(), CannotGenerate> {
+    pub fn run(mut self, plant_after: usize) -> Result<(), GenerateError> {
         let mut plant_at = match self.plan.planted {
             Some(_) => plant_after,
             None => usize::MAX,
@@ -100,7 +100,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         if plant_at != usize::MAX
             && let Some(planted) = self.plan.planted
         {
-            return Err(CannotGenerate::NoPlace { planted });
+            return Err(GenerateError::NoPlace { planted });
         }
         for op in self.world.final_reads() {
             if let Applied::Ok(ret) = self.world.apply(&op, &mut self.store) {

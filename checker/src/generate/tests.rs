@@ -80,12 +80,12 @@ fn invalid_parameters_are_rejected_with_a_reason() {
         keys: 0,
         ..History::default()
     };
-    assert_eq!(empty.generate(), Err(CannotGenerate::Empty));
+    assert_eq!(empty.generate(), Err(GenerateError::Empty));
     let crashed = History {
         crashed: 1.5,
         ..History::default()
     };
-    assert_eq!(crashed.generate(), Err(CannotGenerate::Crashed(1.5)));
+    assert_eq!(crashed.generate(), Err(GenerateError::Crashed(1.5)));
     assert!("semaphore=0".parse::<Kind>().is_err());
     assert!("mutex=2".parse::<Kind>().is_err());
 }

@@ -4,7 +4,7 @@ use super::Planted;
 use super::script::Script;
 use super::world::{Values, World, key};
 use crate::store::Store;
-use crate::{Key, Mop, Op, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ fn txn(steps: impl IntoIterator<Item = Mop>) -> Op {
     }
 }
 
-fn seen(steps: impl IntoIterator<Item = Seen>) -> Ret {
+fn seen(steps: impl IntoIterator<Item = MopResult>) -> Ret {
     Ret::Txn(steps.into_iter().collect())
 }
 
@@ -61,11 +61,11 @@ impl Transactions {
     }
 
     /// Returns the result of reading a key after these values were written to it.
-    fn shown(&self, written: &[i64]) -> Seen {
+    fn shown(&self, written: &[i64]) -> MopResult {
         if self.lists {
-            Seen::List(written.into())
+            MopResult::List(written.into())
         } else {
-            Seen::Value(written.last().copied().map_or(Value::Nil, Value::Int))
+            MopResult::Value(written.last().copied().map_or(Value::Nil, Value::Int))
         }
     }
 }
@@ -101,7 +101,7 @@ impl World for Transactions {
         let (a, b, c, d) = (fresh(), fresh(), fresh(), fresh());
         let write = |key: i64, value: i64| self.write(key, value);
         let shown = |written: &[i64]| self.shown(written);
-        let done = || Seen::Done;
+        let done = || MopResult::Done;
         match planted {
             Planted::StaleRead => {
                 script.ok(txn([write(x, a)]), seen([done()]));
@@ -219,8 +219,8 @@ impl World for MultiRegister {
         let other = (at + 1) % self.keys;
         let (x, y) = (key(at), key(other));
         let read = |key: &Key| Mop::Read { key: key.clone() };
-        let shown = |value: i64| Seen::Value(Value::Int(value));
-        let written = || seen([Seen::Done]);
+        let shown = |value: i64| MopResult::Value(Value::Int(value));
+        let written = || seen([MopResult::Done]);
         match planted {
             Planted::StaleRead | Planted::LostWrite => {
                 script.ok(txn([write(&x, a)]), written());
@@ -236,7 +236,7 @@ impl World for MultiRegister {
                 if other == at {
                     return false;
                 }
-                let done = || seen([Seen::Done, Seen::Done]);
+                let done = || seen([MopResult::Done, MopResult::Done]);
                 script.ok(txn([write(&x, a), write(&y, b)]), done());
                 script.both(
                     (txn([write(&x, c), write(&y, d)]), done()),

@@ -8,7 +8,7 @@ use super::registers::{self, Registers};
 use super::script::Script;
 use super::transactions::{MultiRegister, Transactions};
 use super::{History, Kind, Planted};
-use crate::store::{Shape, Store};
+use crate::store::{ObjectType, Store};
 use crate::{Key, Op, Reason, Ret};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -63,10 +63,10 @@ pub trait World {
 pub fn create(history: &History) -> (Box<dyn World>, Store) {
     let keys = history.keys;
     let mut store = Store::with_shape(match history.model {
-        Kind::Counter => Shape::Counter,
-        Kind::Set => Shape::Set,
-        Kind::ListAppend => Shape::List,
-        _ => Shape::Register,
+        Kind::Counter => ObjectType::Counter,
+        Kind::Set => ObjectType::Set,
+        Kind::ListAppend => ObjectType::List,
+        _ => ObjectType::Register,
     });
     let registers = |used| Box::new(Registers::new(keys, used));
     let collections = |used| Box::new(Collections { used, keys });

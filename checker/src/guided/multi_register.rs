@@ -4,7 +4,7 @@ use super::Effort;
 use super::registers::{self, Problem, ValueId};
 use crate::graph::Rows;
 use crate::special::Span;
-use crate::{Key, Mop, Op, Ret, Seen, Value};
+use crate::{Key, Mop, MopResult, Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
 static NIL: Value = Value::Nil;
@@ -90,10 +90,10 @@ fn list_accesses<'a>(span: &Span<'a>, accesses: &mut Vec<Access<'a>>) -> Option<
                     _ => None,
                 };
                 match (op, seen) {
-                    (Mop::Write { key, value }, None | Some(Seen::Done)) => {
+                    (Mop::Write { key, value }, None | Some(MopResult::Done)) => {
                         accesses.push((key, value, true));
                     }
-                    (Mop::Read { key }, Some(Seen::Value(value))) => {
+                    (Mop::Read { key }, Some(MopResult::Value(value))) => {
                         accesses.push((key, value, false));
                     }
                     (Mop::Read { .. }, None) => {}

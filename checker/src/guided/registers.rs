@@ -14,7 +14,7 @@
 
 use super::{Effort, mix, pair};
 use crate::graph::Rows;
-use crate::special::NEVER;
+use crate::special::NO_DEADLINE;
 use rustc_hash::FxHashMap;
 
 /// A transaction's index in call order.
@@ -44,7 +44,8 @@ const MAX_FAILED_STATES: usize = 1 << 18;
 
 /// The transactions to order, with keys and values interned as integers.
 pub(crate) struct Problem {
-    /// The call and the deadline of each transaction, in call order. A transaction with deadline [`NEVER`] is optional.
+    /// The call and the deadline of each transaction, in call order. A transaction with deadline [`NO_DEADLINE`] is
+    /// optional.
     pub times: Vec<(u32, u32)>,
     /// The values that each transaction read, excluding its own writes.
     pub reads: Rows<ValueId>,
@@ -237,7 +238,7 @@ impl<'p> Search<'p> {
     fn new(problem: &'p Problem) -> Self {
         let count = problem.times.len() as Txn;
         let values = problem.key_of.len();
-        let is_required = |txn: &Txn| problem.deadline(*txn) != NEVER;
+        let is_required = |txn: &Txn| problem.deadline(*txn) != NO_DEADLINE;
         let by_call: Vec<Txn> = (0..count).filter(is_required).collect();
         let mut by_deadline = by_call.clone();
         by_deadline.sort_by_key(|txn| problem.deadline(*txn));
@@ -418,7 +419,7 @@ impl<'p> Search<'p> {
             Some(Obstacle::Value(value)) => {
                 let suppliers = self.suppliers(value, time);
                 let suppliers = suppliers
-                    .filter(|other| *other != txn && self.problem.deadline(*other) != NEVER);
+                    .filter(|other| *other != txn && self.problem.deadline(*other) != NO_DEADLINE);
                 let steps = suppliers.filter_map(|other| Some((self.rank(other), next(other)?)));
                 steps.min().map(|(_, step)| step)
             }
@@ -574,7 +575,7 @@ impl<'p> Search<'p> {
         let problem = self.problem;
         self.is_done[txn as usize] = is_done;
         self.hash ^= mix(!u64::from(txn));
-        if problem.deadline(txn) == NEVER {
+        if problem.deadline(txn) == NO_DEADLINE {
             return;
         }
         // Steps are undone in reverse order, so a transaction's links to its neighbors are still valid.

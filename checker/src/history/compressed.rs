@@ -5,15 +5,14 @@
 
 use std::io::{self, Write};
 
+#[doc(hidden)]
+pub use crate::compat::history_compressed::*;
+
 /// Number of uncompressed bytes per frame.
 const FRAME_BYTES: usize = 1 << 20;
 
 /// The zstd level. Higher levels cost time without making histories much smaller.
 const LEVEL: i32 = 1;
-
-/// A reader for a text file that may be compressed.
-#[deprecated(note = "use text::input::Text, which reads other encodings as well")]
-pub type Text<R> = shakedown_text::input::Text<R>;
 
 /// A writer that compresses its input frame by frame. [`flush`](Write::flush) ends a frame.
 #[derive(Debug)]

@@ -69,7 +69,7 @@ pub enum FaultColor {
 
 impl FaultTraits {
     /// Derives the traits from the fault's name, for records written before traits were stored.
-    pub fn of_old_record(kind: &str, variant: &str) -> Self {
+    pub fn from_old_record(kind: &str, variant: &str) -> Self {
         use FaultColor::*;
         let color = match kind {
             "kill" => Red,
@@ -134,7 +134,7 @@ pub struct FaultRecord {
 
 impl FaultRecord {
     /// Creates the record of an unexpected server exit. `host` is true if the server went down with its host.
-    pub fn of_exit(fault: u32, time: u64, node: String, host: bool, error: String) -> Self {
+    pub fn from_exit(fault: u32, time: u64, node: String, host: bool, error: String) -> Self {
         Self {
             fault,
             step: Step::Failed,
@@ -154,7 +154,7 @@ impl FaultRecord {
     /// Returns the traits of the fault's kind, deriving them from its name if the record lacks them.
     pub fn traits(&self) -> FaultTraits {
         self.traits
-            .unwrap_or_else(|| FaultTraits::of_old_record(&self.kind, &self.variant))
+            .unwrap_or_else(|| FaultTraits::from_old_record(&self.kind, &self.variant))
     }
 
     /// Returns whether this records an unexpected server exit rather than a fault.

@@ -22,6 +22,9 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::history::*;
+
 /// The failure reason of an ignored nil read, as in Knossos. It is stored in converted history files.
 pub(crate) const IGNORED_NIL_READ: &str = "nil: nothing is known of it";
 
@@ -137,12 +140,12 @@ pub enum Ret {
     /// The values of a multi-key read by key, or the records of a poll by offset.
     Map(Arc<[(Key, Value)]>),
     /// The result of each step of a transaction, in order.
-    Txn(Arc<[Seen]>),
+    Txn(Arc<[MopResult]>),
 }
 
 /// The result of one step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Seen {
+pub enum MopResult {
     /// The step was a write.
     Done,
     /// The value of a register. Nil also represents a list that does not exist.
@@ -301,7 +304,7 @@ impl Op {
     }
 
     /// Returns whether the operation has no result. In a file, its `ok` event repeats the `value` of its `invoke`.
-    pub fn gives_nothing(&self) -> bool {
+    pub fn has_no_result(&self) -> bool {
         matches!(
             self,
             Op::Write { .. }

@@ -4,7 +4,7 @@
 //! [`Structure`] validates events incrementally, and [`History::operations`] pairs invocations with completions for the
 //! checkers.
 
-use super::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen};
+use super::{Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret};
 use std::borrow::Borrow;
 use std::collections::HashMap;
 
@@ -301,10 +301,10 @@ impl Op {
             (Op::Txn { ops }, Ret::Txn(seen)) => {
                 ops.len() == seen.len()
                     && ops.iter().zip(&**seen).all(|(op, seen)| {
-                        matches!(op, Mop::Read { .. }) != matches!(seen, Seen::Done)
+                        matches!(op, Mop::Read { .. }) != matches!(seen, MopResult::Done)
                     })
             }
-            (op, Ret::Done) => op.gives_nothing(),
+            (op, Ret::Done) => op.has_no_result(),
             _ => false,
         }
     }

@@ -48,7 +48,7 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
 impl History {
     /// Marks the operations that succeeded within `spans` as having an unknown outcome. Their clients continue as new
     /// processes.
-    pub fn unanswered_within(mut self, spans: &[Range<u64>]) -> Self {
+    pub fn with_unknown_outcomes(mut self, spans: &[Range<u64>]) -> Self {
         let highest = self.events.iter().map(|event| event.process.0).max();
         let mut next = highest.map_or(0, |highest| highest + 1);
         let mut now: HashMap<ProcessId, ProcessId> = HashMap::new();
@@ -101,7 +101,7 @@ mod tests {
     fn only_writes_within_the_known_archive_lag_may_be_lost() {
         let ms = 1_000_000;
         assert_eq!(validity(&history()), Validity::Invalid);
-        let within = |from: u64| history().unanswered_within(&[from * ms..950 * ms]);
+        let within = |from: u64| history().with_unknown_outcomes(&[from * ms..950 * ms]);
         assert_eq!(validity(&within(505)), Validity::Valid);
         assert_eq!(validity(&within(605)), Validity::Invalid);
         // The result is still well-formed.

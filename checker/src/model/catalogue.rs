@@ -28,12 +28,12 @@ macro_rules! models {
             reads: $reads,
             // Violations of linearizability are confirmed by an independent search.
             confirm: None,
-            create: Create::WithArgument(|argument| with($name, argument, MakeLinearizable)),
+            create: Create::WithArgument(|argument| visit_by_name($name, argument, MakeLinearizable)),
         };)+
 
         /// Passes the model with this name to the visitor. `argument` is the text after `=`, as in `semaphore=3` or
         /// `cas-register=0`. Returns `None` if the name is unknown or the argument is invalid.
-        pub fn with<V: Visitor>(name: &str, argument: Option<&str>, visitor: V) -> Option<V::Output> {
+        pub fn visit_by_name<V: Visitor>(name: &str, argument: Option<&str>, visitor: V) -> Option<V::Output> {
             match name {
                 $($name => Some(visitor.visit($initial(argument)?, $owns)),)+
                 _ => None,
@@ -156,7 +156,9 @@ fn plain<M: Default>(argument: Option<&str>) -> Option<M> {
 
 /// Parses a register's initial value. A plain register is a CAS register on which CAS is never used.
 fn register(held: Option<&str>) -> Option<Register> {
-    Some(held.map_or_else(Register::default, |held| Register::holding(value(held))))
+    Some(held.map_or_else(Register::default, |held| {
+        Register::with_initial(value(held))
+    }))
 }
 
 fn semaphore(permits: Option<&str>) -> Option<Semaphore> {
@@ -196,7 +198,7 @@ fn registers(pairs: Option<&str>) -> Option<MultiRegister> {
             return None;
         }
     }
-    Some(MultiRegister::holding(held))
+    Some(MultiRegister::with_initial(held))
 }
 
 fn is_bank_op(op: &Op) -> bool {

@@ -1,8 +1,8 @@
 //! The model of one key of a key-value store: a register with delete and append.
 
-use super::{Alike, Footprint, Model, Register};
+use super::{Footprint, Model, OperationClass, Register};
 use crate::history::Operation;
-use crate::special::{Decision, NEVER, fragments, texts};
+use crate::special::{Decision, NO_DEADLINE, fragments, texts};
 use crate::{Op, Ret, Value};
 
 /// One key of a store, with get (`read`), put (`write`), `delete`, `cas` and append (`concat`). The key is initially
@@ -14,9 +14,9 @@ pub struct KeyValue {
 
 impl KeyValue {
     /// Creates a key with the initial value `value`.
-    pub fn holding(value: Value) -> Self {
+    pub fn with_initial(value: Value) -> Self {
         Self {
-            held: Register::holding(value),
+            held: Register::with_initial(value),
         }
     }
 }
@@ -27,13 +27,13 @@ impl Model for KeyValue {
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let held = match (op, ret) {
             (Op::Concat { suffix, .. }, None | Some(Ret::Done)) => {
-                Register::holding(Value::Text(match self.held.value()? {
+                Register::with_initial(Value::Text(match self.held.value()? {
                     Value::Nil => suffix.clone(),
                     Value::Text(text) => [&*text, &**suffix].concat().into(),
                     Value::Int(_) => return None,
                 }))
             }
-            (Op::Delete { .. }, None | Some(Ret::Done)) => Register::holding(Value::Nil),
+            (Op::Delete { .. }, None | Some(Ret::Done)) => Register::with_initial(Value::Nil),
             _ => self.held.step(op, ret)?,
         };
         Some(Self { held })
@@ -49,7 +49,7 @@ impl Model for KeyValue {
         }
     }
 
-    fn footprints(&self, operations: &[Alike<'_>]) -> Option<Vec<Footprint>> {
+    fn footprints(&self, operations: &[OperationClass<'_>]) -> Option<Vec<Footprint>> {
         texts::footprints(&self.held.value()?, operations, Self::footprint)
     }
 
@@ -61,7 +61,7 @@ impl Model for KeyValue {
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
         let proof = (*self == Self::default())
-            .then(|| fragments::prove(operations, NEVER))
+            .then(|| fragments::prove(operations, NO_DEADLINE))
             .flatten();
         proof.and_then(Result::err).unwrap_or_default()
     }

@@ -1,7 +1,7 @@
 //! Sequential specifications of data types, against which concurrent histories are checked.
 //!
 //! A [`Model`] is a state that defines which operations are possible and which states they lead to. Each built-in model
-//! has its own file, and [`with`] looks them up by name.
+//! has its own file, and [`visit_by_name`] looks them up by name.
 //!
 //! A custom model needs only one method:
 //!
@@ -54,7 +54,7 @@ mod set;
 mod stack;
 
 pub use accounts::Accounts;
-pub use catalogue::{Visitor, with};
+pub use catalogue::{Visitor, visit_by_name};
 pub(crate) use catalogue::{is_counter_op, is_register_op};
 pub use counter::Counter;
 pub use fenced_lock::FencedLock;
@@ -71,10 +71,13 @@ pub use stack::Stack;
 use crate::guided::Effort;
 use crate::history::Operation;
 use crate::special::Decision;
-pub use crate::special::texts::Alike;
+pub use crate::special::texts::OperationClass;
 use crate::{Key, Op, Ret, Value};
 use std::fmt::Debug;
 use std::hash::Hash;
+
+#[doc(hidden)]
+pub use crate::compat::model::*;
 
 /// The sequential specification of an object. A value of this type is one state of the object.
 pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
@@ -116,7 +119,7 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     /// Returns the footprints of all operations on one object with initial state `self`. Override this if the
     /// operations together reveal more than each does alone. The footprints may be less precise than
     /// [`step`](Self::step), provided that linearizability is unaffected.
-    fn footprints(&self, operations: &[Alike<'_>]) -> Option<Vec<Footprint>> {
+    fn footprints(&self, operations: &[OperationClass<'_>]) -> Option<Vec<Footprint>> {
         let each = operations.iter();
         each.map(|alike| Self::footprint(alike.op, alike.ret))
             .collect()

@@ -3,8 +3,8 @@
 use super::Model;
 use crate::guided::{self, Effort};
 use crate::history::Operation;
-use crate::special::{NEVER, spans};
-use crate::{Key, Mop, Op, Ret, Seen, Value};
+use crate::special::{NO_DEADLINE, spans};
+use crate::{Key, Mop, MopResult, Op, Ret, Value};
 
 /// Many registers as one object, with read-write transactions, multi-key reads and all single-register operations.
 /// Every register is initially nil.
@@ -19,7 +19,7 @@ pub struct MultiRegister {
 
 impl MultiRegister {
     /// Creates registers with the given initial values.
-    pub fn holding(values: impl IntoIterator<Item = (Key, Value)>) -> Self {
+    pub fn with_initial(values: impl IntoIterator<Item = (Key, Value)>) -> Self {
         let mut registers = Self::default();
         for (key, value) in values {
             registers.set(&key, value);
@@ -69,14 +69,15 @@ impl MultiRegister {
         Some(())
     }
 
-    fn transact(&mut self, ops: &[Mop], seen: Option<&[Seen]>) -> Option<()> {
+    fn transact(&mut self, ops: &[Mop], seen: Option<&[MopResult]>) -> Option<()> {
         for (at, op) in ops.iter().enumerate() {
             match (op, seen.map(|seen| seen.get(at))) {
-                (Mop::Write { key, value }, None | Some(Some(Seen::Done))) => {
+                (Mop::Write { key, value }, None | Some(Some(MopResult::Done))) => {
                     self.set(key, value.clone());
                 }
                 (Mop::Read { .. }, None) => {}
-                (Mop::Read { key }, Some(Some(Seen::Value(value)))) if self.get(key) == value => {}
+                (Mop::Read { key }, Some(Some(MopResult::Value(value))))
+                    if self.get(key) == value => {}
                 _ => return None,
             }
         }
@@ -111,11 +112,15 @@ impl Model for MultiRegister {
     }
 
     fn find_order(&self, operations: &[Operation<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
-        guided::multi_register::find_order(spans(operations, NEVER), |key| self.get(key), effort)
+        guided::multi_register::find_order(
+            spans(operations, NO_DEADLINE),
+            |key| self.get(key),
+            effort,
+        )
     }
 
     fn understands(_op: &Op, ret: &Ret) -> bool {
-        !matches!(ret, Ret::Txn(seen) if seen.iter().any(|seen| matches!(seen, Seen::List(_))))
+        !matches!(ret, Ret::Txn(seen) if seen.iter().any(|seen| matches!(seen, MopResult::List(_))))
     }
 
     /// Each of Jepsen's independent keys has registers of its own.

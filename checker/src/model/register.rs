@@ -11,14 +11,14 @@ pub struct Register {
 
 impl Register {
     /// Creates a register with the initial value `value`.
-    pub fn holding(value: Value) -> Self {
+    pub fn with_initial(value: Value) -> Self {
         Self { value }
     }
 }
 
 impl Default for Register {
     fn default() -> Self {
-        Self::holding(Value::Nil)
+        Self::with_initial(Value::Nil)
     }
 }
 

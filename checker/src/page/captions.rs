@@ -1,9 +1,9 @@
 //! The text around the diagrams: titles, the table of the legal order, the evidence and the legend.
 
-use crate::explain::words::moment;
-use crate::explain::{Anomaly, Explanation, LongestOrder, Witness};
+use crate::explain::words::timestamp;
+use crate::explain::{Anomaly, Explanation, LongestOrder, Verification};
 use maud::{Markup, html};
-use shakedown_text::shown::capital;
+use shakedown_text::shown::capitalize;
 use std::collections::BTreeMap;
 
 const MAX_STATES: usize = 6;
@@ -185,26 +185,26 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
     lines.extend(
         core.remarks
             .iter()
-            .map(|remark| capital(&format!("{remark}."))),
+            .map(|remark| capitalize(&format!("{remark}."))),
     );
     if explanation.anomalies.is_empty() {
         lines.push(witness(&explanation.witness));
     }
     for fault in &explanation.faults {
         let until = match fault.to {
-            Some(to) => format!("until {}", moment(to)),
+            Some(to) => format!("until {}", timestamp(to)),
             None => "and was not healed".to_owned(),
         };
         lines.push(format!(
             "Active fault: {}, from {} {until}.",
             fault.name,
-            moment(fault.from)
+            timestamp(fault.from)
         ));
     }
     lines
 }
 
-pub(super) fn witness(witness: &Witness) -> String {
+pub(super) fn witness(witness: &Verification) -> String {
     if !witness.confirmed {
         format!("Not confirmed: {}.", witness.text)
     } else if witness.independent {

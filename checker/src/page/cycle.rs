@@ -3,7 +3,7 @@
 
 use super::text;
 use crate::explain::{Anomaly, CycleStep};
-use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
+use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 
 /// The x coordinate of the return arrow, to the left of the boxes.
 const RAIL: i32 = 18;
@@ -30,7 +30,7 @@ struct Row<'a> {
     end: i32,
 }
 
-pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
+pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
     let names = anomaly.steps.iter().map(|step| text::width(&name(step)));
     let text_left = BOX + PADDING + names.fold(0, i32::max) + PADDING;
     let longest = anomaly.steps.iter().map(|step| {
@@ -70,7 +70,7 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Picture {
         top: 4,
         bottom: end,
     };
-    Picture::draw("cycle", title, frame, |canvas| {
+    Plot::draw("cycle", title, frame, |canvas| {
         for (at, row) in rows.iter().enumerate() {
             transaction(canvas, row);
             if let Some(edge) = &row.step.edge {

@@ -3,9 +3,9 @@
 
 use super::layout::{Layout, Point};
 use super::{captions, text};
-use crate::explain::words::moment;
-use crate::explain::{Ending, Explanation, FaultSpan, LongestOrder, Shown};
-use crate::page::draw::{Canvas, Color, Font, Frame, Line, Picture, Side};
+use crate::explain::words::timestamp;
+use crate::explain::{DrawnOperation, DrawnOutcome, Explanation, FaultSpan, LongestOrder};
+use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 use std::collections::BTreeMap;
 
 const LANE: i32 = 48;
@@ -28,7 +28,7 @@ pub(super) fn draw(
     nodes: &BTreeMap<u64, String>,
     title: &str,
     width: i32,
-) -> Picture {
+) -> Plot {
     let narrow = width < NARROW;
     let operations = &explanation.operations;
     // Order lanes by first invocation, so that time runs from top left to bottom right.
@@ -61,7 +61,7 @@ pub(super) fn draw(
     let finding = finding.unwrap_or_default();
     let finding_top = states_top + if place.is_some() { 30 } else { 0 };
     let details_top = finding_top + finding.len() as i32 * LINE + 8;
-    let details = |one: &Shown| text::wrap(&one.told, room);
+    let details = |one: &DrawnOperation| text::wrap(&one.told, room);
     let max_detail_lines = operations
         .iter()
         .map(|one| details(one).len())
@@ -79,7 +79,7 @@ pub(super) fn draw(
         let at = processes.iter().position(|other| *other == process);
         top + at.unwrap_or_default() as i32 * LANE
     };
-    Picture::draw("lanes", title, frame, |canvas| {
+    Plot::draw("lanes", title, frame, |canvas| {
         faults(canvas, &explanation.faults, &layout);
         for process in &processes {
             let y = lane_of(*process) + BAR_TOP + BAR / 2;
@@ -135,13 +135,19 @@ fn color_of(point: &Point) -> Color {
 }
 
 /// Draws a bar from invocation to completion, with its label above and its number inside.
-fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layout, top: i32) {
+fn operation(
+    canvas: &mut Canvas,
+    operations: &[DrawnOperation],
+    at: usize,
+    layout: &Layout,
+    top: i32,
+) {
     let one = &operations[at];
     let (from, to) = (layout.x[one.invoked_at], layout.end_of(one.completed_at));
     let ending = match one.fate {
-        Ending::Happened => "",
-        Ending::Failed => " (failed)",
-        Ending::Unknown => " (unknown)",
+        DrawnOutcome::Happened => "",
+        DrawnOutcome::Failed => " (failed)",
+        DrawnOutcome::Unknown => " (unknown)",
     };
     let label = text::clip(
         &format!("{}{ending}", one.label),
@@ -153,9 +159,9 @@ fn operation(canvas: &mut Canvas, operations: &[Shown], at: usize, layout: &Layo
     let (inside, outline, line) = match one.fate {
         _ if one.stuck => (Some((Color::Red, 0.16)), Color::Red, Line::Solid(2)),
         _ if one.beside => (None, Color::Muted, Line::Solid(1)),
-        Ending::Happened => (Some((Color::Quiet, 1.0)), Color::Blue, Line::Solid(2)),
-        Ending::Failed => (None, Color::Muted, Line::Dotted(2)),
-        Ending::Unknown => (Some((Color::Quiet, 0.5)), Color::Amber, Line::Dashed(2)),
+        DrawnOutcome::Happened => (Some((Color::Quiet, 1.0)), Color::Blue, Line::Solid(2)),
+        DrawnOutcome::Failed => (None, Color::Muted, Line::Dotted(2)),
+        DrawnOutcome::Unknown => (Some((Color::Quiet, 0.5)), Color::Amber, Line::Dashed(2)),
     };
     let (above, below) = (top + BAR_TOP, top + BAR_TOP + BAR);
     if let Some((color, opacity)) = inside {
@@ -240,8 +246,8 @@ fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
         let (from, to) = layout.span(fault.from_at, fault.to_at);
         let top = 3 + row as i32 * FAULT_LINE;
         let room = layout.width() - from - 6;
-        let until = fault.to.map_or("the end".to_owned(), moment);
-        let tooltip = format!("{}, {} to {until}", fault.name, moment(fault.from));
+        let until = fault.to.map_or("the end".to_owned(), timestamp);
+        let tooltip = format!("{}, {} to {until}", fault.name, timestamp(fault.from));
         canvas.group("", &tooltip, |canvas| {
             let bottom = canvas.frame.bottom;
             canvas.bar((from, to), (top, bottom), fault.color.into(), 0.15);
@@ -264,7 +270,7 @@ fn times(canvas: &mut Canvas, layout: &Layout) {
     let y = canvas.frame.bottom;
     let (mut free_from, mut last) = (0, String::new());
     for (x, time) in layout.x.iter().copied().zip(&layout.times) {
-        let label = moment(*time);
+        let label = timestamp(*time);
         // The font is smaller than the one used in the lanes.
         let half = text::width(&label) * 23 / 50;
         if x - half >= free_from && x + half <= layout.width() && label != last {

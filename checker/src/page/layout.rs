@@ -4,7 +4,7 @@
 //! apart. Each gap is made wide enough for its content, and only the remaining space is distributed by elapsed time.
 
 use super::text;
-use crate::explain::{Explanation, LongestOrder, Shown};
+use crate::explain::{DrawnOperation, Explanation, LongestOrder};
 
 /// Minimum distance between two events, which separates adjacent bars.
 const GAP: i32 = 12;
@@ -102,7 +102,7 @@ impl Layout {
     }
 
     /// Returns the width available for a label, up to the next operation in its lane.
-    pub fn room(&self, one: &Shown, operations: &[Shown]) -> i32 {
+    pub fn room(&self, one: &DrawnOperation, operations: &[DrawnOperation]) -> i32 {
         let next = next_in_lane(one, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
         next - self.x[one.invoked_at]
     }
@@ -136,7 +136,7 @@ impl Layout {
 }
 
 /// Returns the invocation event of the next operation in the same lane.
-fn next_in_lane(one: &Shown, operations: &[Shown]) -> Option<usize> {
+fn next_in_lane(one: &DrawnOperation, operations: &[DrawnOperation]) -> Option<usize> {
     operations
         .iter()
         .filter(|other| other.process == one.process && other.invoked_at > one.invoked_at)

@@ -20,7 +20,7 @@ mod text;
 pub use captions::evidence;
 
 use crate::explain::{Explanation, headline};
-use crate::page::draw::Picture;
+use crate::page::draw::Plot;
 use crate::{Validity, Verdict};
 use frame::{badge, document};
 use maud::{Markup, PreEscaped, html};
@@ -71,7 +71,7 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                     @if invalid.len() > 1 { h2 { (name) } }
                     p.reason { (verdict.first_line()) }
                     @if let Some(details) = verdict.second_line() { p { (details) } }
-                    @match Explanation::of(verdict) {
+                    @match Explanation::from_verdict(verdict) {
                         Some(explanation) => (section_with_nodes(&explanation, &headline::process_nodes(verdict))),
                         None => p.note { "No diagram is available: " (unexplained(verdict)) },
                     }
@@ -135,7 +135,7 @@ pub fn section_with_nodes(explanation: &Explanation, nodes: &BTreeMap<u64, Strin
 }
 
 /// Renders a diagram at both widths. CSS shows the one that fits.
-fn figure(title: &str, draw: impl Fn(&str, i32) -> Picture) -> Markup {
+fn figure(title: &str, draw: impl Fn(&str, i32) -> Plot) -> Markup {
     html! {
         figure {
             figcaption { (title) }

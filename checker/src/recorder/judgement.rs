@@ -1,6 +1,6 @@
 //! The result of checking a recording: the verdicts, a text rendering of the violation, and an HTML page.
 
-use crate::explain::{self, Ending, Explanation};
+use crate::explain::{self, DrawnOutcome, Explanation};
 use crate::{Budget, Checker, History, Validity, Verdict, check_all};
 use shakedown_text::shown;
 use std::collections::BTreeMap;
@@ -9,13 +9,13 @@ use std::fmt;
 /// The verdicts for a recording. `Display` prints the counterexample, if there is one.
 #[derive(Clone, Debug)]
 #[must_use = "call `assert`, or check `validity`"]
-pub struct Judgement {
+pub struct CheckResult {
     model: String,
     events: usize,
     verdicts: BTreeMap<String, Verdict>,
 }
 
-impl Judgement {
+impl CheckResult {
     pub(super) fn new(
         history: &History,
         model: &str,
@@ -23,7 +23,7 @@ impl Judgement {
         budget: Budget,
     ) -> Self {
         let mut verdicts = check_all(history, checkers, budget);
-        let time = budget.time.min(explain::TIME);
+        let time = budget.time.min(explain::DEFAULT_TIME_LIMIT);
         explain::explain_all_within(history, checkers, &mut verdicts, Budget { time, ..budget });
         verdicts.values_mut().for_each(Verdict::shorten);
         Self {
@@ -43,7 +43,7 @@ impl Judgement {
 
     pub(super) fn amend(&mut self, amend: impl Fn(&mut Explanation)) {
         for verdict in self.verdicts.values_mut() {
-            if let Some(mut explanation) = Explanation::of(verdict) {
+            if let Some(mut explanation) = Explanation::from_verdict(verdict) {
                 amend(&mut explanation);
                 verdict
                     .details
@@ -61,7 +61,7 @@ impl Judgement {
             .unwrap_or_default()
     }
 
-    /// Returns the verdict of each checker. [`Explanation::of`] extracts the counterexample from one.
+    /// Returns the verdict of each checker. [`Explanation::from_verdict`] extracts the counterexample from one.
     pub fn verdicts(&self) -> &BTreeMap<String, Verdict> {
         &self.verdicts
     }
@@ -82,7 +82,7 @@ impl Judgement {
 }
 
 #[cfg(feature = "page")]
-impl Judgement {
+impl CheckResult {
     /// Renders a self-contained HTML page.
     pub fn page(&self, title: &str) -> String {
         let source = crate::page::Source {
@@ -115,7 +115,7 @@ impl Judgement {
     }
 }
 
-impl fmt::Display for Judgement {
+impl fmt::Display for CheckResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.validity() == Validity::Valid {
             return writeln!(f, "valid: {} events, {}", self.events, self.model);
@@ -125,8 +125,8 @@ impl fmt::Display for Judgement {
             .values()
             .filter(|verdict| verdict.valid != Validity::Valid)
         {
-            writeln!(f, "{}: {}", verdict.valid, shown::word(&verdict.reason))?;
-            if let Some(explanation) = Explanation::of(verdict) {
+            writeln!(f, "{}: {}", verdict.valid, shown::inline(&verdict.reason))?;
+            if let Some(explanation) = Explanation::from_verdict(verdict) {
                 timeline(&explanation, f)?;
             }
         }
@@ -153,11 +153,11 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         );
         let remark = match one.fate {
             _ if one.stuck => "  <- impossible",
-            Ending::Happened => "",
-            Ending::Failed => "  (failed)",
-            Ending::Unknown => "  (outcome unknown)",
+            DrawnOutcome::Happened => "",
+            DrawnOutcome::Failed => "  (failed)",
+            DrawnOutcome::Unknown => "  (outcome unknown)",
         };
-        let (width, label) = (2 * last + 1, shown::word(&one.label));
+        let (width, label) = (2 * last + 1, shown::inline(&one.label));
         writeln!(
             f,
             "  process {:<3} {bar:width$}  {label}{remark}",
@@ -172,6 +172,6 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
     )?;
     core.remarks
         .iter()
-        .try_for_each(|remark| write!(f, "; {}", shown::word(remark)))?;
+        .try_for_each(|remark| write!(f, "; {}", shown::inline(remark)))?;
     writeln!(f)
 }

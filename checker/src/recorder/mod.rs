@@ -3,7 +3,7 @@
 mod judgement;
 mod specification;
 
-pub use judgement::Judgement;
+pub use judgement::CheckResult;
 pub use specification::Specification;
 
 use crate::{
@@ -123,9 +123,9 @@ impl Recorder<Op, Ret> {
     }
 
     /// Checks the recorded history against the named model.
-    pub fn check_model(self, model: &str) -> Result<Judgement, UnknownModel> {
+    pub fn check_model(self, model: &str) -> Result<CheckResult, UnknownModel> {
         let budget = self.budget;
-        Ok(Judgement::new(
+        Ok(CheckResult::new(
             &self.into_history(),
             model,
             &checkers_for(model)?,
@@ -133,7 +133,7 @@ impl Recorder<Op, Ret> {
         ))
     }
 
-    /// Panics unless the history is shown to satisfy the model; see [`Judgement::assert`].
+    /// Panics unless the history is shown to satisfy the model; see [`CheckResult::assert`].
     #[track_caller]
     pub fn assert_model(self, model: &str) {
         match self.check_model(model) {

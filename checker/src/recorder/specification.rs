@@ -1,6 +1,6 @@
 //! Checks linearizability against a user-defined model with its own input and output types.
 
-use super::{Call, Judgement, Recorder, history};
+use super::{Call, CheckResult, Recorder, history};
 use crate::history::Operation;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::linearizability::Linearizable;
@@ -115,7 +115,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
     pub fn check_linearizable<S: Specification<Input = I, Output = O>>(
         self,
         initial: S,
-    ) -> Judgement {
+    ) -> CheckResult {
         let budget = self.budget;
         let model = SpecificationModel {
             state: initial,
@@ -136,7 +136,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         let verdict = checker(&model).check(&bare, budget);
         let (events, calls) = (bare.events.len(), model.calls.len());
         if verdict.valid != Validity::Invalid {
-            return Judgement::unexplained(NAME, events, verdict);
+            return CheckResult::unexplained(NAME, events, verdict);
         }
         let mut described = history(
             &model.calls,
@@ -152,14 +152,15 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             .retain(|event| key.is_none() || event.op.key() == key.as_ref());
         let deadline = budget
             .deadline(Instant::now())
-            .min(Instant::now() + explain::TIME);
+            .min(Instant::now() + explain::DEFAULT_TIME_LIMIT);
         truncate_at_violation(&mut described, &model, deadline, budget.memory);
         let (settled, model) =
             settled(&described, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
         described.events.drain(..2 * settled);
-        let mut judgement = Judgement::new(&described, NAME, &[Box::new(checker(&model))], budget);
+        let mut judgement =
+            CheckResult::new(&described, NAME, &[Box::new(checker(&model))], budget);
         if judgement.validity() != Validity::Invalid {
-            return Judgement::unexplained(NAME, events, verdict);
+            return CheckResult::unexplained(NAME, events, verdict);
         }
         judgement.amend(|explanation| {
             explanation.core.of = calls;
@@ -173,7 +174,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         judgement
     }
 
-    /// Panics unless the calls are shown to be linearizable; see [`Judgement::assert`].
+    /// Panics unless the calls are shown to be linearizable; see [`CheckResult::assert`].
     #[track_caller]
     pub fn assert_linearizable<S: Specification<Input = I, Output = O>>(self, initial: S) {
         self.check_linearizable(initial).assert();

@@ -30,7 +30,7 @@ pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
 
 /// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = solve(operations, super::NEVER);
+    let outcome = solve(operations, super::NO_DEADLINE);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 

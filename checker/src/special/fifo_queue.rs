@@ -41,7 +41,7 @@
 //! The conditions are those of Henzinger, Sezgin and Vafeiadis (CONCUR 2013), checked in O(n log n) time as in Lee and
 //! Mathur (OOPSLA 2025) and Abdulla et al. (PLDI 2025). The argument above is specific to this formulation.
 
-use super::{Decision, NEVER, Proof, Span, spans};
+use super::{Decision, NO_DEADLINE, Proof, Span, spans};
 use crate::history::Operation;
 use crate::{Op, Ret, Value};
 use std::cmp::Reverse;
@@ -57,7 +57,7 @@ struct Lifetime<'a> {
 struct Bounds {
     enqueue_call: u32,
     enqueue_deadline: u32,
-    /// [`NEVER`] if no successful dequeue returned the value.
+    /// [`NO_DEADLINE`] if no successful dequeue returned the value.
     dequeue_call: u32,
     dequeue_deadline: u32,
 }
@@ -95,7 +95,7 @@ pub fn decide(operations: &[Operation<'_>], end: u32) -> Option<Decision> {
 
 /// Returns a few conflicting operations, if the precondition holds and there is no linearization.
 pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
-    let outcome = solve(operations, super::NEVER);
+    let outcome = solve(operations, super::NO_DEADLINE);
     outcome.and_then(Result::err).unwrap_or_default()
 }
 
@@ -158,8 +158,8 @@ impl Lifetime<'_> {
             return Ok(Bounds {
                 enqueue_call: enqueue.call,
                 enqueue_deadline: enqueue.deadline,
-                dequeue_call: NEVER,
-                dequeue_deadline: NEVER,
+                dequeue_call: NO_DEADLINE,
+                dequeue_deadline: NO_DEADLINE,
             });
         };
         if enqueue.call >= dequeue.deadline {
@@ -199,7 +199,9 @@ impl Queue<'_> {
         let inside = self
             .bounds
             .iter()
-            .filter(|lifetime| matches!(choice, Choice::Empty) || lifetime.dequeue_call != NEVER)
+            .filter(|lifetime| {
+                matches!(choice, Choice::Empty) || lifetime.dequeue_call != NO_DEADLINE
+            })
             .map(|lifetime| (lifetime.enqueue_deadline, lifetime.dequeue_call))
             .filter(|(from, to)| from < to);
         let mut inside: Vec<(u32, u32)> = inside.collect();
@@ -230,7 +232,7 @@ impl Queue<'_> {
         for empty in &self.found_empty {
             let instant = match choice {
                 Choice::Empty | Choice::First => first(empty),
-                Choice::Last => last(empty).unwrap_or(NEVER),
+                Choice::Last => last(empty).unwrap_or(NO_DEADLINE),
             };
             if instant < empty.call || instant >= empty.deadline {
                 return Err(self.not_empty(empty));
@@ -281,7 +283,7 @@ impl Queue<'_> {
         let mut segments: Vec<Vec<usize>> = vec![Vec::new(); cuts.len() + 1];
         for (at, lifetime) in self.bounds.iter().enumerate() {
             let inside_from = match lifetime.dequeue_call {
-                NEVER => lifetime.enqueue_deadline,
+                NO_DEADLINE => lifetime.enqueue_deadline,
                 call => call,
             };
             segments[cuts.partition_point(|cut| cut.instant < inside_from)].push(at);
@@ -291,7 +293,7 @@ impl Queue<'_> {
         let mut unseen = self.unseen.iter();
         for (number, segment) in segments.iter().enumerate() {
             let cut = cuts.get(number);
-            let end = cut.map_or(NEVER, |cut| cut.instant);
+            let end = cut.map_or(NO_DEADLINE, |cut| cut.instant);
             // Each effect is (instant, position in the value order, whether it is the dequeue, operation).
             let mut effects: Vec<(u32, usize, bool, usize)> = Vec::new();
             let (mut enqueued, mut dequeued) = (0, 0);
@@ -362,7 +364,7 @@ impl Queue<'_> {
                 let operations = operations.into_iter().flatten().flatten();
                 operations.map(|span| span.at).collect::<Vec<usize>>()
             };
-            if bounds[earliest].dequeue_call != NEVER {
+            if bounds[earliest].dequeue_call != NO_DEADLINE {
                 return Err(contradiction());
             }
             let taker = unseen.next().filter(|taker| taker.call <= deadline);

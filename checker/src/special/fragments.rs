@@ -10,7 +10,7 @@
 //!
 //! Precondition: the initial value is nil, and there are no CAS operations, numbers or empty strings.
 
-use super::{NEVER, Proof, Span, spans};
+use super::{NO_DEADLINE, Proof, Span, spans};
 use crate::history::Operation;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::linearizability::Linearizable;
@@ -190,7 +190,7 @@ impl<'a> Fragments<'a> {
             invocation: event,
             completion: span.ret.map(|_| event),
             invoked_at: span.call as usize,
-            completed_at: (span.deadline != NEVER).then_some(span.deadline as usize),
+            completed_at: (span.deadline != NO_DEADLINE).then_some(span.deadline as usize),
         }));
         let back =
             |indices: Vec<u32>| Vec::from_iter(indices.iter().map(|at| events[*at as usize].0.at));

@@ -34,8 +34,11 @@ pub mod texts;
 use crate::history::Operation;
 use crate::{Op, Ret};
 
+#[doc(hidden)]
+pub use crate::compat::special::*;
+
 /// The deadline of an operation that need not have taken effect.
-pub const NEVER: u32 = u32::MAX;
+pub const NO_DEADLINE: u32 = u32::MAX;
 
 /// The result of a decision procedure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +72,7 @@ pub struct Span<'a> {
     pub ret: Option<&'a Ret>,
     /// The position of the invocation in the history.
     pub call: u32,
-    /// The position of the successful completion in the history, or [`NEVER`].
+    /// The position of the successful completion in the history, or [`NO_DEADLINE`].
     pub deadline: u32,
 }
 
@@ -97,7 +100,7 @@ pub(crate) fn each_span<'a>(
         let completed = operation.completed_at.map(position).filter(|at| *at < end);
         let (ret, deadline) = match (operation.ret(), completed) {
             (Some(ret), Some(deadline)) => (Some(ret), deadline),
-            _ => (None, NEVER),
+            _ => (None, NO_DEADLINE),
         };
         Span {
             at,

@@ -24,9 +24,12 @@ use crate::{Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::special_texts::*;
+
 /// A class of operations on one object that have the same arguments and the same result.
 #[derive(Clone, Copy, Debug)]
-pub struct Alike<'a> {
+pub struct OperationClass<'a> {
     pub op: &'a Op,
     /// The result, or `None` if the operations are indeterminate.
     pub ret: Option<&'a Ret>,
@@ -52,7 +55,7 @@ struct Texts<'a> {
 /// precondition does not hold. `alone` computes the footprint of an operation other than a concatenation.
 pub fn footprints(
     initial: &Value,
-    operations: &[Alike<'_>],
+    operations: &[OperationClass<'_>],
     alone: fn(&Op, Option<&Ret>) -> Option<Footprint>,
 ) -> Option<Vec<Footprint>> {
     if !operations.iter().any(|alike| is_concat(alike.op)) {
@@ -84,7 +87,7 @@ impl<'a> Texts<'a> {
     /// Builds the index. Returns `None` if the arguments of the operations already violate the precondition.
     fn new(
         initial: &'a Value,
-        operations: &[Alike<'a>],
+        operations: &[OperationClass<'a>],
         known: &'a [Option<Footprint>],
     ) -> Option<Self> {
         let mut texts = Self {
@@ -126,7 +129,7 @@ impl<'a> Texts<'a> {
     /// Splits all observed strings.
     fn split_observed(
         &mut self,
-        operations: &[Alike<'_>],
+        operations: &[OperationClass<'_>],
         known: &[Option<Footprint>],
     ) -> Option<()> {
         let mut undecided: Vec<&Footprint> = Vec::new();
@@ -215,7 +218,7 @@ impl<'a> Texts<'a> {
     fn footprint(
         &self,
         at: usize,
-        alike: &Alike<'_>,
+        alike: &OperationClass<'_>,
         known: &Option<Footprint>,
     ) -> Option<Footprint> {
         let Some(footprint) = known else {

@@ -2,7 +2,7 @@
 
 use crate::notation;
 use checker::History;
-use checker::explain::claims::{of_lists, shown};
+use checker::explain::claims::{confirm, confirm_list_violation};
 
 /// Builds a history of sequential operations.
 fn history(operations: &[&str]) -> History {
@@ -14,7 +14,7 @@ fn history(operations: &[&str]) -> History {
 fn claim(checker: &str, operations: &[&str]) -> Option<String> {
     let history = history(operations);
     let operations = history.operations().unwrap();
-    shown(checker, &operations, &operations)
+    confirm(checker, &operations, &operations)
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn list_violations_are_confirmed_without_trying_all_orders() {
     let of = |operations: &[&str]| {
         let history = history(operations);
         let operations = history.operations().unwrap();
-        of_lists(&operations, &operations)
+        confirm_list_violation(&operations, &operations)
     };
     assert_eq!(of(&["append 1 1", "append 1 2", "list 1 = 1,2"]), None);
     for wrong in ["2,1", "2", "1,2,2", "1,2,3"] {

@@ -4,7 +4,7 @@
 use crate::script::Script;
 use checker::explain::shrink::{Hints, shrink};
 use checker::explain::verify::{Flaw, Limits, Refutation, linearization, refute};
-use checker::explain::{DETAIL, Ending, Explanation, explain, explain_all};
+use checker::explain::{DETAIL, DrawnOutcome, Explanation, explain, explain_all};
 use checker::history::NemesisEvent;
 use checker::linearizability::Linearizable;
 use checker::model::{Model, Register};
@@ -274,7 +274,7 @@ fn explanations_of_random_histories_are_consistent() {
         }
         for shown in &explanation.operations {
             let required =
-                shown.fate == Ending::Happened && shown.completed_at < culprit.completed_at;
+                shown.fate == DrawnOutcome::Happened && shown.completed_at < culprit.completed_at;
             let position = explanation.operations.iter().position(|one| one == shown);
             let there = place
                 .order
@@ -290,7 +290,7 @@ fn explanations_of_random_histories_are_consistent() {
                 "nil" => Value::Nil,
                 number => Value::Int(number.parse().unwrap()),
             };
-            let possible = Register::holding(value).step(culprit.op(), culprit.ret());
+            let possible = Register::with_initial(value).step(culprit.op(), culprit.ret());
             assert!(possible.is_none(), "{seed}: {explanation:?}");
         }
     }
@@ -337,7 +337,7 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
     let checkers = checkers_for("register").unwrap();
     let mut verdicts = check_all(history, &checkers, Budget::default());
     explain_all(history, &checkers, &mut verdicts, TIME);
-    let explanation = Explanation::of(&verdicts["linearizable"]).unwrap();
+    let explanation = Explanation::from_verdict(&verdicts["linearizable"]).unwrap();
     let labels: Vec<&str> = explanation
         .operations
         .iter()
@@ -365,8 +365,15 @@ fn an_unknown_outcome_is_shown_as_unknown() {
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
     let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
-    let fates: Vec<Ending> = explanation.operations.iter().map(|one| one.fate).collect();
-    assert_eq!(fates, [Ending::Unknown, Ending::Happened, Ending::Happened]);
+    let fates: Vec<DrawnOutcome> = explanation.operations.iter().map(|one| one.fate).collect();
+    assert_eq!(
+        fates,
+        [
+            DrawnOutcome::Unknown,
+            DrawnOutcome::Happened,
+            DrawnOutcome::Happened
+        ]
+    );
     assert_eq!(explanation.operations[0].completed_at, None);
 }
 

@@ -1,6 +1,6 @@
 //! A builder for small test histories.
 
-use checker::{Event, History, Mop, Op, Phase, ProcessId, Reason, Ret, Seen};
+use checker::{Event, History, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret};
 
 pub const MS: u64 = 1_000_000;
 
@@ -31,38 +31,38 @@ impl Script {
     }
 
     /// Appends a committed transaction with the given steps and results.
-    pub fn txn(&mut self, process: u64, steps: &[(Mop, Seen)]) -> u64 {
+    pub fn txn(&mut self, process: u64, steps: &[(Mop, MopResult)]) -> u64 {
         let (op, seen) = txn(steps);
         self.whole(process, op, Phase::Ok(Ret::Txn(seen)))
     }
 
-    pub fn failed_txn(&mut self, process: u64, steps: &[(Mop, Seen)]) -> u64 {
+    pub fn failed_txn(&mut self, process: u64, steps: &[(Mop, MopResult)]) -> u64 {
         let (op, _) = txn(steps);
         self.whole(process, op, Phase::Fail(Reason::new("aborted")))
     }
 }
 
-fn txn(steps: &[(Mop, Seen)]) -> (Op, std::sync::Arc<[Seen]>) {
+fn txn(steps: &[(Mop, MopResult)]) -> (Op, std::sync::Arc<[MopResult]>) {
     let ops = steps.iter().map(|(op, _)| op.clone()).collect();
     let seen = steps.iter().map(|(_, seen)| seen.clone()).collect();
     (Op::Txn { ops }, seen)
 }
 
-pub fn read(key: &str, items: &[i64]) -> (Mop, Seen) {
-    (Mop::Read { key: key.into() }, Seen::List(items.into()))
+pub fn read(key: &str, items: &[i64]) -> (Mop, MopResult) {
+    (Mop::Read { key: key.into() }, MopResult::List(items.into()))
 }
 
-pub fn append(key: &str, value: i64) -> (Mop, Seen) {
+pub fn append(key: &str, value: i64) -> (Mop, MopResult) {
     let key = key.into();
-    (Mop::Append { key, value }, Seen::Done)
+    (Mop::Append { key, value }, MopResult::Done)
 }
 
-pub fn get(key: &str, value: Option<i64>) -> (Mop, Seen) {
+pub fn get(key: &str, value: Option<i64>) -> (Mop, MopResult) {
     let value = value.map_or(checker::Value::Nil, checker::Value::Int);
-    (Mop::Read { key: key.into() }, Seen::Value(value))
+    (Mop::Read { key: key.into() }, MopResult::Value(value))
 }
 
-pub fn put(key: &str, value: i64) -> (Mop, Seen) {
+pub fn put(key: &str, value: i64) -> (Mop, MopResult) {
     let (key, value) = (key.into(), value.into());
-    (Mop::Write { key, value }, Seen::Done)
+    (Mop::Write { key, value }, MopResult::Done)
 }

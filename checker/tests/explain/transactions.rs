@@ -3,7 +3,7 @@
 use crate::script::{Script, append, get, put, read};
 use checker::History;
 use checker::explain::cycles::{Flaw, verify};
-use checker::explain::{Anomaly, CycleStep, Witness};
+use checker::explain::{Anomaly, CycleStep, Verification};
 
 fn cycle(name: &str, steps: &[(u64, &str)]) -> Anomaly {
     Anomaly {
@@ -19,7 +19,7 @@ fn cycle(name: &str, steps: &[(u64, &str)]) -> Anomaly {
                 because: Vec::new(),
             })
             .collect(),
-        witness: Witness::default(),
+        witness: Verification::default(),
     }
 }
 

@@ -85,7 +85,7 @@ fn random_outages_are_checked_by_comparing_all_attempts() {
         let mut rng = Pcg64::seed_from_u64(seed);
         let (attempts, faults) = (attempts(&mut rng), faults(&mut rng));
         let expected = oracle(judge, &attempts, &faults);
-        let verdict = judge.judge(&attempts, &faults);
+        let verdict = judge.check(&attempts, &faults);
         assert_eq!(
             verdict.valid, expected,
             "seed {seed}: {}\n{attempts:?}\n{faults:?}",

@@ -2,7 +2,7 @@ use crate::agreement::{Witness, agree};
 use crate::simulation::{Object, operations};
 use checker::causal::Causal;
 use checker::history::Operation;
-use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value};
+use checker::{History, Key, Mop, MopResult, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
@@ -97,9 +97,9 @@ impl Object for Replicas {
                 let seen = ops.iter().map(|op| match op {
                     Mop::Write { key, value } => {
                         self.set(site, key, value);
-                        Seen::Done
+                        MopResult::Done
                     }
-                    op => Seen::Value(self.get(site, op.key(), rng)),
+                    op => MopResult::Value(self.get(site, op.key(), rng)),
                 });
                 Ret::Txn(seen.collect())
             }
@@ -114,7 +114,7 @@ fn seen<'a>(operation: &Operation<'a>) -> Vec<(Key, Value)> {
         (Op::Read { key }, Some(Ret::Value(value))) => vec![(key.clone(), value.clone())],
         (Op::ReadAll { .. }, Some(Ret::Map(entries))) => entries.to_vec(),
         (Op::Txn { ops }, Some(Ret::Txn(seen))) => match (&ops[0], &seen[0]) {
-            (Mop::Read { key }, Seen::Value(value)) => vec![(key.clone(), value.clone())],
+            (Mop::Read { key }, MopResult::Value(value)) => vec![(key.clone(), value.clone())],
             other => panic!("{other:?}"),
         },
         _ => Vec::new(),

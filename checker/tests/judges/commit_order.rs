@@ -1,7 +1,7 @@
 use crate::agreement::{check, format_history};
 use crate::simulation::{Object, operations, simulate};
 use checker::history::Operation;
-use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value, checkers_for, formats};
+use checker::{History, Key, Mop, MopResult, Op, Ret, Validity, Value, checkers_for, formats};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::collections::BTreeMap;
@@ -34,13 +34,15 @@ impl Object for Stale {
         let seen = steps(op).iter().map(|step| match step {
             Mop::Write { key, value } => {
                 own.insert(key, value);
-                Seen::Done
+                MopResult::Done
             }
-            _ if rng.random_bool(0.02) => Seen::Value(rng.random_range(0..self.written + 3).into()),
+            _ if rng.random_bool(0.02) => {
+                MopResult::Value(rng.random_range(0..self.written + 3).into())
+            }
             read => {
                 let versions = self.versions.get(read.key()).into_iter().flatten();
                 let old = versions.rev().find(|_| rng.random_bool(0.7));
-                Seen::Value(
+                MopResult::Value(
                     own.get(read.key())
                         .copied()
                         .or(old)
@@ -85,7 +87,7 @@ fn commit(level: &str, done: &[Committed<'_>], next: &Operation<'_>) -> Option<u
         let Some(Ret::Txn(all)) = next.ret() else {
             break;
         };
-        let Seen::Value(value) = &all[at] else {
+        let MopResult::Value(value) = &all[at] else {
             continue;
         };
         let source = match left_in(&steps(next.op())[..at], step.key()) {

@@ -1,6 +1,6 @@
 //! Checking a file directly gives the same verdicts as loading its history first.
 
-use checker::formats::{self, Judged, Options, StreamError, check_sessions, check_stream};
+use checker::formats::{self, FileVerdicts, Options, StreamError, check_sessions, check_stream};
 use checker::generate::{self, Planted};
 use checker::history::jsonl::Writer;
 use checker::{Budget, Validity, check_all, checkers_for};
@@ -89,7 +89,7 @@ fn registers(planted: Option<Planted>) -> Cursor<Vec<u8>> {
     Cursor::new(writer.into_inner().unwrap())
 }
 
-fn streamed(input: impl Read + Send + 'static, model: &str) -> Result<Judged, StreamError> {
+fn streamed(input: impl Read + Send + 'static, model: &str) -> Result<FileVerdicts, StreamError> {
     check_stream(
         BufReader::new(input),
         "h",

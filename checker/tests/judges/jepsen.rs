@@ -1,10 +1,10 @@
 //! End-to-end tests of Jepsen's files: the verdict must be the same for EDN, JSON and every log format.
 
 use checker::Validity::{self, Invalid, Valid};
-use checker::formats::{self, Reading};
+use checker::formats::{self, ParsedHistory};
 use checker::{Budget, check_all, checkers_for};
 
-fn read(text: &str) -> Result<Reading, String> {
+fn read(text: &str) -> Result<ParsedHistory, String> {
     formats::read(text.as_bytes(), "h", Default::default()).map_err(|error| error.to_string())
 }
 
@@ -154,7 +154,7 @@ fn a_line_that_looks_like_an_operation_is_parsed_or_reported() {
 }
 
 /// Parses `(process, second)` events as EDN and as a log. Each process alternates between invoking and completing.
-fn timed(events: &[(usize, u64)]) -> [Result<Reading, String>; 2] {
+fn timed(events: &[(usize, u64)]) -> [Result<ParsedHistory, String>; 2] {
     let (mut edn, mut log, mut open) = (String::new(), String::new(), [false; 3]);
     for &(process, second) in events {
         open[process] ^= true;
@@ -175,7 +175,7 @@ fn delayed_threads_and_clock_resets_are_distinguished_from_concatenated_logs() {
         assert!(crossed.unwrap().notes.is_empty());
     }
     for set_back in timed(&[(0, 50), (1, 51), (0, 3), (1, 4), (0, 5), (0, 7)]) {
-        let Reading { history, notes, .. } = set_back.unwrap();
+        let ParsedHistory { history, notes, .. } = set_back.unwrap();
         assert!(notes[0].starts_with("the clock was set back at line 3"));
         assert_eq!(
             history.events[5].time - history.events[4].time,

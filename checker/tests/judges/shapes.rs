@@ -141,7 +141,8 @@ fn an_explanation_shows_elements_as_they_were_written() {
     explain::explain_all(&history, &checkers, &mut verdicts, Duration::from_secs(60));
     let verdict = &verdicts["linearizable"];
     assert_eq!(verdict.valid, Validity::Invalid);
-    let explanation = serde_json::to_string(&explain::Explanation::of(verdict).unwrap()).unwrap();
+    let explanation =
+        serde_json::to_string(&explain::Explanation::from_verdict(verdict).unwrap()).unwrap();
     assert!(
         explanation.contains("pear") && !explanation.contains("7391846"),
         "{explanation}"

@@ -4,7 +4,7 @@ use crate::simulation::{Object, before, operations, simulate};
 use crate::variants::validity;
 use checker::history::Operation;
 use checker::timestamped::{COMMIT, START, Timestamped};
-use checker::{History, Key, Mop, Op, Ret, Seen, Validity, Value};
+use checker::{History, Key, Mop, MopResult, Op, Ret, Validity, Value};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 
@@ -35,7 +35,10 @@ impl Object for Store {
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         self.1 += rng.random_range(-2..12);
         let (start, own) = (self.1 - rng.random_range(-9..8).max(1), self.0.len());
-        let mut seen = vec![Seen::Value(start.into()), Seen::Value(self.1.into())];
+        let mut seen = vec![
+            MopResult::Value(start.into()),
+            MopResult::Value(self.1.into()),
+        ];
         for step in &steps(op)[2..] {
             let visible = self.0.iter().enumerate().rfind(|(at, version)| {
                 version.1 == *step.key() && (*at >= own || version.0 <= start)
@@ -43,9 +46,9 @@ impl Object for Store {
             seen.push(match step {
                 Mop::Write { key, value } => {
                     self.0.push((self.1, key.clone(), value.clone()));
-                    Seen::Done
+                    MopResult::Done
                 }
-                _ => Seen::Value(visible.map_or(Value::Nil, |(_, version)| version.2.clone())),
+                _ => MopResult::Value(visible.map_or(Value::Nil, |(_, version)| version.2.clone())),
             });
         }
         Ret::Txn(seen.into())
@@ -61,7 +64,7 @@ fn holds(level: Timestamped, history: &History) -> bool {
         _ => unreachable!(),
     };
     let time = |one: &Operation<'_>, at| match seen(one, at) {
-        Seen::Value(Value::Int(time)) => time,
+        MopResult::Value(Value::Int(time)) => time,
         _ => unreachable!(),
     };
     let sees = |one: &Operation<'_>, other: &Operation<'_>| match level {
@@ -78,7 +81,7 @@ fn holds(level: Timestamped, history: &History) -> bool {
                 let mut writers = all.iter().filter(|other| {
                     *other != one && left_in(steps(other.op()), step.key()).is_some()
                 });
-                let Seen::Value(value) = seen(one, at) else {
+                let MopResult::Value(value) = seen(one, at) else {
                     return writers.all(|other| sees(one, other) || sees(other, one));
                 };
                 let source = writers

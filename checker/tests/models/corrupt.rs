@@ -1,7 +1,7 @@
 //! Generates small histories and corrupts them at random, so that many are invalid.
 
 use checker::generate::{self, Kind};
-use checker::{Event, History, Mop, Op, Phase, Reason, Ret, Seen, Value};
+use checker::{Event, History, Mop, MopResult, Op, Phase, Reason, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
@@ -69,7 +69,7 @@ fn corrupted_phase(event: &Event, rng: &mut Pcg64) -> Phase {
         (n, _) => Value::Int(n),
     };
     Phase::Ok(match (&event.op, &event.phase) {
-        (op, Phase::Fail(_) | Phase::Info(_)) if op.gives_nothing() => Ret::Done,
+        (op, Phase::Fail(_) | Phase::Info(_)) if op.has_no_result() => Ret::Done,
         (Op::Acquire { .. }, Phase::Fail(_)) => Ret::Value(value),
         (_, Phase::Ok(Ret::Done)) if number() < 3 => return Phase::Fail(Reason::new("no")),
         (_, Phase::Ok(Ret::Value(_))) => Ret::Value(value),
@@ -89,8 +89,8 @@ fn corrupted_phase(event: &Event, rng: &mut Pcg64) -> Phase {
         }
         (Op::Txn { ops }, Phase::Ok(Ret::Txn(_))) => {
             let seen = ops.iter().map(|op| match op {
-                Mop::Read { .. } => Seen::Value(value.clone()),
-                _ => Seen::Done,
+                Mop::Read { .. } => MopResult::Value(value.clone()),
+                _ => MopResult::Done,
             });
             Ret::Txn(seen.collect())
         }

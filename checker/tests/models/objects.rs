@@ -6,7 +6,7 @@ use checker::explain::verify;
 use checker::generate::{self, Kind};
 use checker::history::Operation;
 use checker::linearizability::Linearizable;
-use checker::model::{self, Alike, Footprint, Model};
+use checker::model::{self, Footprint, Model, OperationClass};
 use checker::special::Decision;
 use checker::{Budget, Checker, History, Key, Op, Ret, Validity, Value, checkers_for};
 use rand::SeedableRng;
@@ -66,7 +66,7 @@ impl<M: Model> Model for Searched<M> {
         M::footprint(op, ret)
     }
 
-    fn footprints(&self, operations: &[Alike<'_>]) -> Option<Vec<Footprint>> {
+    fn footprints(&self, operations: &[OperationClass<'_>]) -> Option<Vec<Footprint>> {
         self.0.footprints(operations)
     }
 
@@ -156,7 +156,7 @@ fn every_model_matches_the_definition() {
                 _ => None,
             };
             let compare = Compare { kind, values };
-            model::with(kind.name(), argument, compare).expect("the model exists");
+            model::visit_by_name(kind.name(), argument, compare).expect("the model exists");
         }
     }
 }
@@ -220,7 +220,7 @@ fn slow_optimized_and_plain_searches_agree_on_larger_histories() {
             _ => None,
         };
         let compare = CompareLarger { kind, values };
-        model::with(kind.name(), argument, compare).expect("the model exists");
+        model::visit_by_name(kind.name(), argument, compare).expect("the model exists");
     }
 }
 

@@ -119,7 +119,7 @@ fn sequential_consistency_and_bounded_staleness_match_their_definitions() {
         (Kind::Counter, 1),
     ] {
         let compare = Compare { kind, values };
-        model::with(kind.name(), None, compare).expect("the model exists");
+        model::visit_by_name(kind.name(), None, compare).expect("the model exists");
     }
 }
 
@@ -238,8 +238,8 @@ fn session_guarantees_match_their_definitions() {
         assert_eq!(unseen.len(), versions.len(), "values are unique");
         let truth = !has_garbage_read
             && any_order_satisfies(&accesses, &mut vec![Value::Nil], &mut versions, &guarantees);
-        let found =
-            Session::of(guarantees.clone()).contradiction::<Register>(&Value::Nil, &operations);
+        let found = Session::with_guarantees(guarantees.clone())
+            .contradiction::<Register>(&Value::Nil, &operations);
         assert_eq!(
             found.is_none(),
             truth,

@@ -1,7 +1,7 @@
 //! A reference checker that tries every serial order of a few transactions.
 
 use checker::history::Operation;
-use checker::{History, Key, Mop, Op, Ret, Seen, Value};
+use checker::{History, Key, Mop, MopResult, Op, Ret, Value};
 use std::collections::HashMap;
 
 /// The order that a serialization must respect.
@@ -74,13 +74,13 @@ fn applied(operation: &Operation<'_>, state: &State) -> Option<State> {
             Mop::Read { key } => {
                 let agrees = match seen.map(|seen| &seen[at]) {
                     None => true,
-                    Some(Seen::List(list)) => {
+                    Some(MopResult::List(list)) => {
                         state.lists.get(key).map_or(&[][..], Vec::as_slice) == &**list
                     }
-                    Some(Seen::Value(value)) => {
+                    Some(MopResult::Value(value)) => {
                         state.registers.get(key).unwrap_or(&Value::Nil) == value
                     }
-                    Some(Seen::Done) => false,
+                    Some(MopResult::Done) => false,
                 };
                 if !agrees {
                     return None;

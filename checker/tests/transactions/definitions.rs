@@ -15,7 +15,7 @@
 
 use checker::history::Operation;
 use checker::transactions::{Datatype, Isolation};
-use checker::{History, Key, Mop, Op, Ret, Seen, Value};
+use checker::{History, Key, Mop, MopResult, Op, Ret, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The contents of an object: the last value of a register, or all values of a list.
@@ -106,8 +106,8 @@ impl Txn {
             },
             Mop::Read { key } => {
                 let contents = match &seen?[at] {
-                    Seen::List(list) => list.to_vec(),
-                    Seen::Value(Value::Int(value)) => vec![*value],
+                    MopResult::List(list) => list.to_vec(),
+                    MopResult::Value(Value::Int(value)) => vec![*value],
                     _ => Vec::new(),
                 };
                 Some(Step::Read(key.clone(), contents))

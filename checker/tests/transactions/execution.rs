@@ -1,7 +1,7 @@
 //! Executes random transactions on a simulated store, which is either correct or has the anomalies of a weaker one.
 
 use checker::transactions::Datatype;
-use checker::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
+use checker::{Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,10 +142,10 @@ fn run(plan: Plan, txn: &Open, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phas
                 let view = if bypasses_snapshot { &*store } else { &view };
                 let versions = view.get(key).map_or(&[][..], Vec::as_slice);
                 seen.push(match plan.kind {
-                    Datatype::ListAppend => Seen::List(versions.into()),
-                    Datatype::RwRegister => {
-                        Seen::Value(versions.last().map_or(Value::Nil, |last| Value::Int(*last)))
-                    }
+                    Datatype::ListAppend => MopResult::List(versions.into()),
+                    Datatype::RwRegister => MopResult::Value(
+                        versions.last().map_or(Value::Nil, |last| Value::Int(*last)),
+                    ),
                 });
             }
             Mop::Append { key, value }
@@ -155,7 +155,7 @@ fn run(plan: Plan, txn: &Open, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phas
             } => {
                 view.entry(key.clone()).or_default().push(*value);
                 written.insert(key.clone());
-                seen.push(Seen::Done);
+                seen.push(MopResult::Done);
             }
             Mop::Write { .. } => unreachable!("only numbers are written"),
         }

@@ -7,7 +7,7 @@ use super::definitions::holds;
 use super::execution::{Plan, Store, execute};
 use super::notation::to_script;
 use super::{anomalies, check_history};
-use checker::transactions::{Datatype, Isolation, Name};
+use checker::transactions::{AnomalyKind, Datatype, Isolation};
 use checker::{History, Validity, Verdict};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -37,20 +37,20 @@ fn small(kind: Datatype, rng: &mut Pcg64Mcg) -> History {
 /// Returns whether a history has anomalies that the model allows but the reference definitions cannot represent:
 /// internal inconsistencies and reads of uncommitted writes.
 fn is_out_of_scope(verdict: &Verdict, model: Isolation) -> bool {
-    let names: Vec<Name> = anomalies(verdict)
+    let names: Vec<AnomalyKind> = anomalies(verdict)
         .iter()
         .map(|anomaly| anomaly.name)
         .collect();
-    let contradicts_itself = [Name::Internal, Name::FutureRead];
+    let contradicts_itself = [AnomalyKind::Internal, AnomalyKind::FutureRead];
     let was_dirty = [
-        Name::G1a,
-        Name::G1b,
-        Name::DirtyUpdate,
-        Name::IncompatibleOrder,
+        AnomalyKind::G1a,
+        AnomalyKind::G1b,
+        AnomalyKind::DirtyUpdate,
+        AnomalyKind::IncompatibleOrder,
     ];
-    let any = |some: &[Name]| names.iter().any(|name| some.contains(name));
-    (any(&contradicts_itself) && !model.forbids(Name::Internal))
-        || (any(&was_dirty) && !model.forbids(Name::G1a))
+    let any = |some: &[AnomalyKind]| names.iter().any(|name| some.contains(name));
+    (any(&contradicts_itself) && !model.forbids(AnomalyKind::Internal))
+        || (any(&was_dirty) && !model.forbids(AnomalyKind::G1a))
 }
 
 /// Maximum number of transactions for which all visibility relations can be enumerated.

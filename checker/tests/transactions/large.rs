@@ -1,9 +1,10 @@
 //! Very large histories: a million transactions in release builds, and fewer in debug builds.
 
 use super::anomalies;
-use checker::transactions::{Datatype, Isolation, Transactional};
+use checker::transactions::{Datatype, Isolation, TransactionChecker};
 use checker::{
-    Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Validity, Value,
+    Budget, Checker, Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Ret, Validity,
+    Value,
 };
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -36,21 +37,21 @@ impl Recorder {
         });
     }
 
-    fn op(mops: &[(Mop, Seen)]) -> (Op, Phase) {
+    fn op(mops: &[(Mop, MopResult)]) -> (Op, Phase) {
         let ops = mops.iter().map(|(mop, _)| mop.clone()).collect();
         let seen = mops.iter().map(|(_, seen)| seen.clone()).collect();
         (Op::Txn { ops }, Phase::Ok(Ret::Txn(seen)))
     }
 }
 
-fn read(key: usize, list: &[i64]) -> (Mop, Seen) {
+fn read(key: usize, list: &[i64]) -> (Mop, MopResult) {
     let key = Key::Int(key as i64);
-    (Mop::Read { key }, Seen::List(list.into()))
+    (Mop::Read { key }, MopResult::List(list.into()))
 }
 
-fn append(key: usize, value: i64) -> (Mop, Seen) {
+fn append(key: usize, value: i64) -> (Mop, MopResult) {
     let key = Key::Int(key as i64);
-    (Mop::Append { key, value }, Seen::Done)
+    (Mop::Append { key, value }, MopResult::Done)
 }
 
 /// Generates transactions of one to four steps on lists of at most 32 elements, with `overlap` concurrent processes.
@@ -94,10 +95,10 @@ fn serial_on_registers(count: usize) -> Recorder {
                 let (key, value) = (Key::Int(number as i64), Value::Int((at * 4 + step) as i64));
                 let holds = registers.entry(number).or_insert(Value::Nil);
                 if (at + step).is_multiple_of(2) || number.is_multiple_of(4) {
-                    return (Mop::Read { key }, Seen::Value(holds.clone()));
+                    return (Mop::Read { key }, MopResult::Value(holds.clone()));
                 }
                 *holds = value.clone();
-                (Mop::Write { key, value }, Seen::Done)
+                (Mop::Write { key, value }, MopResult::Done)
             })
             .collect();
         let (op, ok) = Recorder::op(&mops);
@@ -113,7 +114,7 @@ fn check(name: &str, history: &History) -> checker::Verdict {
 
 fn check_as(kind: Datatype, name: &str, history: &History) -> checker::Verdict {
     let started = Instant::now();
-    let checker = Transactional::new(kind, Isolation::StrictSerializable);
+    let checker = TransactionChecker::new(kind, Isolation::StrictSerializable);
     let verdict = checker.check(history, AMPLE);
     println!(
         "{name}: {} transactions, {:?}, {} ms",
@@ -148,7 +149,7 @@ fn a_stale_read_at_the_end_of_a_long_history_of_registers_is_found() {
             _ => None,
         });
     let (key, value) = first.expect("the history has a write");
-    let (op, ok) = Recorder::op(&[(Mop::Read { key }, Seen::Value(value))]);
+    let (op, ok) = Recorder::op(&[(Mop::Read { key }, MopResult::Value(value))]);
     recorder.event(10, Phase::Invoke, &op);
     recorder.event(10, ok, &op);
     let verdict = check_as(Datatype::RwRegister, "stale register", &recorder.history);
@@ -215,7 +216,7 @@ fn one_component_full_of_write_skew_gives_short_witnesses() {
 #[test]
 fn an_exhausted_budget_gives_unknown_with_a_reason() {
     let history = serial(20_000, 10).history;
-    let checker = Transactional::new(Datatype::ListAppend, Isolation::StrictSerializable);
+    let checker = TransactionChecker::new(Datatype::ListAppend, Isolation::StrictSerializable);
     let verdict = checker.check(
         &history,
         Budget {

@@ -1,9 +1,10 @@
 //! Long register histories with an unknown version order. The checker must find a valid order or the planted violation.
 
 use checker::generate::{self, Kind as GeneratedKind, Planted};
-use checker::transactions::{Datatype, Isolation, Transactional};
+use checker::transactions::{Datatype, Isolation, TransactionChecker};
 use checker::{
-    Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Ret, Seen, Validity, Value,
+    Budget, Checker, Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Ret, Validity,
+    Value,
 };
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -33,7 +34,7 @@ fn check_generated(
     let history = generator.generate().unwrap();
     let started = Instant::now();
     let verdict =
-        Transactional::new(Datatype::RwRegister, model).check(&history, Budget::default());
+        TransactionChecker::new(Datatype::RwRegister, model).check(&history, Budget::default());
     println!(
         "{processes} processes, {planted:?}, {model}: {} {} in {:?}",
         verdict.valid,
@@ -85,7 +86,7 @@ fn causal_history(transactions: u64) -> History {
         }
         let [read, written] = [(); 2].map(|()| rng.random_range(0..KEYS));
         let value = Value::Int(number as i64);
-        let seen = [Seen::Value(copy[read].clone()), Seen::Done];
+        let seen = [MopResult::Value(copy[read].clone()), MopResult::Done];
         (copy[written], latest[written]) = (value.clone(), value.clone());
         let [read, key] = [read, written].map(|key| Key::Int(key as i64));
         let op = Op::Txn {
@@ -115,7 +116,7 @@ fn weak_models_use_the_commit_order_of_the_session_levels() {
         Isolation::Causal,
     ] {
         let verdict =
-            Transactional::new(Datatype::RwRegister, model).check(&history, Budget::default());
+            TransactionChecker::new(Datatype::RwRegister, model).check(&history, Budget::default());
         assert_eq!(
             verdict.valid,
             Validity::Valid,

@@ -14,14 +14,16 @@ mod random;
 mod refuted;
 mod scripts;
 
-use checker::transactions::{Anomaly, Datatype, Isolation, Name, Transactional, verify};
+use checker::transactions::{
+    Anomaly, AnomalyKind, Datatype, Isolation, TransactionChecker, verify,
+};
 use checker::{Budget, Checker, History, Verdict};
 
 /// Checks a history against a model, and verifies every cycle in the verdict.
 fn check_history(history: &History, kind: Datatype, model: Isolation) -> Verdict {
-    let verdict = Transactional::new(kind, model).check(history, Budget::default());
+    let verdict = TransactionChecker::new(kind, model).check(history, Budget::default());
     for anomaly in anomalies(&verdict) {
-        if matches!(anomaly.name, Name::Cycle(..)) && anomaly.left_out == 0 {
+        if matches!(anomaly.name, AnomalyKind::Cycle(..)) && anomaly.left_out == 0 {
             let script = notation::to_script(history);
             assert_eq!(
                 verify(history, kind, &anomaly),

@@ -6,7 +6,7 @@
 //! ```
 
 use checker::transactions::Datatype;
-use checker::{Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value};
+use checker::{Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret, Value};
 
 pub fn history(kind: Datatype, script: &str) -> History {
     let mut events: Vec<(u64, Event)> = Vec::new();
@@ -19,7 +19,7 @@ pub fn history(kind: Datatype, script: &str) -> History {
             .trim_start_matches(|c: char| c.is_ascii_digit())
             .trim_start();
         let (outcome, steps) = rest.split_once(' ').expect("steps");
-        let (ops, seen): (Vec<Mop>, Vec<Seen>) = steps
+        let (ops, seen): (Vec<Mop>, Vec<MopResult>) = steps
             .split_inclusive(')')
             .map(|step| self::step(kind, step.trim()))
             .unzip();
@@ -53,7 +53,7 @@ pub fn history(kind: Datatype, script: &str) -> History {
     }
 }
 
-fn step(kind: Datatype, text: &str) -> (Mop, Seen) {
+fn step(kind: Datatype, text: &str) -> (Mop, MopResult) {
     let (f, rest) = text.split_once('(').expect("a step has arguments");
     let rest = rest.trim_end_matches(')');
     let (key, argument) = rest.split_once(", ").unwrap_or((rest, "nil"));
@@ -69,20 +69,23 @@ fn step(kind: Datatype, text: &str) -> (Mop, Seen) {
                 key,
                 value: number(argument),
             },
-            Seen::Done,
+            MopResult::Done,
         ),
         "w" => (
             Mop::Write {
                 key,
                 value: value(argument),
             },
-            Seen::Done,
+            MopResult::Done,
         ),
         _ if kind == Datatype::ListAppend && argument != "nil" => {
             let list = argument.trim_matches(['[', ']']).split_whitespace();
-            (Mop::Read { key }, Seen::List(list.map(number).collect()))
+            (
+                Mop::Read { key },
+                MopResult::List(list.map(number).collect()),
+            )
         }
-        _ => (Mop::Read { key }, Seen::Value(value(argument))),
+        _ => (Mop::Read { key }, MopResult::Value(value(argument))),
     }
 }
 
@@ -99,8 +102,8 @@ pub fn to_script(history: &History) -> String {
         let step = |(at, op): (usize, &Mop)| match (op, seen(at)) {
             (Mop::Append { key, value }, _) => format!(" append({key}, {value})"),
             (Mop::Write { key, value }, _) => format!(" w({key}, {value})"),
-            (Mop::Read { key }, Some(Seen::Value(value))) => format!(" r({key}, {value})"),
-            (Mop::Read { key }, Some(Seen::List(list))) => {
+            (Mop::Read { key }, Some(MopResult::Value(value))) => format!(" r({key}, {value})"),
+            (Mop::Read { key }, Some(MopResult::List(list))) => {
                 let list: Vec<String> = list.iter().map(i64::to_string).collect();
                 format!(" r({key}, [{}])", list.join(" "))
             }

@@ -1,7 +1,7 @@
 //! The verifier must reject altered witnesses. The other tests show that it accepts the checker's own.
 
 use super::{anomalies, check_history, notation};
-use checker::transactions::{Anomaly, Datatype, EdgeKind, Isolation, Refuted, verify};
+use checker::transactions::{Anomaly, Datatype, EdgeKind, Isolation, VerifyError, verify};
 use checker::{History, Validity};
 
 fn write_skew() -> (History, Anomaly) {
@@ -32,18 +32,21 @@ fn an_altered_witness_is_refuted() {
         verify(&history, Datatype::ListAppend, &altered).unwrap_err()
     };
     assert_eq!(verify(&history, Datatype::ListAppend, &right), Ok(()));
-    assert_eq!(refuted(|it| it.steps.clear()), Refuted::Empty);
-    assert_eq!(refuted(|it| it.left_out = 3), Refuted::Shortened(3));
+    assert_eq!(refuted(|it| it.steps.clear()), VerifyError::Empty);
+    assert_eq!(refuted(|it| it.left_out = 3), VerifyError::Shortened(3));
     assert_eq!(
         refuted(|it| it.steps[0].index = 2),
-        Refuted::NoTransaction(2)
+        VerifyError::NoTransaction(2)
     );
     assert_eq!(
         refuted(|it| it.steps[1].edge = None),
-        Refuted::NoEdge { step: 1 }
+        VerifyError::NoEdge { step: 1 }
     );
     let misnamed = refuted(|it| it.name = "G-single".parse().unwrap());
-    assert!(matches!(misnamed, Refuted::Misnamed { .. }), "{misnamed}");
+    assert!(
+        matches!(misnamed, VerifyError::Misnamed { .. }),
+        "{misnamed}"
+    );
     for kind in [
         EdgeKind::Ww,
         EdgeKind::Wr,
@@ -53,7 +56,7 @@ fn an_altered_witness_is_refuted() {
         let mut altered = right.clone();
         altered.steps[0].edge = Some(kind);
         let error = verify(&history, Datatype::ListAppend, &altered).unwrap_err();
-        assert!(matches!(error, Refuted::NoDependency { .. }), "{error}");
+        assert!(matches!(error, VerifyError::NoDependency { .. }), "{error}");
     }
 }
 
@@ -67,6 +70,6 @@ fn a_witness_of_transactions_that_did_not_happen_is_refuted() {
         let mut altered = right.clone();
         altered.steps[0].index = index;
         let error = verify(&history, Datatype::ListAppend, &altered).unwrap_err();
-        assert_eq!(error, Refuted::DidNotHappen(index));
+        assert_eq!(error, VerifyError::DidNotHappen(index));
     }
 }

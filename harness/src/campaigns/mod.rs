@@ -27,11 +27,14 @@ pub mod vary;
 use crate::exit::{At as _, Result};
 use crate::spec::Spec;
 use results::Program;
-use results::hold::Hold;
+use results::hold::DirLock;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::shell;
+
+#[doc(hidden)]
+pub use crate::compat::campaigns::*;
 
 /// Time that a run needs besides its load and its quiet period, for deployment, healing and checking.
 const RUN_OVERHEAD: Duration = Duration::from_secs(5);
@@ -47,7 +50,7 @@ pub fn stamp(time: jiff::Timestamp) -> String {
 }
 
 /// Returns the directory of a new campaign and the command that resumes it.
-pub fn new_folder(
+pub fn new_dir(
     runs: &Path,
     command: &str,
     name: &str,
@@ -71,8 +74,8 @@ pub fn command_line(command: &str, path: &Path, binary: Option<&Path>) -> String
 }
 
 /// Locks a directory against other processes until the returned guard is dropped.
-pub fn hold(dir: &Path) -> Result<Hold> {
-    let hold = Hold::take(dir).harness_at(dir)?;
+pub fn lock(dir: &Path) -> Result<DirLock> {
+    let hold = DirLock::take(dir).harness_at(dir)?;
     hold.ok_or("another shakedown process is using this directory")
         .usage_at(dir)
 }
@@ -98,20 +101,20 @@ pub fn same_program(
 
 /// Counts consecutive runs that could not be executed.
 #[derive(Debug, Default)]
-pub struct Unmade(u32);
+pub struct ConsecutiveErrors(u32);
 
-impl Unmade {
+impl ConsecutiveErrors {
     /// This many consecutive errors indicate a persistent problem.
     const MAX_CONSECUTIVE: u32 = 3;
 
     /// Records whether a run could be executed, and returns whether the campaign should give up.
-    pub fn is_too_much(&mut self, executed: bool) -> bool {
+    pub fn should_stop(&mut self, executed: bool) -> bool {
         self.0 = if executed { 0 } else { self.0 + 1 };
         self.0 >= Self::MAX_CONSECUTIVE
     }
 }
 
-impl fmt::Display for Unmade {
+impl fmt::Display for ConsecutiveErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} runs in a row could not be executed", self.0)
     }

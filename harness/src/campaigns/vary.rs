@@ -94,7 +94,7 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
             "neither a setting of {system} nor a field of the base"
         ))
     };
-    let parsed = text::yaml::parse(value, &text::shown::short(value, 80))
+    let parsed = text::yaml::parse(value, &text::shown::abbreviate(value, 80))
         .map_err(|error| failed(error.to_string()))?;
     let mut fields = serde_yaml::to_value(&*spec)?;
     if !fields

@@ -1,10 +1,10 @@
 //! `shakedown analyze`: checks and measures a recorded run again.
 
 use crate::exit::{Result, code_of};
-use crate::flags::{CheckLimits, Output, Pages, RunsFolder};
+use crate::flags::{CheckLimits, Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::judge;
-use crate::spec::stored::Stored;
+use crate::spec::stored::StoredSpec;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -15,21 +15,21 @@ pub struct Analyze {
     #[command(flatten)]
     pub limits: CheckLimits,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
 
 pub fn run(args: &Analyze) -> Result<u8> {
     let folder = super::open_run(&args.run, &args.store.runs)?;
-    let stored = Stored::read(&folder)?;
+    let stored = StoredSpec::read(&folder)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);
     let progress = Progress::new(args.output.quiet);
-    let judged = judge::judge(folder, &spec, &progress)?;
+    let judged = judge::check_run(folder, &spec, &progress)?;
     progress.finish();
     super::print_run_result(&judged, args.output, &args.pages)?;
     Ok(code_of(judged.results.valid))

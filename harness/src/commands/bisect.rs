@@ -4,14 +4,14 @@ use crate::campaigns::bisect::belief::Belief;
 use crate::campaigns::bisect::{Bisection, Trial, versions};
 use crate::campaigns::expected_time;
 use crate::campaigns::shrink::search::invalid_checks;
-use crate::campaigns::suite::runner::rough;
+use crate::campaigns::suite::runner::approximate_duration;
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::{prepare, session};
 use crate::spec::{Span, Spec};
 use clap::Args;
-use results::Folder;
+use results::RunDir;
 use results::amounts::percent;
 use results::report::document::{Document, Facts, Rows, Section, Tone, code};
 use serde_json::json;
@@ -51,9 +51,9 @@ pub struct Bisect {
     #[arg(long)]
     pub plan: bool,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
@@ -98,8 +98,8 @@ pub fn run(args: &Bisect) -> Result<u8> {
         versions.len(),
         args.fails * 100.0,
         percent(args.confidence),
-        rough(each * usual as u32),
-        rough(each * max as u32),
+        approximate_duration(each * usual as u32),
+        approximate_duration(each * max as u32),
         if args.build.is_some() {
             ", plus the builds"
         } else {
@@ -139,7 +139,7 @@ fn test(args: &Bisect) -> Result<(Option<PathBuf>, BTreeSet<String>)> {
     let Some(run) = args.test.as_ref().filter(|path| path.is_dir()) else {
         return Ok((args.test.clone(), BTreeSet::new()));
     };
-    let folder = Folder::open(run).map_err(Failure::usage)?;
+    let folder = RunDir::open(run).map_err(Failure::usage)?;
     let checks = invalid_checks(&folder.read_results().map_err(Failure::usage)?);
     if checks.is_empty() {
         Err("no check proved a violation, so there is nothing to look for").usage_at(run)
@@ -207,7 +207,7 @@ fn print_result(
     let versions = || bisection.versions.iter().zip(&belief.versions);
     let tried =
         versions().filter(|(_, tally)| tally.failed + tally.passed > 0 || tally.skipped.is_some());
-    let rows = Rows::of(tried)
+    let rows = Rows::new(tried)
         .text("version", |(version, _)| &version.name)
         .number("failed", |(_, tally)| tally.failed)
         .number("passed", |(_, tally)| tally.passed)
@@ -238,7 +238,7 @@ fn print_result(
             )
             .with_any("violation", proof.map(|trial| &trial.reason))
             .with("directory", code(bisection.folder.display())),
-        sections: vec![Section::new("versions", "Versions that were tried").say(rows)],
+        sections: vec![Section::new("versions", "Versions that were tried").push(rows)],
         ..Document::default()
     };
     let versions = versions()

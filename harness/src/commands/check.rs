@@ -6,7 +6,7 @@ use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{judge, watched};
 use crate::spec::Size;
 use checker::explain::headline;
-use checker::formats::{self, Judged, Reading};
+use checker::formats::{self, FileVerdicts, ParsedHistory};
 use checker::{Budget, Checker, History, Validity, Verdict};
 use clap::Args;
 use nix::sys::prctl::set_thp_disable;
@@ -84,7 +84,7 @@ pub fn run(args: &Check) -> Result<u8> {
         Some(judged) => (judged, false, began.elapsed()),
         None => check_in_memory(args, budget, &|message| progress.phase("check", message))?,
     };
-    let Judged {
+    let FileVerdicts {
         model,
         format,
         events,
@@ -119,18 +119,18 @@ pub fn run(args: &Check) -> Result<u8> {
         "valid": worst, "model": model, "format": format.name(),
         "events": events, "truncated": truncated,
         "notes": notes, "checks": verdicts,
-        "seconds": took.as_secs_f64(), "memory_max": watched::held_at_most(),
+        "seconds": took.as_secs_f64(), "memory_max": watched::peak_resident_bytes(),
     });
     args.output.print(&document, || {
         print(&model, events, &verdicts, worst);
         for note in &notes {
-            println!("  note: {}", shown::word(note));
+            println!("  note: {}", shown::inline(note));
         }
     })?;
     Ok(code_of(worst))
 }
 
-fn stream(args: &Check, budget: Budget, report_progress: &dyn Fn(&str)) -> Result<Judged> {
+fn stream(args: &Check, budget: Budget, report_progress: &dyn Fn(&str)) -> Result<FileVerdicts> {
     let path = &args.history;
     let (input, file): (Box<dyn BufRead + Send>, _) = if path.as_os_str() == "-" {
         (
@@ -168,8 +168,8 @@ fn check_in_memory(
     args: &Check,
     budget: Budget,
     report_progress: &dyn Fn(&str),
-) -> Result<(Judged, bool, Duration)> {
-    let Reading {
+) -> Result<(FileVerdicts, bool, Duration)> {
+    let ParsedHistory {
         history,
         format,
         cut,
@@ -211,7 +211,7 @@ fn check_in_memory(
         explains: args.explain.is_some(),
     };
     let history = Arc::clone(&job.history);
-    let judged = Judged {
+    let judged = FileVerdicts {
         model,
         format,
         events: history.events.len(),
@@ -235,12 +235,12 @@ impl CheckJob {
     /// Runs the checkers within the budget and returns their verdicts, with explanations if requested.
     fn verdicts(self) -> Result<BTreeMap<String, Verdict>> {
         let limit = self.budget.memory as u64;
-        let held = watched::held().unwrap_or(0);
+        let held = watched::resident_bytes().unwrap_or(0);
         let memory = limit.saturating_sub(held);
         let memory = memory.max(limit / MEMORY_SHARE).max(MEMORY_MIN);
         let names = self.checkers.iter().map(|checker| checker.name());
         let names: Vec<&str> = names.filter(|name| *name != "stats").collect();
-        let time = judge::time_of(&self.checkers, self.budget);
+        let time = judge::total_time_limit(&self.checkers, self.budget);
         let budget = Budget {
             time: self.budget.time,
             memory: memory as usize,
@@ -253,9 +253,13 @@ impl CheckJob {
         let judged = watched::within(bounds, move |results| self.judge(budget, time, results));
         let (verdicts, end) = judged.map_err(Failure::harness)?;
         let why = match end {
-            watched::End::ByItself => "the checker itself failed".to_owned(),
-            watched::End::OutOfTime => format!("time ran out after {:.1} s", time.as_secs_f64()),
-            watched::End::OutOfMemory => format!("memory ran out: the limit is {}", Size(limit)),
+            watched::WatchdogStop::ByItself => "the checker itself failed".to_owned(),
+            watched::WatchdogStop::OutOfTime => {
+                format!("time ran out after {:.1} s", time.as_secs_f64())
+            }
+            watched::WatchdogStop::OutOfMemory => {
+                format!("memory ran out: the limit is {}", Size(limit))
+            }
         };
         let unknown = |name: &&str| ((*name).to_owned(), Verdict::unknown(&why));
         Ok(verdicts.unwrap_or_else(|| names.iter().map(unknown).collect()))
@@ -308,16 +312,16 @@ fn explain(
 }
 
 fn print(model: &str, events: usize, verdicts: &BTreeMap<String, Verdict>, worst: Validity) {
-    let model = shown::short(model, MAX_MODEL_CHARS);
-    let model = shown::word(&model);
+    let model = shown::abbreviate(model, MAX_MODEL_CHARS);
+    let model = shown::inline(&model);
     println!("{worst}: {events} events, model {model}");
     for (name, verdict) in verdicts {
         match verdict.first_line() {
             "" => println!("  {name}: {}", verdict.valid),
-            reason => println!("  {name}: {}: {}", verdict.valid, shown::word(reason)),
+            reason => println!("  {name}: {}: {}", verdict.valid, shown::inline(reason)),
         }
         if let Some(details) = verdict.second_line() {
-            println!("    {}", shown::word(details));
+            println!("    {}", shown::inline(details));
         }
     }
 }

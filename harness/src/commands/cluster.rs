@@ -183,7 +183,7 @@ fn run_keeper(up: &ClusterUp) -> Result<u8> {
         let environment: Arc<dyn Environment> = environment;
         let journal = nemesis::ProcessJournal::create(&dir, None)?;
         system.setup(environment.clone()).await?;
-        let servers = crate::run::servers::of(system.as_ref())?;
+        let servers = crate::run::servers::require(system.as_ref())?;
         for node in environment.nodes() {
             journal.started(&servers.start(node.id()).await?)?;
         }
@@ -280,7 +280,7 @@ fn stop(down: &ClusterDown) -> Result<u8> {
     let dir = &down.place.dir;
     let cluster = running(dir)?;
     // The servers exit with the keeper.
-    process::end_foreign(&cluster.keeper, STOP_TIMEOUT)?;
+    process::terminate_foreign(&cluster.keeper, STOP_TIMEOUT)?;
     if down.wipe {
         std::fs::remove_dir_all(dir)?;
     }

@@ -5,7 +5,7 @@ use crate::campaigns;
 use crate::campaigns::compare::interleaved::{Pair, Rounds, Store, Variant};
 use crate::campaigns::compare::{alike, subject};
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
 use crate::spec::Span;
 use clap::{Args, FromArgMatches as _};
@@ -43,12 +43,12 @@ pub struct Compare {
     #[arg(long = "allow-different", alias = "anyway", conflicts_with = "ab")]
     pub anyway: bool,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     /// Exit with code 3 if a metric regressed
     #[arg(long)]
     pub fail_on_regression: bool,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }
@@ -56,7 +56,9 @@ pub struct Compare {
 pub fn run(args: &Compare) -> Result<u8> {
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
-        (None, [folder]) if args.with.is_empty() && Store::is_one(folder) => resume(args, folder),
+        (None, [folder]) if args.with.is_empty() && Store::exists_at(folder) => {
+            resume(args, folder)
+        }
         _ if args.time.is_some() => Err(Failure::usage(
             "--for: this needs --ab, or the directory of an --ab comparison",
         )),
@@ -134,7 +136,7 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
     let (mut pair, keep_time) = (Pair { a, b }, a_has_time || b_has_time);
     session::within(&pair.decisive()?, args.output.quiet, async |session| {
         let rounds = Rounds {
-            left_out: alike::make_alike(&mut pair, session.environment(), keep_time)?,
+            left_out: alike::align(&mut pair, session.environment(), keep_time)?,
             programs: pair.programs()?,
             pair,
             seed: args.seed.unwrap_or_else(prepare::fresh_seed),
@@ -172,8 +174,8 @@ async fn run_alternately(
     rounds: &Rounds,
     store: &Store,
 ) -> Result<u8> {
-    let _held = campaigns::hold(store.path())?;
-    store.settle(rounds)?;
+    let _held = campaigns::lock(store.path())?;
+    store.write_header(rounds)?;
     let resume = campaigns::command_line("compare", store.path(), None);
     let progress = session.progress();
     for what in &rounds.left_out {
@@ -188,7 +190,7 @@ async fn run_alternately(
         finish(args, &rounds.comparison(store, true)?, Some(store.path()))?
     };
     if session.interrupt().happened() {
-        eprintln!("interrupted; resume with: {}", text::shown::word(&resume));
+        eprintln!("interrupted; resume with: {}", text::shown::inline(&resume));
     }
     Ok(code)
 }
@@ -197,8 +199,8 @@ async fn run_alternately(
 /// by default.
 fn finish(args: &Compare, comparison: &Comparison, folder: Option<&Path>) -> Result<u8> {
     let in_directory = |name: &str| folder.map(|folder| folder.join(name));
-    let Pages { html, markdown } = args.pages.clone();
-    let pages = Pages {
+    let ReportFiles { html, markdown } = args.pages.clone();
+    let pages = ReportFiles {
         html: html.or_else(|| in_directory("compare.html")),
         markdown: markdown.or_else(|| in_directory("compare.md")),
     };

@@ -71,7 +71,7 @@ pub fn run(args: &Convert) -> Result<u8> {
             reading.format
         );
         for note in reading.notes {
-            eprintln!("note: {}", text::shown::word(&note));
+            eprintln!("note: {}", text::shown::inline(&note));
         }
     }
     if history.truncated {

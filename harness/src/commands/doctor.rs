@@ -4,7 +4,7 @@ use crate::exit::{HARNESS, Result, VALID};
 use crate::flags::Output;
 use clap::Args;
 use serde_json::json;
-use testbed::doctor::{self, Status, Wanted};
+use testbed::doctor::{self, EnvironmentKind, Status};
 
 #[derive(Debug, Args)]
 pub struct Doctor {
@@ -14,7 +14,7 @@ pub struct Doctor {
 
 pub fn run(args: &Doctor) -> Result<u8> {
     let found = doctor::examine();
-    let choice = doctor::choose(Wanted::Auto);
+    let choice = doctor::choose(EnvironmentKind::Auto);
     let systems = systems::described::shipped::installed();
     let programs = systems.iter().map(|(name, program)| {
         let program = program.as_ref().ok();

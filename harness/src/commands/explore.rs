@@ -2,10 +2,10 @@
 
 use crate::campaigns::explore;
 use crate::campaigns::part::Part;
-use crate::campaigns::{hold, new_folder, same_program};
+use crate::campaigns::{lock, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result, code_of};
-use crate::flags::{CheckLimits, Deployment, Output, Pages, RunsFolder, override_with};
-use crate::run::prepare::{self, Checked};
+use crate::flags::{CheckLimits, Deployment, Output, ReportFiles, RunsDir, override_with};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::{self, Session};
 use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Span, Spec};
@@ -74,9 +74,9 @@ pub struct Explore {
     #[command(flatten)]
     pub limits: CheckLimits,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
@@ -109,7 +109,7 @@ pub fn run(args: &Explore) -> Result<u8> {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
             None => args.create(&spec, without, &checked, session)?,
         };
-        let _hold = hold(store.path())?;
+        let _hold = lock(store.path())?;
         let mut header = store.header()?;
         if resumed.is_some() {
             same_program(
@@ -120,7 +120,7 @@ pub fn run(args: &Explore) -> Result<u8> {
             )?;
             header.time_s = args.time.map_or(header.time_s, |time| time.0.as_secs_f64());
             header.fail_fast = args.fail_fast;
-            store.settle(&header)?;
+            store.write_header(&header)?;
             remove_data_of_unfinished(store.path())?;
         }
         session.progress().note(&format!(
@@ -164,7 +164,7 @@ impl Explore {
 
     /// Returns the spec of an exploration that is resumed.
     fn stored_spec(&self, directory: &Path) -> Result<Spec> {
-        if !Store::is_one(directory) {
+        if !Store::exists_at(directory) {
             return Err("this is not the directory of an exploration: it has no explore.json")
                 .usage_at(directory);
         }
@@ -196,7 +196,7 @@ impl Explore {
         &self,
         spec: &Spec,
         without: Vec<String>,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         session: &Session,
     ) -> Result<Store> {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
@@ -218,7 +218,7 @@ impl Explore {
         (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
         (header.part, header.program) =
             (self.part.map(|part| part.to_string()), checked.program()?);
-        let (directory, resume) = new_folder(
+        let (directory, resume) = new_dir(
             &self.store.runs,
             "explore",
             &spec.name,

@@ -2,7 +2,7 @@
 
 use crate::campaigns::suite;
 use crate::exit::{self, Failure, Result};
-use crate::flags::{Output, RunsFolder};
+use crate::flags::{Output, RunsDir};
 use crate::gc::survey::Claim;
 use crate::gc::{Decision, Rules, StoredRun, decide, removal, survey};
 use crate::spec::Size;
@@ -29,7 +29,7 @@ pub struct Gc {
     #[arg(long)]
     pub delete: bool,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }
@@ -80,7 +80,8 @@ pub fn run(args: &Gc) -> Result<u8> {
             .iter()
             .zip(&decisions)
             .filter(|(_, decision)| decision.goes);
-        failures.extend(suite::tell_removed(removed.map(|(run, _)| run.path.as_path())).err());
+        failures
+            .extend(suite::refresh_after_removal(removed.map(|(run, _)| run.path.as_path())).err());
     }
     let document = document(args, &found, &decisions);
     args.output

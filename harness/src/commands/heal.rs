@@ -2,14 +2,14 @@
 
 use super::print_escaped;
 use crate::exit::{Failure, HARNESS, Result, VALID};
-use crate::flags::{Output, RunsFolder};
+use crate::flags::{Output, RunsDir};
 use crate::run::{machines, session};
 use crate::run_store;
 use clap::Args;
 use nemesis::HealReport;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
-use testbed::doctor::{self, Wanted};
+use testbed::doctor::{self, EnvironmentKind};
 
 #[derive(Debug, Args)]
 pub struct Heal {
@@ -20,7 +20,7 @@ pub struct Heal {
     #[arg(long, visible_alias = "hosts", value_name = "PATH")]
     pub inventory: Option<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }
@@ -29,10 +29,10 @@ pub fn run(args: &Heal) -> Result<u8> {
     let Some(name) = args.env.as_deref() else {
         return heal_local(args);
     };
-    let wanted: Wanted = name
+    let wanted: EnvironmentKind = name
         .parse()
         .map_err(|error| Failure::usage(format!("--env: {error}")))?;
-    if wanted.elsewhere() {
+    if wanted.is_remote() {
         machines(name, wanted, args)
     } else if args.inventory.is_some() {
         Err(Failure::usage(format!(
@@ -44,7 +44,7 @@ pub fn run(args: &Heal) -> Result<u8> {
 }
 
 /// Cleans up remote machines. Their agents find and report the leftovers, which the local runs do not record.
-fn machines(name: &str, wanted: Wanted, args: &Heal) -> Result<u8> {
+fn machines(name: &str, wanted: EnvironmentKind, args: &Heal) -> Result<u8> {
     doctor::choose(wanted).map_err(Failure::usage)?;
     let logins = machines::all(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
     let healed = session::runtime()?.block_on(machines::heal(logins));
@@ -122,7 +122,7 @@ fn summarize(agent_report: &str) -> String {
 
 fn heal_local(args: &Heal) -> Result<u8> {
     let mut reports = Vec::new();
-    for (directory, _) in run_store::folders(&args.store.runs).flatten() {
+    for (directory, _) in run_store::walk(&args.store.runs).flatten() {
         if directory.join(nemesis::journal::PROCESSES_FILE).exists() {
             let report = nemesis::heal(&directory)?;
             reports.push((directory, report));
@@ -147,7 +147,7 @@ fn heal_local(args: &Heal) -> Result<u8> {
 
 fn describe(directory: &Path, report: &HealReport) {
     let path = directory.display().to_string();
-    let name = text::shown::word(&path);
+    let name = text::shown::inline(&path);
     if let Some(pid) = report.running {
         println!("{name}: still running under process {pid}; left alone");
     }

@@ -2,7 +2,7 @@
 
 use crate::exit::{At as _, Failure, Result};
 use crate::flags::Input;
-use checker::formats::{self, Options, Reading};
+use checker::formats::{self, Options, ParsedHistory};
 use checker::history::compressed::Frames;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -23,7 +23,7 @@ pub fn read(
     input: &Input,
     model: Option<&str>,
     text_max: Option<u64>,
-) -> Result<Reading> {
+) -> Result<ParsedHistory> {
     let options = options(input, text_max);
     let reading = if path.as_os_str() == "-" {
         formats::read_for_model(io::stdin().lock(), "standard input", options, model)

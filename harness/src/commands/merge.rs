@@ -4,7 +4,7 @@ use crate::campaigns::explore;
 use crate::campaigns::merge::{self, PartKind};
 use crate::campaigns::sweep::SweepEnd;
 use crate::exit::{Result, code_of};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, ReportFiles, RunsDir};
 use clap::Args;
 use results::sweep::Target;
 use std::path::PathBuf;
@@ -15,9 +15,9 @@ pub struct Merge {
     #[arg(value_name = "DIR", required = true)]
     pub parts: Vec<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }

@@ -29,14 +29,17 @@ pub(crate) mod test;
 pub(crate) mod tune;
 
 use crate::exit::{Failure, Result};
-use crate::flags::{Output, Pages};
+use crate::flags::{Output, ReportFiles};
 use crate::progress::Progress;
-use crate::run::judge::Judged;
-use results::Folder;
+use crate::run::judge::CheckedRun;
+use results::RunDir;
 use results::report::Document;
 use serde::Serialize;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::commands::*;
 
 /// Returns whether standard output should be coloured.
 fn colour() -> bool {
@@ -56,13 +59,13 @@ fn progress(quiet: bool) -> Progress {
 
 /// Prints a line that may contain user input or server responses, with control characters escaped.
 fn print_escaped(line: std::fmt::Arguments<'_>) {
-    println!("{}", text::shown::word(&line.to_string()));
+    println!("{}", text::shown::inline(&line.to_string()));
 }
 
 /// Opens the given run directory, or else the newest run.
-fn open_run(named: &Option<PathBuf>, runs: &Path) -> Result<Folder> {
+fn open_run(named: &Option<PathBuf>, runs: &Path) -> Result<RunDir> {
     let path = named.clone().unwrap_or_else(|| runs.join("latest"));
-    Folder::open(&path).map_err(Failure::usage)
+    RunDir::open(&path).map_err(Failure::usage)
 }
 
 /// Writes a result to the requested report files, and prints it as text or JSON. `report` is the path of its HTML
@@ -70,7 +73,7 @@ fn open_run(named: &Option<PathBuf>, runs: &Path) -> Result<Folder> {
 fn print_result(
     document: &Document,
     value: &impl Serialize,
-    (output, pages): (Output, &Pages),
+    (output, pages): (Output, &ReportFiles),
     report: Option<&Path>,
 ) -> Result<()> {
     pages.write(document)?;
@@ -83,7 +86,7 @@ fn print_result(
 }
 
 /// Prints the result of a run and writes the requested report files.
-fn print_run_result(judged: &Judged, output: Output, pages: &Pages) -> Result<()> {
+fn print_run_result(judged: &CheckedRun, output: Output, pages: &ReportFiles) -> Result<()> {
     let report = judged.folder.report();
     print_result(
         &judged.said,
@@ -92,6 +95,3 @@ fn print_run_result(judged: &Judged, output: Output, pages: &Pages) -> Result<()
         Some(&report),
     )
 }
-
-// Re-exported at its former path for compatibility.
-pub use crate::cli::run;

@@ -2,7 +2,7 @@
 
 use crate::campaigns::explore;
 use crate::exit::{Failure, Result, VALID};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::judge;
 use clap::Args;
 use results::explore::Store;
@@ -13,16 +13,16 @@ pub struct Report {
     /// Directory of a run or of an exploration; default: the newest run
     pub run: Option<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
 
 pub fn run(args: &Report) -> Result<u8> {
     let (document, report) =
-        if let Some(path) = args.run.as_ref().filter(|path| Store::is_one(path)) {
+        if let Some(path) = args.run.as_ref().filter(|path| Store::exists_at(path)) {
             let store = Store::at(path);
             let summary = store.summary().map_err(Failure::usage)?;
             (explore::publish(&store, &summary)?, store.report())
@@ -30,7 +30,10 @@ pub fn run(args: &Report) -> Result<u8> {
             let folder = super::open_run(&args.run, &args.store.runs)?;
             let results = folder.read_results()?;
             let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
-            (judge::show(&folder, &recorded, &results)?, folder.report())
+            (
+                judge::write_reports(&folder, &recorded, &results)?,
+                folder.report(),
+            )
         };
     args.pages.write(&document)?;
     let page = serde_json::json!({ "report": report });

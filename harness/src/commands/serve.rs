@@ -1,7 +1,7 @@
 //! `shakedown serve`: starts the local web server for browsing runs.
 
 use crate::exit::{self, Result};
-use crate::flags::{Output, RunsFolder};
+use crate::flags::{Output, RunsDir};
 use crate::run::session;
 use crate::serve;
 use clap::Args;
@@ -13,7 +13,7 @@ pub struct Serve {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8742")]
     pub listen: String,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }

@@ -1,14 +1,14 @@
 //! `shakedown shrink`: reduces an invalid run to a smaller spec that still fails.
 
 use crate::campaigns::shrink::attempts::Rule;
-use crate::campaigns::shrink::search::{in_words, invalid_checks};
-use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, Why, kept};
+use crate::campaigns::shrink::search::{describe_size, invalid_checks};
+use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, StopReason, kept};
 use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
-use crate::flags::{Output, RunsFolder, heading};
+use crate::flags::{Output, RunsDir, heading};
 use crate::run::session;
 use crate::spec::{Span, Spec};
 use clap::Args;
-use results::Folder;
+use results::RunDir;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ pub struct Shrink {
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }
@@ -50,7 +50,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
             rule.least, rule.repeats
         )));
     }
-    let folder = Folder::open(&args.run).map_err(Failure::usage)?;
+    let folder = RunDir::open(&args.run).map_err(Failure::usage)?;
     let results = folder.read_results().map_err(Failure::usage)?;
     let checks = invalid_checks(&results);
     if checks.is_empty() {
@@ -59,7 +59,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
     }
     let checked = kept::base(&folder, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
-        checked.tell_differences(&folder.spec());
+        checked.print_differences(&folder.spec());
         let mut attempts = kept::attempts(folder.path())?;
         let search = Search {
             base: checked.spec.clone(),
@@ -73,7 +73,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
         };
         let shrunk = search.run(session, &mut attempts).await?;
         session.progress().finish();
-        let smallest = kept::keep(folder.path(), &search, &shrunk)?;
+        let smallest = kept::save(folder.path(), &search, &shrunk)?;
         if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
             kept::write(path, &shrunk.smallest)?;
         }
@@ -96,15 +96,15 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
         println!(
             "{}",
             match shrunk.ended {
-                Why::Smallest => "nothing smaller fails",
-                Why::TimeIsUp => "time ran out; repeat the command to continue",
-                Why::Interrupted => "interrupted; repeat the command to continue",
-                Why::NotReproduced =>
+                StopReason::Smallest => "nothing smaller fails",
+                StopReason::TimeIsUp => "time ran out; repeat the command to continue",
+                StopReason::Interrupted => "interrupted; repeat the command to continue",
+                StopReason::NotReproduced =>
                     "the run did not fail again, so it can't be shrunk; more --repeats may help",
             }
         );
-        println!("from      {}", in_words(base));
-        println!("to        {}", in_words(&shrunk.smallest));
+        println!("from      {}", describe_size(base));
+        println!("to        {}", describe_size(&shrunk.smallest));
         println!(
             "fails in  {} of {} runs ({} runs in total)",
             shrunk.reproduced.failed, shrunk.reproduced.runs, shrunk.runs

@@ -94,7 +94,7 @@ fn workload(name: &str) -> Result<Box<dyn workloads::Workload>> {
 
 /// Simulates one seed, with the workload's clients if `--workload` is given.
 fn play(args: &Sim, seed: u64) -> Report {
-    let options = Options::of(seed);
+    let options = Options::from_seed(seed);
     match args.workload.as_deref().map(workload) {
         Some(Ok(workload)) => {
             let load = Simulated::new(workload, seed, options.clients);
@@ -112,7 +112,7 @@ fn threads(args: &Sim) -> usize {
 /// Simulates one seed and prints its details.
 fn run_one(args: &Sim, seed: u64) -> Result<u8> {
     let began = Instant::now();
-    let options = Options::of(seed);
+    let options = Options::from_seed(seed);
     let report = play(args, seed);
     let document = json!({
         "seed": seed, "violation": report.violation.as_ref().map(ToString::to_string),
@@ -174,7 +174,7 @@ fn run_many(args: &Sim) -> Result<u8> {
             );
         }
     };
-    let summary = campaign::play(
+    let summary = campaign::run_seeds(
         args.from,
         args.seeds,
         threads(args),

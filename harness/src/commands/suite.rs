@@ -1,19 +1,18 @@
-//! `shakedown suite`: runs the tests of a suite file. One execution of a suite is a suite run, called `Night` in the
-//! code.
+//! `shakedown suite`: runs the tests of a suite file. One execution of a suite is a suite run.
 
 use crate::campaigns::part::Part;
-use crate::campaigns::suite::runner::Done;
-use crate::campaigns::suite::runner::{self, Runner, rough};
+use crate::campaigns::suite::runner::FinishedSuiteRun;
+use crate::campaigns::suite::runner::{self, Runner, approximate_duration};
 use crate::campaigns::suite::spec::Overrides;
 use crate::campaigns::suite::{self, Copies, Suite, github};
 use crate::campaigns::{same_program, stamp};
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Output, Pages, RunsFolder, heading};
+use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
-use results::suite::store::{Corpus, History, Night, SuiteFolder, peek};
-use results::suite::{Failing, Links, Outcome, Plan, junit, nights, table};
+use results::suite::store::{Corpus, History, SuiteDir, SuiteRunDir, peek};
+use results::suite::{FailingSeed, Links, Outcome, Plan, junit, nights, table};
 use results::{Program, folder};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -82,9 +81,9 @@ pub struct SuiteArgs {
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
 }
@@ -111,10 +110,8 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     let mut suite = Suite::read(&args.spec, &overrides)?;
     suite.shrink = args.shrink.or(suite.shrink);
     if args.board {
-        let board = suite::board::Board::read(
-            &suite,
-            &SuiteFolder::path_of(&args.store.runs, &suite.name),
-        )?;
+        let board =
+            suite::board::Board::read(&suite, &SuiteDir::path_of(&args.store.runs, &suite.name))?;
         super::print_result(
             &board.document(&args.spec),
             &board,
@@ -124,7 +121,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         return Ok(exit::VALID);
     }
     if args.nights {
-        let all = suite::latest_nights(&SuiteFolder::path_of(&args.store.runs, &suite.name))?;
+        let all = suite::latest_suite_runs(&SuiteDir::path_of(&args.store.runs, &suite.name))?;
         let report_document = nights::document(&suite.name, &all, Links::Nowhere);
         super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);
@@ -166,7 +163,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             copies,
             keep_data: args.keep_data,
         };
-        let Done {
+        let FinishedSuiteRun {
             mut summary,
             history,
         } = runner.run(session).await?;
@@ -175,7 +172,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         if let Some(path) = &args.junit {
             std::fs::write(path, junit::render(&summary)).usage_at(path)?;
         }
-        github::tell(&summary, &report_document)?;
+        github::report(&summary, &report_document)?;
         super::print_result(
             &report_document,
             &summary,
@@ -190,11 +187,11 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
 fn resume_or_start(
     args: &SuiteArgs,
     suite: &Suite,
-    suite_dir: &SuiteFolder,
+    suite_dir: &SuiteDir,
     history: &History,
     corpus: &Corpus,
     program: Option<Program>,
-) -> Result<(Night, Plan)> {
+) -> Result<(SuiteRunDir, Plan)> {
     if args.resume
         && let Some((night, plan)) = suite_dir.unfinished().map_err(read_failure)?
     {
@@ -217,13 +214,13 @@ fn resume_or_start(
         ..runner::plan(suite, seed, &corpus.failing, &history.runs)?
     };
     // Write the plan before any test runs, so that the suite run can be resumed.
-    night.settle(&plan)?;
+    night.write_header(&plan)?;
     Ok((night, plan))
 }
 
 /// Returns a remark if failing seeds belong to tests that were removed from the suite, so that they are not silently
 /// forgotten.
-fn orphaned_seed_remarks(failing: &[Failing], suite: &Suite, args: &SuiteArgs) -> Vec<String> {
+fn orphaned_seed_remarks(failing: &[FailingSeed], suite: &Suite, args: &SuiteArgs) -> Vec<String> {
     let known = |name: &str| suite.tests.iter().any(|test| test.name() == name);
     let names = failing.iter().map(|failing| failing.test.as_str());
     let names: BTreeSet<&str> = names.filter(|name| !known(name)).collect();
@@ -248,7 +245,12 @@ fn read_failure(error: folder::Error) -> Failure {
 }
 
 /// Checks that a resumed suite run has the same seed, budget and tests that it started with.
-fn check_unchanged(suite: &Suite, args: &SuiteArgs, begun: &Plan, night: &Night) -> Result<()> {
+fn check_unchanged(
+    suite: &Suite,
+    args: &SuiteArgs,
+    begun: &Plan,
+    night: &SuiteRunDir,
+) -> Result<()> {
     let now = runner::plan(suite, begun.seed, &[], &[])?;
     let tests = |plan: &Plan| {
         let tests = plan.tests.clone().into_iter();
@@ -269,7 +271,7 @@ fn check_unchanged(suite: &Suite, args: &SuiteArgs, begun: &Plan, night: &Night)
 
 fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
     let seed = args.seed.or(suite.seed);
-    let suite_dir = SuiteFolder::path_of(&args.store.runs, &suite.name);
+    let suite_dir = SuiteDir::path_of(&args.store.runs, &suite.name);
     let (failing, history) = peek(&suite_dir).map_err(read_failure)?;
     let drawn = seed.unwrap_or_else(prepare::fresh_seed);
     let mut plan = runner::plan(suite, drawn, &failing, &history)?;
@@ -284,7 +286,7 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
             None => println!(
                 "{} runs, about {}; a violation adds {} reruns of its seed, and the time to shrink it",
                 plan.tests.iter().map(runs).sum::<usize>(),
-                rough(Duration::from_secs_f64(all)),
+                approximate_duration(Duration::from_secs_f64(all)),
                 plan.reruns
             ),
         }

@@ -6,11 +6,11 @@ use crate::campaigns::sweep::grid::{self, Grid};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::campaigns::sweep::{SweepEnd, SweepEngine, estimate, queue};
 use crate::exit::{self, Failure, Result};
-use crate::flags::{Output, Pages, RunsFolder};
+use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
-use results::amounts::several;
+use results::amounts::pluralize;
 use results::sweep::{self, Findings, Store, Sweep, Target};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -58,9 +58,9 @@ pub struct SweepArgs {
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
@@ -94,7 +94,7 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
         } else {
             begin(args, spec, &grid, seed)?
         };
-        let _held = campaigns::hold(store.path())?;
+        let _held = campaigns::lock(store.path())?;
         let existing = Store::read(store.path())?;
         let program = grid.base.program()?;
         let remedy = "pass the original with --binary, or start a new sweep";
@@ -171,7 +171,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
 
 fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Result<Store> {
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
-    let (path, resume) = campaigns::new_folder(runs, "sweep", &spec.name, seed, binary);
+    let (path, resume) = campaigns::new_dir(runs, "sweep", &spec.name, seed, binary);
     let stored = SweepSpec {
         seed: Some(seed),
         ..spec.clone()
@@ -215,7 +215,7 @@ fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Res
             super::print_escaped(format_args!(
                 "{:>4}  {title:<50} {}",
                 cell.number,
-                several(point.runs() as usize, "run")
+                pluralize(point.runs() as usize, "run")
             ));
         }
         for line in &grid.left_out {
@@ -223,9 +223,9 @@ fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Res
         }
         println!(
             "{}, {} and {}, about {}",
-            several(grid.points.len(), "cell"),
-            several(runs, "run"),
-            several(
+            pluralize(grid.points.len(), "cell"),
+            pluralize(runs, "run"),
+            pluralize(
                 grid.cases.len() * spec.calibrations as usize,
                 "calibration run"
             ),
@@ -246,7 +246,7 @@ pub(super) fn rpo(text: &str) -> std::result::Result<Span, String> {
 /// Writes the report of the runs so far, and prints it.
 pub(super) fn report(
     target: Target,
-    (output, pages): (Output, &Pages),
+    (output, pages): (Output, &ReportFiles),
     store: &Store,
     ended: SweepEnd,
 ) -> Result<u8> {
@@ -288,9 +288,9 @@ fn lacks(sweep: &Sweep) -> bool {
     sweep.cells.iter().any(|cell| {
         let found: u32 = sweep
             .repeats_of(cell.number)
-            .map(|repeat| queue::brought(cell.scenario, repeat))
+            .map(|repeat| queue::contribution(cell.scenario, repeat))
             .sum();
-        let known = |precision| queue::reach(cell, &sweep.repeats) <= precision;
+        let known = |precision| queue::relative_half_width(cell, &sweep.repeats) <= precision;
         found < cell.wanted && !sweep.precision.is_some_and(known)
     })
 }

@@ -1,7 +1,7 @@
 //! `shakedown test`: builds a spec from a file and flags, and runs it.
 
 use crate::exit::{Failure, Result, VALID, code_of};
-use crate::flags::{CheckLimits, Deployment, Output, Pages, RunsFolder, heading, override_with};
+use crate::flags::{CheckLimits, Deployment, Output, ReportFiles, RunsDir, heading, override_with};
 use crate::run::{prepare, session};
 use crate::spec::{Span, Spec};
 use checker::Validity;
@@ -74,9 +74,9 @@ pub struct Test {
     #[command(flatten)]
     pub limits: CheckLimits,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
@@ -143,7 +143,7 @@ pub fn run(args: &Test) -> Result<u8> {
         .map_err(|failure| args.with_location(failure, |spec| check(spec).map(drop)))?;
     let tell_differences = || {
         if let Some(path) = &args.spec {
-            checked.tell_differences(path);
+            checked.print_differences(path);
         }
     };
     let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);

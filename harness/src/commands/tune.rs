@@ -7,8 +7,8 @@ use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::tune::TuneEngine;
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Deployment, Output, Pages, RunsFolder};
-use crate::run::prepare::{self, Checked};
+use crate::flags::{Deployment, Output, ReportFiles, RunsDir};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::{machine, prefill, session};
 use crate::spec::{Background, Setting, Size, Span, Spec};
 use clap::Args;
@@ -69,9 +69,9 @@ pub struct TuneArgs {
     #[arg(long, value_name = "PATH", env = "STRATA_BIN")]
     pub binary: Option<PathBuf>,
     #[command(flatten)]
-    pub store: RunsFolder,
+    pub store: RunsDir,
     #[command(flatten)]
-    pub pages: Pages,
+    pub pages: ReportFiles,
     #[command(flatten)]
     pub output: Output,
 }
@@ -109,9 +109,9 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
                 begin(args, &base, &checked, setting, sizing.as_ref())?
             }
         };
-        let _held = campaigns::hold(store.path())?;
+        let _held = campaigns::lock(store.path())?;
         if let Some((_, tuning)) = &existing {
-            store.settle(tuning).map_err(Failure::usage)?;
+            store.write_header(tuning).map_err(Failure::usage)?;
         }
         let resume = Store::read(store.path())?.resume;
         session
@@ -131,7 +131,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
 
 /// Reads a tuning to resume, and applies the new targets and the additional time.
 fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
-    if !Store::is_one(path) {
+    if !Store::exists_at(path) {
         return Err(Failure::usage(format!(
             "{} is not a tuning directory: it has no tune.json",
             path.display()
@@ -210,7 +210,7 @@ fn base(args: &TuneArgs) -> Result<Spec> {
 
 /// Returns the interval setting that the user named, or else the system's first.
 fn setting(
-    checked: &Checked,
+    checked: &ValidatedSpec,
     existing: Option<&Tuning>,
     args: &TuneArgs,
 ) -> Result<IntervalSetting> {
@@ -245,7 +245,7 @@ fn setting(
 }
 
 /// Rejects a missing target, and an RPO that the durability settings rule out.
-fn check_targets(args: &TuneArgs, checked: &Checked) -> Result<()> {
+fn check_targets(args: &TuneArgs, checked: &ValidatedSpec) -> Result<()> {
     if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
         return Err(Failure::usage(
             "--rto is missing: pass the maximum recovery time, for example --rto 2s",
@@ -271,7 +271,7 @@ fn check_values(args: &TuneArgs, base: &Spec) -> Result<()> {
     for (key, value) in args.vary.iter().cycle().zip(&args.values) {
         let mut spec = base.clone();
         spec.settings.insert(key.clone(), Setting(value.clone()));
-        prepare::check(spec, args.binary.clone()).map_err(|failure| failure.of("--values"))?;
+        prepare::check(spec, args.binary.clone()).map_err(|failure| failure.context("--values"))?;
     }
     let keys = base.prefill.0 / prefill::VALUE;
     match args.writes {
@@ -290,16 +290,16 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
 }
 
 /// Returns whether recoveries can be measured by restarting servers on this machine from copies of their files.
-fn can_restart(args: &TuneArgs, checked: &Checked) -> Result<bool> {
+fn can_restart(args: &TuneArgs, checked: &ValidatedSpec) -> Result<bool> {
     let system = checked.system.as_ref();
     Ok(matches!(args.after, Scenario::KillAll | Scenario::Lag)
-        && !prepare::wanted(&checked.spec)?.elsewhere()
+        && !prepare::requested_environment(&checked.spec)?.is_remote()
         && prefill::takes_texts(system)
         && system.archive().is_none_or(|archive| archive.is_in_run()))
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &Checked, folder: &Path) -> Result<Design> {
+fn design(args: &TuneArgs, checked: &ValidatedSpec, folder: &Path) -> Result<Design> {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
     let can_restart = can_restart(args, checked)?;
     let mut conditions = system.versions();
@@ -364,7 +364,7 @@ fn design(args: &TuneArgs, checked: &Checked, folder: &Path) -> Result<Design> {
 fn begin(
     args: &TuneArgs,
     base: &Spec,
-    checked: &Checked,
+    checked: &ValidatedSpec,
     setting: IntervalSetting,
     sizing: Option<&Sizing>,
 ) -> Result<Store> {
@@ -378,7 +378,7 @@ fn begin(
     let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
     let system = checked.system.name();
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
-    let (path, resume) = campaigns::new_folder(runs, "tune", system, seed, binary);
+    let (path, resume) = campaigns::new_dir(runs, "tune", system, seed, binary);
     let background = base.background.clone().unwrap_or_default();
     let mut design = design(args, checked, &path)?;
     if let Some(sizing) = sizing {

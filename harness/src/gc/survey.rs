@@ -7,10 +7,10 @@
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
 use jiff::Timestamp;
-use results::hold::Hold;
+use results::hold::DirLock;
 use results::lines::read_lines;
 use results::suite::store::CORPUS;
-use results::suite::{Failing, Night};
+use results::suite::{FailingSeed, SuiteRunDir};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -71,7 +71,7 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
     let mut claimed: BTreeSet<(PathBuf, Claim)> = BTreeSet::new();
     // The suites and sweeps that contain the current directory.
     let mut above: Vec<(PathBuf, Claim)> = Vec::new();
-    for dir in run_store::folders(&root) {
+    for dir in run_store::walk(&root) {
         let (dir, contents) = dir?;
         above.retain(|(parent_dir, _)| dir.starts_with(parent_dir));
         match contents {
@@ -81,7 +81,7 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 }
             }
             Contents::Night => {
-                let runs = Night::at(&dir).lines().map_err(Failure::usage)?;
+                let runs = SuiteRunDir::at(&dir).lines().map_err(Failure::usage)?;
                 let red = runs
                     .iter()
                     .filter(|run| run.blame.is_some() || run.missed().next().is_some());
@@ -90,7 +90,7 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
             }
             Contents::Sweep | Contents::Tuning => above.push((dir, Claim::Sweep)),
             // The rounds of an exploration within a suite run belong to that suite run.
-            _ if above.is_empty() && results::explore::Store::is_one(&dir) => {
+            _ if above.is_empty() && results::explore::Store::exists_at(&dir) => {
                 above.push((dir, Claim::Sweep));
             }
             _ if dir.join(run_store::CACHED_STATE).is_file() => {
@@ -102,7 +102,8 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 });
             }
             Contents::Comparison | Contents::Other => {
-                let corpus = read_lines::<Failing>(&dir.join(CORPUS)).map_err(Failure::usage)?;
+                let corpus =
+                    read_lines::<FailingSeed>(&dir.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();
                 let runs = failing.map(|one| dir.join(&one.night).join(&one.run));
                 claimed.extend(runs.map(|run| (run, Claim::Corpus)));
@@ -135,7 +136,7 @@ fn stored(
     let finished = results.is_file();
     let now = SystemTime::now();
     let since = |time: SystemTime| now.duration_since(time).unwrap_or_default();
-    let free = Hold::take(&path).harness_at(&path)?.is_some();
+    let free = DirLock::take(&path).harness_at(&path)?.is_some();
     let mut claims = BTreeSet::new();
     if !free || (!finished && !empty && since(touched) < IDLE_LIMIT) {
         claims.insert(Claim::GoingOn);

@@ -209,7 +209,7 @@ impl Interpreter {
             () = tokio::time::sleep_until(wake.unwrap_or_else(far_future)), if wake.is_some() => {}
         }
         if due.is_some_and(|due| due <= tokio::time::Instant::now()) {
-            script.recorder.keep_up()
+            script.recorder.flush_if_due()
         } else {
             Ok(())
         }

@@ -72,7 +72,7 @@ impl Recorder {
     }
 
     /// Passes every further client event to `take`, until it returns false.
-    pub fn judged_by(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
+    pub fn subscribe(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
         self.judged_by = Some(Box::new(take));
     }
 
@@ -92,7 +92,7 @@ impl Recorder {
         // The online checker unsubscribes when it has reached a verdict or given up.
         self.judged_by.take_if(|take| !take(&event));
         self.history.events.push(event.clone());
-        self.keep_up()?;
+        self.flush_if_due()?;
         Ok(event)
     }
 
@@ -107,16 +107,16 @@ impl Recorder {
         let written = self.writer.append_nemesis(&event);
         written.or_else(|error| self.failed(error))?;
         self.history.nemesis.push(event);
-        self.keep_up()
+        self.flush_if_due()
     }
 
-    /// Returns when [`Recorder::keep_up`] must be called next, unless an event is recorded first.
+    /// Returns when [`Recorder::flush_if_due`] must be called next, unless an event is recorded first.
     pub fn due(&self) -> Option<Instant> {
         self.due
     }
 
     /// Flushes the buffered events if they are due.
-    pub fn keep_up(&mut self) -> Result<()> {
+    pub fn flush_if_due(&mut self) -> Result<()> {
         let now = Instant::now();
         if *self.due.get_or_insert(now + FLUSH_EVERY) <= now {
             self.flush()
@@ -237,7 +237,7 @@ mod tests {
         assert!(due <= Instant::now() + FLUSH_EVERY);
         // The interpreter does the same while it is idle.
         while recorder.due().is_some() {
-            recorder.keep_up().unwrap();
+            recorder.flush_if_due().unwrap();
             std::thread::yield_now();
         }
         assert_eq!(lines(&path, 2), 2);

@@ -14,7 +14,7 @@ use systems::System;
 use testbed::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use workloads::keys::FILLING;
+use workloads::keys::PRELOAD;
 
 /// Pause after a failed write, before the next node is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -92,7 +92,7 @@ impl Writer {
                 }
                 count += 1;
                 let op = Op::Write {
-                    key: Key::Int(FILLING + rng.random_range(0..self.keys) as i64),
+                    key: Key::Int(PRELOAD + rng.random_range(0..self.keys) as i64),
                     value: Value::Text(filler(self.seed ^ count, self.bytes).into()),
                 };
                 if !matches!(client.invoke(&op, self.deadline).await, Outcome::Ok(_)) {

@@ -8,7 +8,7 @@ use crate::spec::repeat::Repeat;
 use crate::spec::{Setting, Size, Span, Spec};
 use itertools::Itertools;
 use nemesis::explore::Explorer;
-use nemesis::{Kind, Surroundings};
+use nemesis::{Capabilities, Kind};
 use results::Program;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use std::time::Duration;
 use systems::System;
 use systems::described::{Described, Description};
 use testbed::disk::NO_DISKS;
-use testbed::doctor::Wanted;
+use testbed::doctor::EnvironmentKind;
 use testbed::environments;
 
 /// Minimum interval between probes through a client program, where each pending probe occupies a process.
@@ -27,7 +27,7 @@ const MIN_PROGRAM_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
 const MAX_LAG_SECONDS: u64 = 25;
 
 /// A spec that has been validated as far as possible without side effects.
-pub struct Checked {
+pub struct ValidatedSpec {
     pub spec: Spec,
     pub system: Arc<dyn System>,
     pub kinds: Vec<Kind>,
@@ -41,7 +41,7 @@ pub struct Checked {
 }
 
 /// Like [`check`], for the rounds of an exploration.
-pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
+pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
     // round's length.
     let nemesis = if spec.nemesis == Spec::default().nemesis {
@@ -66,7 +66,7 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Ch
             checked.spec.system
         )));
     }
-    let mut surroundings = surroundings(&checked.spec, wanted(&checked.spec)?);
+    let mut surroundings = surroundings(&checked.spec, requested_environment(&checked.spec)?);
     let environment = super::session::choose(&checked)?;
     if environment.name == "loopback" {
         surroundings.no_disks.get_or_insert(format!(
@@ -84,9 +84,9 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Ch
 
 /// Validates everything that can be validated without side effects. Both runs and `--plan` call this, so they reject
 /// the same specs.
-pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
+pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     upgrade::add_fault(&mut spec);
-    let wanted = wanted(&spec)?;
+    let wanted = requested_environment(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
         [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
@@ -98,7 +98,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|own| own == *path.as_os_str());
     let binary = match binary.filter(|path| described.is_none() || !is_strata_bin(path)) {
         Some(path) => Binary::Named(path),
-        None if wanted.elsewhere() && described.is_none() => {
+        None if wanted.is_remote() && described.is_none() => {
             Binary::Beside(program::beside("strata")?)
         }
         None => Binary::BuiltIn,
@@ -109,7 +109,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
             settings: spec.system_settings(),
         };
         let system = match described {
-            Some(description) => Described::at(description, options, wanted.elsewhere())
+            Some(description) => Described::at(description, options, wanted.is_remote())
                 .map(|system| Arc::new(system) as _),
             None => systems::by_name(&spec.system, options),
         };
@@ -124,7 +124,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         system = with_settings(&spec)?;
     }
     upgrade::offer(&spec, system.as_ref())?;
-    let usual = workload::usual(system.as_ref());
+    let usual = workload::defaults_for(system.as_ref());
     if described.is_some() && spec.workloads == Spec::default().workloads && !usual.is_empty() {
         spec.workloads = usual;
     }
@@ -135,7 +135,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
         spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
     }
     spec.adapt_to(described)?;
-    if system.shares_folder() && wanted.elsewhere() {
+    if system.shares_folder() && wanted.is_remote() {
         return Err(Failure::usage(format!(
             "env: {} uses {{shared}}, a directory that only nodes on this machine can share",
             system.name()
@@ -153,13 +153,13 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
             spec.system
         )));
     }
-    if wanted.elsewhere() && nemesis::need_archive_disk(&kinds) {
+    if wanted.is_remote() && nemesis::need_archive_disk(&kinds) {
         return Err(Failure::usage(
             "nemesis: archive needs a disk that all nodes share, as those of netns do",
         ));
     }
     if kinds.contains(&Kind::Clock)
-        && !wanted.elsewhere()
+        && !wanted.is_remote()
         && described.and_then(Description::image_name).is_some()
     {
         return Err(Failure::usage(
@@ -197,7 +197,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<Checked> {
     if system.servers().is_some() {
         machines::check(wanted, &spec)?;
     }
-    Ok(Checked {
+    Ok(ValidatedSpec {
         spec,
         system,
         kinds,
@@ -249,16 +249,16 @@ fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
 }
 
 /// Returns the environment's support for faults, as far as it is known before the environment is created.
-fn surroundings(spec: &Spec, wanted: Wanted) -> Surroundings {
-    Surroundings {
+fn surroundings(spec: &Spec, wanted: EnvironmentKind) -> Capabilities {
+    Capabilities {
         name: spec.env.clone(),
         nodes: spec.nodes,
         cuts: true,
         no_shapes: wanted
             .description()
             .filter(|known| !known.shapes)
-            .map(|_| environments::NO_SHAPES.into()),
-        reboots: wanted.elsewhere(),
+            .map(|_| environments::NO_TRAFFIC_SHAPING.into()),
+        reboots: wanted.is_remote(),
         no_disks: match wanted.description() {
             Some(known) if !known.disks => Some(NO_DISKS.into()),
             Some(known) if known.elsewhere => None,
@@ -273,7 +273,7 @@ fn surroundings(spec: &Spec, wanted: Wanted) -> Surroundings {
 }
 
 /// Parses the environment that the spec requests.
-pub fn wanted(spec: &Spec) -> Result<Wanted> {
+pub fn requested_environment(spec: &Spec) -> Result<EnvironmentKind> {
     spec.env
         .parse()
         .map_err(|error| Failure::usage(format!("env: {error}")))
@@ -284,7 +284,7 @@ fn kind(name: &str) -> Result<Kind> {
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))
 }
 
-impl Checked {
+impl ValidatedSpec {
     /// Returns the kinds of fault that a run uses in this environment, and the reasons why other default faults are
     /// unavailable.
     pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
@@ -296,9 +296,9 @@ impl Checked {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(why);
         }
-        let surroundings = Surroundings {
+        let surroundings = Capabilities {
             name: environment.to_owned(),
-            ..surroundings(&self.spec, wanted(&self.spec)?)
+            ..surroundings(&self.spec, requested_environment(&self.spec)?)
         };
         let (supported, more) = nemesis::available(&kinds, &surroundings, self.system.as_ref());
         missing.extend(more);
@@ -307,9 +307,9 @@ impl Checked {
 
     /// Returns those of these kinds of fault that are possible in this environment.
     pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
-        let surroundings = Surroundings {
+        let surroundings = Capabilities {
             name: environment.to_owned(),
-            ..surroundings(&self.spec, wanted(&self.spec)?)
+            ..surroundings(&self.spec, requested_environment(&self.spec)?)
         };
         Ok(nemesis::available(kinds, &surroundings, self.system.as_ref()).0)
     }
@@ -320,16 +320,16 @@ impl Checked {
             .system
             .settings()
             .into_iter()
-            .filter(|setting| setting.default != systems::SERVERS_OWN);
+            .filter(|setting| setting.default != systems::SERVER_DEFAULT);
         let defaults = passed.map(|setting| (setting.key.to_owned(), setting.default.to_owned()));
         defaults.chain(self.spec.system_settings()).collect()
     }
 
     /// If `path` is the stored spec of an earlier run, prints what has changed since that run.
-    pub fn tell_differences(&self, path: &Path) {
+    pub fn print_differences(&self, path: &Path) {
         if path.is_file()
             && let Ok(text) = crate::spec::settings(path)
-            && let Some(repeat) = Repeat::of(&text, path)
+            && let Some(repeat) = Repeat::load(&text, path)
         {
             let program = self.program().ok().flatten();
             for difference in repeat.differences(&self.spec, self.system.as_ref(), program) {

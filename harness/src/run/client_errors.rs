@@ -20,9 +20,12 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
         .events
         .iter()
         .filter_map(|event| match &event.phase {
-            Phase::Fail(reason) | Phase::Info(reason) => {
-                Some((event.time, &*reason.0, run.asked(event.process.0), false))
-            }
+            Phase::Fail(reason) | Phase::Info(reason) => Some((
+                event.time,
+                &*reason.0,
+                run.node_of_process(event.process.0),
+                false,
+            )),
             _ => None,
         });
     let of_probes = probes.iter().filter_map(|probe| {
@@ -43,7 +46,7 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
             (pattern, text) = (OTHERS.into(), OTHERS);
         }
         let error = errors.entry(pattern).or_insert_with(|| {
-            ClientError::new(text::shown::short(text, MAX_CHARS).into_owned(), time)
+            ClientError::new(text::shown::abbreviate(text, MAX_CHARS).into_owned(), time)
         });
         error.note(time, node, is_probe);
     }
@@ -60,7 +63,7 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
 
 /// Masks all numbers except an HTTP status, which distinguishes errors.
 fn pattern(error: &str) -> String {
-    let error = text::shown::short(error, MAX_CHARS);
+    let error = text::shown::abbreviate(error, MAX_CHARS);
     let status = error
         .split_once("status ")
         .and_then(|(_, rest)| rest.get(..3));

@@ -3,8 +3,8 @@
 use super::prepare::Prepared;
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
-use nemesis::Surroundings;
-use results::Folder;
+use nemesis::Capabilities;
+use results::RunDir;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use testbed::NodeId;
@@ -26,7 +26,7 @@ pub fn are_scheduled(spec: &Spec) -> bool {
 }
 
 /// Rejects crash points in an environment without faulty disks.
-pub fn check(spec: &Spec, surroundings: &Surroundings) -> Result<()> {
+pub fn check(spec: &Spec, surroundings: &Capabilities) -> Result<()> {
     match &surroundings.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
             "schedule: `when.file` needs faulty disks: {why}"
@@ -36,7 +36,7 @@ pub fn check(spec: &Spec, surroundings: &Surroundings) -> Result<()> {
 }
 
 /// Writes the points of a run on faulty disks to its directory. The verdict does not depend on them, so errors are only logged.
-pub async fn save(prepared: &Prepared, folder: &Folder) {
+pub async fn save(prepared: &Prepared, folder: &RunDir) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let Some(disk) = node.disk() else { continue };
@@ -57,7 +57,7 @@ pub async fn save(prepared: &Prepared, folder: &Folder) {
     }
 }
 
-fn write(points: BTreeMap<Point, BTreeMap<NodeId, u64>>, folder: &Folder) -> std::io::Result<()> {
+fn write(points: BTreeMap<Point, BTreeMap<NodeId, u64>>, folder: &RunDir) -> std::io::Result<()> {
     let mut text = Vec::new();
     for (point, counts) in points {
         serde_json::to_writer(&mut text, &Line { point, counts })?;

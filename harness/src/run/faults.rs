@@ -5,12 +5,12 @@ use super::recovering::Recovering;
 use super::recovery::Control;
 use crate::exit::Result;
 use crate::interpreter::{Clock, NemesisNote};
-use crate::spec::stored::Stored;
-use crate::watch::recent::{Level, Recent};
+use crate::spec::stored::StoredSpec;
+use crate::watch::recent::{Recent, ServiceLevel};
 use anyhow::Context as _;
 use checker::history::faults::{FaultRecord, Step};
 use parking_lot::Mutex;
-use results::Folder;
+use results::RunDir;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::{mpsc, watch};
@@ -74,7 +74,7 @@ const BASELINE_WINDOW: u64 = 1_000_000_000;
 /// Follows the plan until it is complete or `stop` becomes true. Does nothing if the system has no environment.
 pub async fn run(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     context: Option<nemesis::Context>,
     listeners: Listeners,
     stop: watch::Receiver<bool>,
@@ -119,7 +119,11 @@ pub async fn run(
 /// A spec whose schedule repeats the faults of a run in the cluster states in which they were injected.
 const REPLAY: &str = "replay.yaml";
 
-pub fn write_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder) -> Result<()> {
+pub fn write_replay(
+    stored: &StoredSpec,
+    summary: &nemesis::Summary,
+    folder: &RunDir,
+) -> Result<()> {
     if summary.effective == 0 {
         return Ok(());
     }
@@ -144,7 +148,7 @@ pub fn write_replay(stored: &Stored, summary: &nemesis::Summary, folder: &Folder
 }
 
 /// Makes the faults that an exploration has chosen the schedule of its round, which can then be repeated and shrunk like any run.
-pub fn adopt_schedule(stored: &mut Stored, summary: &nemesis::Summary) {
+pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
     let spec = &mut stored.spec;
     spec.time.0 = spec
@@ -152,14 +156,14 @@ pub fn adopt_schedule(stored: &mut Stored, summary: &nemesis::Summary) {
         .0
         .max(std::time::Duration::from_secs(last_ms / 1_000 + 1));
     (spec.schedule, spec.nemesis) = (summary.replay.clone(), Vec::new());
-    let plan = nemesis::Plan::of(0, spec.nodes, spec.time.0, &spec.schedule);
+    let plan = nemesis::Plan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
     stored.run.nemesis = plan.kinds().iter().map(ToString::to_string).collect();
     stored.run.faults_asked = plan.faults.len() as u32;
     stored.run.not_exercised = super::record::left_out(&plan, &[]);
 }
 
 /// Makes the run's repeat command use `replay.yaml`, if that file was written.
-pub fn repeat_with_replay(run: &mut results::Run, folder: &Folder) {
+pub fn repeat_with_replay(run: &mut results::Run, folder: &RunDir) {
     if folder.path().join(REPLAY).exists() {
         run.repeat = run.repeat.replacen("/spec.yaml", &format!("/{REPLAY}"), 1);
     }
@@ -170,7 +174,7 @@ struct StepForwarder {
     listeners: Listeners,
     clock: Clock,
     /// The service level before each fault since the servers' settings last changed.
-    before: Vec<Level>,
+    before: Vec<ServiceLevel>,
     /// The faults that change the servers' settings.
     changing: BTreeSet<u32>,
     restores_backups: bool,
@@ -179,7 +183,7 @@ struct StepForwarder {
 }
 
 impl StepForwarder {
-    fn level(&self, length: u64) -> Level {
+    fn level(&self, length: u64) -> ServiceLevel {
         let now = self.clock.now();
         self.listeners.recent.level(now.saturating_sub(length), now)
     }

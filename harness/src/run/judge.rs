@@ -6,30 +6,33 @@ use super::server_checks;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::Spec;
-use crate::spec::stored::Stored;
+use crate::spec::stored::StoredSpec;
 use checker::history::taken_back;
 use checker::{Budget, Checker, History, Validity, Verdict, explain};
 use results::report::Document;
-use results::{Folder, LedgerFigures, Recorded, Results, Stretch};
+use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+#[doc(hidden)]
+pub use crate::compat::run_judge::*;
+
 /// A run that has been checked and measured.
-pub struct Judged {
+pub struct CheckedRun {
     /// The run's report.
     pub said: Document,
-    pub folder: Folder,
+    pub folder: RunDir,
     pub recorded: Recorded,
     pub results: Results,
 }
 
 /// Checks and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`. All input
 /// is read from the run directory.
-pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged> {
-    let stored = Stored::read(&folder)?;
+pub fn check_run(folder: RunDir, spec: &Spec, progress: &Progress) -> Result<CheckedRun> {
+    let stored = StoredSpec::read(&folder)?;
     let history = read_history(&folder.history())?;
     progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
@@ -43,13 +46,13 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
     let judged = if spans.is_empty() {
         Cow::Borrowed(&history)
     } else {
-        Cow::Owned(history.clone().unanswered_within(&spans))
+        Cow::Owned(history.clone().with_unknown_outcomes(&spans))
     };
     let mut verdicts = verdicts(&judged, &checkers, budget);
     if any_invalid(&verdicts) {
         progress.phase("explain", "finding a minimal violation");
         let left = Budget {
-            time: time_of(&checkers, budget).saturating_sub(began.elapsed()),
+            time: total_time_limit(&checkers, budget).saturating_sub(began.elapsed()),
             ..budget
         };
         explain(&judged, &checkers, &mut verdicts, left);
@@ -58,7 +61,7 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
     let node_of = |index: u64| {
         let events = &history.events;
         let at = events.binary_search_by_key(&index, |event| event.index);
-        stored.run.asked(events[at.ok()?].process.0)
+        stored.run.node_of_process(events[at.ok()?].process.0)
     };
     explain::headline::add_all(&judged, &checkers, &mut verdicts, &node_of);
     drop(judged);
@@ -104,8 +107,8 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
     progress.phase("measure", "outages, recovery times, latency");
     let results = results::measure(&recorded);
     folder.write_results(&results)?;
-    let said = show(&folder, &recorded, &results)?;
-    Ok(Judged {
+    let said = write_reports(&folder, &recorded, &results)?;
+    Ok(CheckedRun {
         said,
         folder,
         recorded,
@@ -114,28 +117,28 @@ pub fn judge(folder: Folder, spec: &Spec, progress: &Progress) -> Result<Judged>
 }
 
 /// Returns the records and results of one interval of a run, as if it were a run of its own.
-pub fn judge_stretch(
-    stretch: &Stretch,
+pub fn measure_interval(
+    stretch: &RunInterval,
     whole: &Recorded,
     results: &Results,
 ) -> (Recorded, Results) {
-    let mut part = stretch.of(whole);
+    let mut part = stretch.extract(whole);
     part.ledgers = ledgers(&part);
     let measured = stretch.measure(&part, results);
     (part, measured)
 }
 
 /// Returns the loss metrics of the ledger writes that were invoked in an interval.
-pub fn ledgers_of(stretch: &Stretch, whole: &Recorded) -> Vec<LedgerFigures> {
-    ledgers(&stretch.of(whole))
+pub fn ledgers_of(stretch: &RunInterval, whole: &Recorded) -> Vec<LedgerMetrics> {
+    ledgers(&stretch.extract(whole))
 }
 
-fn ledgers(part: &Recorded) -> Vec<LedgerFigures> {
+fn ledgers(part: &Recorded) -> Vec<LedgerMetrics> {
     super::workload::ledgers(std::slice::from_ref(&part.run.workload), &part.history)
 }
 
 /// Writes the plots, the HTML report and the JUnit file, and returns the report.
-pub fn show(folder: &Folder, recorded: &Recorded, results: &Results) -> Result<Document> {
+pub fn write_reports(folder: &RunDir, recorded: &Recorded, results: &Results) -> Result<Document> {
     let plots = results::plots::draw(recorded, results);
     folder.write_plots(&plots)?;
     let said = results::report::run::document(results, &plots, &folder.read_spec()?);
@@ -154,7 +157,7 @@ pub fn verdicts(
 }
 
 /// Returns the total time limit of the checkers, each of which gets the whole budget.
-pub fn time_of(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
+pub fn total_time_limit(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
     let judges = checkers.iter().filter(|checker| checker.name() != "stats");
     budget.time.saturating_mul(judges.count().max(1) as u32)
 }
@@ -167,7 +170,7 @@ pub fn explain(
     left: Budget,
 ) {
     let budget = Budget {
-        time: left.time.min(explain::TIME),
+        time: left.time.min(explain::DEFAULT_TIME_LIMIT),
         ..left
     };
     explain::explain_all_within(history, checkers, verdicts, budget);

@@ -6,20 +6,20 @@ use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
 use super::replicas::{self, WriteTracker, Written};
 use super::server_load::ServerLoad;
-use super::upkeep::Upkeep;
+use super::upkeep::Maintenance;
 use super::watchers::Watchers;
-use super::{online::Online, prefill, prepare::Prepared};
+use super::{online::OnlineCheckers, prefill, prepare::Prepared};
 use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
-use crate::progress::{Now, Progress};
-use crate::spec::stored::Stored;
+use crate::progress::{Progress, ProgressState};
+use crate::spec::stored::StoredSpec;
 use crate::watch::recent::Recent;
 use checker::history::Header;
 use checker::history::faults::FaultRecord;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
-use results::Folder;
+use results::RunDir;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::last_words;
@@ -39,17 +39,19 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// disk when this returns. Returns remarks on deviations from the plan.
 pub async fn run(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     processes: Arc<nemesis::ProcessJournal>,
-    stored: &mut Stored,
+    stored: &mut StoredSpec,
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
-    let upkeep = Upkeep::new(prepared.system.as_ref(), &prepared.spec, progress);
+    let upkeep = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
-            if let Some(less) = prefill::shown(prepared, prepared.spec.prefill.0, progress).await? {
+            if let Some(less) =
+                prefill::run_with_progress(prepared, prepared.spec.prefill.0, progress).await?
+            {
                 progress.note(&format!("prefill: {less}"));
             }
         }
@@ -59,7 +61,7 @@ pub async fn run(
     };
     tokio::select! {
         done = before => done?,
-        () = interrupt.comes() => {}
+        () = interrupt.wait() => {}
     }
     let mut run = RunState::begin(prepared, folder, processes, stored, progress, interrupt).await?;
     let began = Instant::now();
@@ -77,8 +79,8 @@ pub async fn run(
 /// The state that the phases of a run share.
 struct RunState<'a> {
     prepared: &'a Prepared,
-    folder: &'a Folder,
-    stored: &'a mut Stored,
+    folder: &'a RunDir,
+    stored: &'a mut StoredSpec,
     progress: &'a Progress,
     interrupt: &'a Interrupt,
     clock: Clock,
@@ -87,7 +89,7 @@ struct RunState<'a> {
     notes: mpsc::UnboundedSender<NemesisNote>,
     recorder: Recorder,
     watchers: Watchers,
-    online: Option<Online>,
+    online: Option<OnlineCheckers>,
     /// Becomes true when a violation is detected during the run.
     violation: watch::Receiver<bool>,
     written: Written,
@@ -101,9 +103,9 @@ struct RunState<'a> {
 impl<'a> RunState<'a> {
     async fn begin(
         prepared: &'a Prepared,
-        folder: &'a Folder,
+        folder: &'a RunDir,
         processes: Arc<nemesis::ProcessJournal>,
-        stored: &'a mut Stored,
+        stored: &'a mut StoredSpec,
         progress: &'a Progress,
         interrupt: &'a Interrupt,
     ) -> Result<Self> {
@@ -121,7 +123,7 @@ impl<'a> RunState<'a> {
         let online = online(prepared, progress, violated.clone())?;
         if let Some(online) = &online {
             let events = online.events();
-            recorder.judged_by(move |event| events.send(event));
+            recorder.subscribe(move |event| events.send(event));
         }
         let (watchers, written) = (
             Watchers::start(prepared, folder, clock)?,
@@ -178,7 +180,7 @@ impl<'a> RunState<'a> {
             beside.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
         }
         self.stored.marks.load_start = clock.now();
-        self.stored.keep(self.folder).await?;
+        self.stored.save(self.folder).await?;
         // Take the time again, because writing the file was not instant.
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
@@ -231,7 +233,7 @@ impl<'a> RunState<'a> {
         beside.abort_all();
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
-        self.stored.keep(self.folder).await?;
+        self.stored.save(self.folder).await?;
         let summary = summary?;
         loaded?;
         if self.prepared.explorer.is_some() {
@@ -256,7 +258,7 @@ impl<'a> RunState<'a> {
                 let counts = *counts.borrow();
                 let done = counts.ok + counts.fail + counts.info;
                 let (number, faults) = active.now();
-                progress.update(&Now {
+                progress.update(&ProgressState {
                     elapsed: Some(Duration::from_nanos(clock.now())),
                     total: Some(total),
                     ops_per_second: Some((done - before) as f64 / PROGRESS_INTERVAL.as_secs_f64()),
@@ -338,7 +340,7 @@ impl<'a> RunState<'a> {
     async fn final_reads(&mut self) -> Result<()> {
         self.progress.phase("read", "final reads");
         self.stored.marks.finale_start = self.clock.now();
-        self.stored.keep(self.folder).await?;
+        self.stored.save(self.folder).await?;
         let (stop, mut stopped) = watch::channel(false);
         let since_write = self
             .clock
@@ -374,7 +376,10 @@ impl<'a> RunState<'a> {
             .run(&mut finale, &mut self.recorder, &mut stopped)
             .await?;
         bound.abort();
-        let unheard: Vec<&str> = finale.unheard().map(|at| nodes[at].as_str()).collect();
+        let unheard: Vec<&str> = finale
+            .incomplete_servers()
+            .map(|at| nodes[at].as_str())
+            .collect();
         if !unheard.is_empty() {
             self.stored.run.not_exercised.push(format!(
                 "Final reads: {} did not respond to all of them, so data stored only there counts as lost.",
@@ -454,7 +459,7 @@ fn online(
     prepared: &Prepared,
     progress: &Progress,
     violated: watch::Sender<bool>,
-) -> Result<Option<Online>> {
+) -> Result<Option<OnlineCheckers>> {
     // A restore may undo acknowledged writes, and which ones is known only after the run.
     let mut faults = prepared.plan.faults.iter();
     if faults.any(|fault| fault.traits().takes_back) {
@@ -463,7 +468,7 @@ fn online(
     let spec = &prepared.spec;
     let checkers = super::workload::checkers(&spec.workloads)?;
     let budget = spec.check_budget();
-    Online::start(&checkers, budget, progress.clone(), violated).map_err(|error| {
+    OnlineCheckers::start(&checkers, budget, progress.clone(), violated).map_err(|error| {
         Failure::harness(format!("cannot start the online checker thread: {error}"))
     })
 }

@@ -7,18 +7,18 @@ use crate::spec::Spec;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::Environment;
-use testbed::doctor::Wanted;
+use testbed::doctor::EnvironmentKind;
 use testbed::remote::inventory::{self, Home, Login};
 use testbed::remote::requirements::Requirements;
 
 /// Validates the inventory and the presence of the agent without contacting any machine.
-pub fn check(wanted: Wanted, spec: &Spec) -> Result<()> {
-    if !wanted.elsewhere() {
+pub fn check(wanted: EnvironmentKind, spec: &Spec) -> Result<()> {
+    if !wanted.is_remote() {
         return Ok(());
     }
     match wanted {
         // Only vagrant knows the machines, and it may have to create them first.
-        Wanted::Vagrant => vagrant::folder(spec.inventory.as_deref()).map(|_| ())?,
+        EnvironmentKind::Vagrant => vagrant::directory(spec.inventory.as_deref()).map(|_| ())?,
         _ => logins("ssh", spec, &|_| {}).map(|_| ())?,
     }
     agent().map(|_| ())

@@ -41,15 +41,18 @@ pub mod workload;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::spec::{files, stored::Stored};
+use crate::spec::{files, stored::StoredSpec};
 use anyhow::Context;
-use judge::Judged;
+use judge::CheckedRun;
 use prepare::Prepared;
-use results::Folder;
+use results::RunDir;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::Node;
+
+#[doc(hidden)]
+pub use crate::compat::run::*;
 
 /// Timeout for the cluster to start and elect a leader. Some systems take half a minute.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(90);
@@ -61,10 +64,10 @@ const MAX_REMOTE_LOG_BYTES: u64 = 64 << 20;
 /// any failure.
 pub async fn test(
     prepared: Prepared,
-    folder: Folder,
+    folder: RunDir,
     progress: &Progress,
     interrupt: &Interrupt,
-) -> Result<Judged> {
+) -> Result<CheckedRun> {
     let spec = prepared.spec.clone();
     let (mut stored, processes) = match begin(&prepared, &folder, progress).await {
         Ok(begun) => begun,
@@ -115,7 +118,7 @@ pub async fn test(
     };
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
-    if prepared.elsewhere().is_some() {
+    if prepared.remote_environment().is_some() {
         stored.run.missing_logs = missing;
         if let Err(failure) = torn_down {
             // An unreachable machine cleans up by itself, and the recorded history can still be checked.
@@ -125,13 +128,13 @@ pub async fn test(
             torn_down = Ok(());
         }
     }
-    stored.keep(&folder).await?;
+    stored.save(&folder).await?;
     recorded?;
     torn_down?;
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    tokio::task::spawn_blocking(move || judge::judge(folder, &spec, &progress))
+    tokio::task::spawn_blocking(move || judge::check_run(folder, &spec, &progress))
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }
@@ -139,16 +142,16 @@ pub async fn test(
 /// Stores the spec and the system's description before anything is started.
 async fn begin(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     progress: &Progress,
-) -> Result<(Stored, Arc<nemesis::ProcessJournal>)> {
+) -> Result<(StoredSpec, Arc<nemesis::ProcessJournal>)> {
     let mut stored = prepared.stored(folder)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
         // The description is part of what was tested.
         let copy = folder.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
-        stored.files = files::keep(description, &prepared.spec, folder.path())?;
+        stored.files = files::save(description, &prepared.spec, folder.path())?;
     }
     folder.write_spec(&stored.yaml()?)?;
     progress.phase(
@@ -160,13 +163,13 @@ async fn begin(
             prepared.environment_name()
         ),
     );
-    let journal = nemesis::ProcessJournal::create(folder.path(), prepared.elsewhere())?;
+    let journal = nemesis::ProcessJournal::create(folder.path(), prepared.remote_environment())?;
     Ok((stored, Arc::new(journal)))
 }
 
 /// Records the machines' properties and clock offsets. It is called again at the end, when the clock estimates are
 /// better.
-async fn describe_machines(prepared: &Prepared, stored: &mut Stored) {
+async fn describe_machines(prepared: &Prepared, stored: &mut StoredSpec) {
     let Some(environment) = &prepared.environment else {
         return;
     };
@@ -210,7 +213,7 @@ async fn deploy(
 
 /// Copies the servers' logs into the run directory, unless they were written there. A missing log does not fail the
 /// run; one message is returned for each.
-async fn collect(prepared: &Prepared, folder: &Folder) -> Vec<String> {
+async fn collect(prepared: &Prepared, folder: &RunDir) -> Vec<String> {
     let mut missing = Vec::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let servers = prepared.system.servers();
@@ -226,7 +229,7 @@ async fn collect(prepared: &Prepared, folder: &Folder) -> Vec<String> {
     missing
 }
 
-async fn download_log(node: &dyn Node, file: &Path, folder: &Folder) -> anyhow::Result<()> {
+async fn download_log(node: &dyn Node, file: &Path, folder: &RunDir) -> anyhow::Result<()> {
     let name = file.file_name().context("the path has no file name")?;
     let kept = folder.node(node.id().as_str())?.join(name);
     // Do not copy a local log onto itself.
@@ -254,6 +257,3 @@ async fn data_bytes(prepared: &Prepared) -> Option<u64> {
     }
     largest
 }
-
-// Re-exported at its former path for compatibility.
-pub use crate::spec::stored;

@@ -4,18 +4,21 @@
 //! the verdict of the run comes from the recorded file, which all checkers read afterwards.
 
 use crate::progress::Progress;
-use checker::{Budget, Checker, Event, Validity, Verdict, Watch};
+use checker::{Budget, Checker, Event, OnlineChecker, Validity, Verdict};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 
+#[doc(hidden)]
+pub use crate::compat::run_online::*;
+
 /// Maximum number of queued events. Beyond this, online checking is abandoned so that it cannot exhaust the memory.
 const MAX_QUEUED_EVENTS: usize = 500_000;
 
 /// The online checkers of a run in progress.
-pub struct Online {
+pub struct OnlineCheckers {
     events: Events,
     thread: JoinHandle<Vec<Verdict>>,
 }
@@ -36,7 +39,7 @@ impl Events {
     }
 }
 
-impl Online {
+impl OnlineCheckers {
     /// Starts the checkers that support online checking, or returns `None` if none does. `violated` is set to true when
     /// one of them proves a violation.
     pub fn start(
@@ -46,7 +49,7 @@ impl Online {
         violated: watch::Sender<bool>,
     ) -> std::io::Result<Option<Self>> {
         let watches = checkers.iter().filter_map(|checker| checker.watch(budget));
-        let watches: Vec<Box<dyn Watch>> = watches.collect();
+        let watches: Vec<Box<dyn OnlineChecker>> = watches.collect();
         if watches.is_empty() {
             return Ok(None);
         }
@@ -76,7 +79,7 @@ impl Online {
 }
 
 fn judge(
-    mut watches: Vec<Box<dyn Watch>>,
+    mut watches: Vec<Box<dyn OnlineChecker>>,
     events: &Receiver<Event>,
     waiting: &AtomicUsize,
     progress: &Progress,
@@ -101,7 +104,7 @@ fn judge(
             break;
         }
     }
-    watches.into_iter().map(Watch::finish).collect()
+    watches.into_iter().map(OnlineChecker::finish).collect()
 }
 
 #[cfg(test)]
@@ -138,7 +141,7 @@ mod tests {
         let checkers = checker::checkers_for("cas-register").unwrap();
         let (violated, violation) = watch::channel(false);
         let progress = Progress::new(true);
-        let online = Online::start(&checkers, Budget::default(), progress, violated)
+        let online = OnlineCheckers::start(&checkers, Budget::default(), progress, violated)
             .unwrap()
             .unwrap();
         let sender_handle = online.events();

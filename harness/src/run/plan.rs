@@ -49,7 +49,7 @@ pub(crate) fn plan_for(
 /// followed.
 pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     if !spec.schedule.is_empty() {
-        let mut plan = Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule);
+        let mut plan = Plan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule);
         plan.check()
             .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
         plan.normalize();

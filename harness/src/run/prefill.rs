@@ -14,7 +14,10 @@ use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
 use tokio::time::Instant;
-use workloads::keys::FILLING;
+use workloads::keys::PRELOAD;
+
+#[doc(hidden)]
+pub use crate::compat::run_prefill::*;
 
 /// Size of one value in bytes.
 pub(crate) const VALUE: u64 = 1_024;
@@ -46,11 +49,15 @@ pub(crate) fn expected_time(spec: &Spec) -> Duration {
 
 /// Writes about `bytes` bytes, followed by the spec's overwrites. Returns an explanation if less was written.
 pub async fn run(prepared: &Prepared, bytes: u64) -> Result<Option<String>> {
-    shown(prepared, bytes, &Progress::new(true)).await
+    run_with_progress(prepared, bytes, &Progress::new(true)).await
 }
 
 /// Like [`run`], with a progress display.
-pub async fn shown(prepared: &Prepared, bytes: u64, progress: &Progress) -> Result<Option<String>> {
+pub async fn run_with_progress(
+    prepared: &Prepared,
+    bytes: u64,
+    progress: &Progress,
+) -> Result<Option<String>> {
     let (system, spec) = (prepared.system.as_ref(), &prepared.spec);
     if !takes_texts(system) {
         return Ok(Some(
@@ -118,7 +125,7 @@ impl Writes {
             workloads::seed::derive(self.seed ^ number, "key") % self.keys.max(1)
         };
         Op::Write {
-            key: Key::Int(FILLING + key as i64),
+            key: Key::Int(PRELOAD + key as i64),
             value: Value::Text(filler(self.seed ^ number, self.bytes).into()),
         }
     }

@@ -18,9 +18,12 @@ use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 
 pub(crate) use super::checked::check_explorable;
-pub use super::checked::{Checked, check, wanted};
+pub use super::checked::{ValidatedSpec, check, requested_environment};
 pub(crate) use super::plan::plan_for;
 pub use super::plan::{fresh_seed, plan};
+
+#[doc(hidden)]
+pub use crate::compat::run_prepare::*;
 
 /// A run that is ready to start.
 pub struct Prepared {
@@ -41,7 +44,7 @@ pub struct Prepared {
     pub(super) explorer: Option<Arc<Explorer>>,
 }
 
-impl Checked {
+impl ValidatedSpec {
     /// Creates the environment in `dir` and builds the fault plan.
     pub async fn prepare(
         self,
@@ -56,7 +59,7 @@ impl Checked {
                 "skipping a fault that is unavailable here: {fault}"
             ));
         }
-        let Checked {
+        let ValidatedSpec {
             mut spec,
             system,
             binary,
@@ -70,7 +73,7 @@ impl Checked {
                 spec.min_ops
             ));
         }
-        for change in Plan::of(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
+        for change in Plan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
             progress.note(&change);
         }
         if let Some(warning) = filesystem::unused(&spec, &kinds) {
@@ -133,12 +136,12 @@ async fn equip(
     let nodes = environment.nodes();
     if nemesis::need_disks(kinds, system) || crash_points::are_scheduled(spec) {
         let mounting = nodes.iter().map(|node| async {
-            let data = systems::data_folder(node.as_ref());
+            let data = systems::data_dir(node.as_ref());
             node.mount_disk(&data).await
         });
         try_join_all(mounting).await?;
         if system.shares_folder() {
-            let directory = systems::shared_folder(nodes[0].as_ref());
+            let directory = systems::shared_dir(nodes[0].as_ref());
             environment.mount_shared_disk(&directory).await?;
         }
     }
@@ -146,7 +149,7 @@ async fn equip(
         nodes.iter().try_for_each(|node| node.prepare_clock())?;
     }
     if nemesis::need_archive_disk(kinds)
-        && let Some(archive) = systems::archive_folder(nodes[0].as_ref())
+        && let Some(archive) = systems::archive_dir(nodes[0].as_ref())
     {
         environment.mount_shared_disk(&archive).await?;
     }
@@ -185,7 +188,7 @@ impl Prepared {
     }
 
     /// Returns the environment's name if its nodes are remote machines.
-    pub fn elsewhere(&self) -> Option<&str> {
+    pub fn remote_environment(&self) -> Option<&str> {
         let known = environments::by_name(self.environment_name())?;
         known.elsewhere.then_some(known.name)
     }

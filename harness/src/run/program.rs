@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 use systems::System;
 use testbed::content;
 
+#[doc(hidden)]
+pub use crate::compat::run_program::*;
+
 /// Timeout for `strata sources`, which normally returns at once.
 const SOURCES_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_SOURCES_BYTES: u64 = 1 << 10;
@@ -17,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns the identity of the built-in strata. It is a hash of strata's own sources, so a change to the harness does
 /// not affect it.
-pub fn carried() -> Program {
+pub fn built_in() -> Program {
     Program {
         path: "shakedown strata".into(),
         bytes: 0,
@@ -27,7 +30,7 @@ pub fn carried() -> Program {
 
 /// Identifies the program at this path by its contents. An unchanged file is hashed only once.
 pub fn identify(path: &Path) -> Result<Program> {
-    let content = content::of(path).harness_at(path)?;
+    let content = content::from_file(path).harness_at(path)?;
     Ok(Program {
         path: path.display().to_string(),
         bytes: content.bytes,
@@ -35,7 +38,7 @@ pub fn identify(path: &Path) -> Result<Program> {
     })
 }
 
-/// Returns the source hash that a strata binary reports, as in [`carried`]. Older builds report none.
+/// Returns the source hash that a strata binary reports, as in [`built_in`]. Older builds report none.
 pub fn sources(path: &Path) -> Option<String> {
     let mut child = Command::new(path)
         .arg("sources")
@@ -78,7 +81,7 @@ impl Binary {
         let described = systems::registry::described(&spec.system)?;
         let mut program = match self.path().or(system.program()) {
             _ if system.servers().is_none() => return Ok(None),
-            None => return Ok(described.is_none().then(carried)),
+            None => return Ok(described.is_none().then(built_in)),
             Some(path) => identify(path)?,
         };
         if let Some(image) = described.and_then(|store| store.image_name()) {

@@ -5,17 +5,17 @@ use super::program::{self, Binary};
 use super::{machine, server_checks, upgrade, workload};
 use crate::exit::Result;
 use crate::spec::Spec;
-use crate::spec::stored::{BOOTS, SOURCES, Stored};
+use crate::spec::stored::{BOOTS, SOURCES, StoredSpec};
 use itertools::Itertools;
 use nemesis::{Kind, Plan};
-use results::{Folder, Marks, Method, Run};
+use results::{Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use testbed::NodeId;
 
 impl Prepared {
     /// Returns the contents of `spec.yaml`.
-    pub fn stored(&self, folder: &Folder) -> Result<Stored> {
+    pub fn stored(&self, folder: &RunDir) -> Result<StoredSpec> {
         let spec = Spec {
             seed: Some(self.seed),
             ..self.spec.clone()
@@ -83,7 +83,7 @@ impl Prepared {
             ..Method::default()
         };
         let argv = std::env::args().collect();
-        Ok(Stored {
+        Ok(StoredSpec {
             spec,
             argv,
             started_in: std::env::current_dir()

@@ -18,7 +18,7 @@ use checker::log_patterns::LogPatterns;
 use checker::{History, Validity, Verdict};
 use results::diagnosis::ClientError;
 use results::observe::Probe;
-use results::{Folder, Run};
+use results::{Run, RunDir};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -42,7 +42,7 @@ const HELPERS: &str = "helpers";
 /// exits. Returns a remark for each server that could not be inspected.
 pub async fn record_late_exits(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     time: u64,
 ) -> Result<Vec<String>> {
     let mut remarks = Vec::new();
@@ -77,7 +77,7 @@ pub async fn record_late_exits(
         }
         tracing::error!(error, "a server exited unexpectedly");
         let record =
-            FaultRecord::of_exit(fault, time, node.id().to_string(), host.is_some(), error);
+            FaultRecord::from_exit(fault, time, node.id().to_string(), host.is_some(), error);
         let journal = nemesis::FaultJournal::create(folder.path())?;
         journal.append(&record).await?;
     }
@@ -88,13 +88,13 @@ pub async fn record_late_exits(
 /// history's `verdicts` are passed in so that the first faulty node can be determined across all checks.
 pub fn judge(
     mut verdicts: BTreeMap<String, Verdict>,
-    folder: &Folder,
+    folder: &RunDir,
     run: &Run,
     history: &History,
     faults: &[FaultRecord],
     probes: &[Probe],
 ) -> BTreeMap<String, Verdict> {
-    let windows = FaultWindow::of(faults);
+    let windows = FaultWindow::from_records(faults);
     let last_probe = probes.last().map(|probe| probe.done);
     let end = last_probe.max(history.events.last().map(|event| event.time));
     let logs = ServerLogs::new(folder, end.unwrap_or(0));
@@ -175,14 +175,14 @@ fn check_crashes(
         .partition(|exit| begins_crash_loop(exit, events));
     // A fault excuses exits until its server is back, but not those of a server that never comes back.
     if !fatal.is_empty() {
-        return crashes::judge(&fatal, &[], run.nodes.len());
+        return crashes::check(&fatal, &[], run.nodes.len());
     }
     let is_deliberate = |exit: &Exit| {
         let stops = stops.get(exit.node.as_str());
         stops.is_some_and(|stops| stops.allows(exit.time))
     };
     others.retain(|exit| exit.with_host || !is_deliberate(exit));
-    crashes::judge(&others, windows, run.nodes.len())
+    crashes::check(&others, windows, run.nodes.len())
 }
 
 fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) -> Verdict {
@@ -194,7 +194,7 @@ fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) 
         outage: usual.outage.max(late * 4),
         silence: usual.silence.max(late * 2),
     };
-    let verdict = judge.judge(attempts, windows);
+    let verdict = judge.check(attempts, windows);
     match run.failed_helpers.values().next() {
         // The store is not to blame for an outage if one of its helper processes never ran.
         Some(helper) if verdict.valid == Validity::Invalid => {
@@ -267,7 +267,7 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
 }
 
 /// Returns the built-in patterns, changed by the rules of the description that was kept with the run.
-fn log_patterns(folder: &Folder) -> systems::Result<LogPatterns> {
+fn log_patterns(folder: &RunDir) -> systems::Result<LogPatterns> {
     let Ok(description) = fs::read_to_string(folder.path().join("system.yaml")) else {
         return Ok(LogPatterns::standard());
     };
@@ -285,7 +285,7 @@ fn log_patterns(folder: &Folder) -> systems::Result<LogPatterns> {
 }
 
 fn search_logs(
-    folder: &Folder,
+    folder: &RunDir,
     run: &Run,
     logs: &ServerLogs,
     stops: &BTreeMap<&str, DiskStops>,
@@ -338,8 +338,8 @@ mod tests {
         }
     }
 
-    fn folder(root: &std::path::Path) -> Folder {
-        Folder::create(root, "evidence", 1).unwrap()
+    fn folder(root: &std::path::Path) -> RunDir {
+        RunDir::create(root, "evidence", 1).unwrap()
     }
 
     fn probe(ms: u64, ok: bool) -> Probe {
@@ -357,7 +357,7 @@ mod tests {
     }
 
     fn run_checks(
-        folder: &Folder,
+        folder: &RunDir,
         faults: &[FaultRecord],
         probes: &[Probe],
     ) -> BTreeMap<String, Verdict> {
@@ -431,7 +431,7 @@ mod tests {
                 let record = serde_json::json!({"fault": 1, "step": step, "time": second * recovery::SECOND, "kind": kind, "targets": [target]});
                 serde_json::from_value::<FaultRecord>(record).unwrap()
             };
-            let exit = FaultRecord::of_exit(
+            let exit = FaultRecord::from_exit(
                 2,
                 second * recovery::SECOND,
                 "n1".into(),

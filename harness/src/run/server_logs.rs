@@ -8,7 +8,7 @@ use super::recovery::SECOND;
 use super::recovery::events::Finding;
 use itertools::Itertools;
 use nemesis::Clock;
-use results::Folder;
+use results::RunDir;
 use results::lines::{Lines, read_lines};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
@@ -40,7 +40,7 @@ pub struct Offset {
 }
 
 /// Opens the file of offsets for appending.
-pub fn create_offsets(folder: &Folder) -> Result<Lines<Offset>, results::Error> {
+pub fn create_offsets(folder: &RunDir) -> Result<Lines<Offset>, results::Error> {
     Lines::open(folder.path().join(OFFSETS_FILE))
 }
 
@@ -99,7 +99,7 @@ pub struct LogLine {
 }
 
 impl ServerLogs {
-    pub fn new(folder: &Folder, end: u64) -> Self {
+    pub fn new(folder: &RunDir, end: u64) -> Self {
         let recorded = read_lines::<Offset>(&folder.path().join(OFFSETS_FILE));
         let mut offsets: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for offset in recorded.map(|read| read.items).unwrap_or_default() {
@@ -243,7 +243,7 @@ impl ServerLogs {
             )
         };
         let (line, _) = errors.into_values().max_by_key(rank)?;
-        let text = text::shown::short(line.text.trim(), 400);
+        let text = text::shown::abbreviate(line.text.trim(), 400);
         Some(format!("{text} ({}:{})", line.file, line.number))
     }
 }
@@ -281,7 +281,7 @@ pub(super) mod tests {
     use super::*;
 
     /// Writes the log of n1, each line at its time in seconds.
-    pub fn write_log(folder: &Folder, lines: &[(u64, &str)]) -> ServerLogs {
+    pub fn write_log(folder: &RunDir, lines: &[(u64, &str)]) -> ServerLogs {
         let (offsets, mut log) = (create_offsets(folder).unwrap(), String::new());
         for (second, line) in lines {
             log += &format!("{line}\n");
@@ -300,7 +300,7 @@ pub(super) mod tests {
     #[test]
     fn the_first_error_is_the_first_occurrence_of_the_one_that_persists() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "logs", 1).unwrap();
+        let folder = RunDir::create(root.path(), "logs", 1).unwrap();
         let lines = [
             (1, "ERROR append 1 failed"),
             (6, "ERROR cannot reach n2"),

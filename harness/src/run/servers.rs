@@ -2,8 +2,11 @@
 
 use crate::exit::{Failure, Result};
 use std::time::Duration;
-use systems::{Servers, System, USUALLY_ANSWERS};
+use systems::{DEFAULT_STARTUP_TIMEOUT, Servers, System};
 use testbed::{Node, NodeId, Process, ProcessState, Signal};
+
+#[doc(hidden)]
+pub use crate::compat::run_servers::*;
 
 /// Interval between checks of why the cluster is not ready.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -15,7 +18,7 @@ pub async fn wait_ready(
     min_timeout: Duration,
     report: impl Fn(&str),
 ) -> systems::Result<()> {
-    let limit = answer_within(system).max(min_timeout);
+    let limit = startup_timeout(system).max(min_timeout);
     let mut ready = system.ready(limit);
     let mut reported = None;
     loop {
@@ -34,16 +37,16 @@ pub async fn wait_ready(
     }
 }
 
-pub fn of(system: &dyn System) -> Result<&dyn Servers> {
+pub fn require(system: &dyn System) -> Result<&dyn Servers> {
     let none = || Failure::usage(format!("system {} runs no servers", system.name()));
     system.servers().ok_or_else(none)
 }
 
 /// Returns the maximum time from a server's start to its first response.
-pub fn answer_within(system: &dyn System) -> Duration {
+pub fn startup_timeout(system: &dyn System) -> Duration {
     system
         .servers()
-        .map_or(USUALLY_ANSWERS, Servers::answers_within)
+        .map_or(DEFAULT_STARTUP_TIMEOUT, Servers::answers_within)
 }
 
 /// Returns the server process that was started on a node, unless it has been stopped since.
@@ -57,7 +60,7 @@ pub async fn kill(system: &dyn System, node: &dyn Node, limit: Duration) -> Resu
         node.signal(&process, Signal::Kill).await?;
         node.await_state(&process, ProcessState::Gone, limit)
             .await?;
-        of(system)?.processes().forget(node.id());
+        require(system)?.processes().forget(node.id());
     }
     Ok(())
 }

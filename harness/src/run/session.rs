@@ -3,20 +3,23 @@
 //! Every command that runs tests ([`test`](super::test()) itself, sweeps, suites, comparisons, shrinking) uses a
 //! session, so that they all choose the environment and handle interrupts in the same way.
 
-use super::judge::Judged;
-use super::prepare::{self, Checked};
+use super::judge::CheckedRun;
+use super::prepare::{self, ValidatedSpec};
 use crate::exit::{At as _, Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::Spec;
 use nemesis::explore::Explorer;
-use results::Folder;
-use results::hold::Hold;
+use results::RunDir;
+use results::hold::DirLock;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::doctor::{self, Choice};
 use testbed::netns::{self, Entered};
 use tokio::runtime::Runtime;
+
+#[doc(hidden)]
+pub use crate::compat::run_session::*;
 
 /// The environment, progress display and interrupt handler for a sequence of runs.
 pub struct Session {
@@ -27,9 +30,9 @@ pub struct Session {
 
 /// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
 /// so that it is validated like a run.
-pub fn choose(checked: &Checked) -> Result<Choice> {
+pub fn choose(checked: &ValidatedSpec) -> Result<Choice> {
     if checked.system.servers().is_some() {
-        doctor::choose(prepare::wanted(&checked.spec)?).map_err(Failure::usage)
+        doctor::choose(prepare::requested_environment(&checked.spec)?).map_err(Failure::usage)
     } else {
         Ok(Choice {
             name: "none".into(),
@@ -43,13 +46,13 @@ pub fn choose(checked: &Checked) -> Result<Choice> {
 /// This must be called before any thread is started. For network namespaces, the program re-executes itself inside them
 /// and reaches this call again; the outer call then returns the inner process's exit code.
 pub fn within(
-    checked: &Checked,
+    checked: &ValidatedSpec,
     quiet: bool,
     work: impl AsyncFnOnce(&Session) -> Result<u8>,
 ) -> Result<u8> {
-    let choice = match settle(checked)? {
-        Settled::Here(choice) => choice,
-        Settled::Done(code) => return Ok(code),
+    let choice = match enter_environment(checked)? {
+        EnvironmentEntry::Here(choice) => choice,
+        EnvironmentEntry::Done(code) => return Ok(code),
     };
     runtime()?.block_on(async {
         let session = Session::begin(choice, quiet)?;
@@ -59,7 +62,7 @@ pub fn within(
     })
 }
 
-pub enum Settled {
+pub enum EnvironmentEntry {
     /// Continue in this process with the chosen environment.
     Here(Choice),
     /// The program has been re-executed inside new namespaces and has exited with this code.
@@ -67,14 +70,14 @@ pub enum Settled {
 }
 
 /// Chooses the environment and enters it. This is the first step of [`within`].
-pub fn settle(checked: &Checked) -> Result<Settled> {
+pub fn enter_environment(checked: &ValidatedSpec) -> Result<EnvironmentEntry> {
     let choice = choose(checked)?;
     if choice.name == "netns"
         && let Entered::Done(code) = netns::enter()?
     {
-        return Ok(Settled::Done(code));
+        return Ok(EnvironmentEntry::Done(code));
     }
-    Ok(Settled::Here(choice))
+    Ok(EnvironmentEntry::Here(choice))
 }
 
 /// Builds the async runtime for commands that communicate with servers.
@@ -120,7 +123,7 @@ impl Session {
         seed: u64,
         binary: Option<PathBuf>,
         runs: &Path,
-    ) -> Result<Judged> {
+    ) -> Result<CheckedRun> {
         self.run_with(spec, seed, binary, runs, &self.progress, None)
             .await
     }
@@ -134,18 +137,18 @@ impl Session {
         runs: &Path,
         progress: &Progress,
         explorer: Option<Arc<Explorer>>,
-    ) -> Result<Judged> {
+    ) -> Result<CheckedRun> {
         // Validate first, so that a rejected spec leaves no directory behind.
         let mut checked = match explorer {
             Some(_) => prepare::check_explorable(spec, binary)?,
             None => prepare::check(spec, binary)?,
         };
         checked.explorer = explorer;
-        let folder = Folder::create(runs, &checked.spec.name, seed)?;
+        let folder = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.
-        let _hold = Hold::take(folder.path())?;
+        let _hold = DirLock::take(folder.path())?;
         let log = folder.log();
-        crate::log::to(&log).harness_at(&log)?;
+        crate::log::redirect_to(&log).harness_at(&log)?;
         tracing::info!(
             seed,
             environment = self.choice.name,

@@ -13,12 +13,12 @@ use checker::history::faults::{FaultRecord, Step};
 use checker::{History, Validity, Verdict};
 use itertools::Itertools;
 use results::diagnosis::{EntryKind, Suspect, TimelineEntry};
-use results::{Folder, Run};
+use results::{Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use systems::last_words::{self, Severity};
-use text::shown::capital;
+use text::shown::capitalize;
 
 /// How far the timeline reaches beyond the first bad state.
 const AFTERMATH: u64 = 3 * SECOND;
@@ -110,7 +110,7 @@ pub fn fault_before<'a>(faults: &'a [Fault], finding: &Finding) -> Option<&'a Fa
 
 /// The records of a run whose checks have been evaluated.
 pub struct Evidence<'a> {
-    pub folder: &'a Folder,
+    pub folder: &'a RunDir,
     pub run: &'a Run,
     pub events: &'a [Event],
     pub records: &'a [FaultRecord],
@@ -188,7 +188,7 @@ impl Evidence<'_> {
             backups::CHECK => {
                 let time = |name: &str| verdict.details.get(name)?.as_u64();
                 let taken = time("began_at")?..=time("finished_at")?;
-                Some((capital(&verdict.reason), taken))
+                Some((capitalize(&verdict.reason), taken))
             }
             _ => None,
         }
@@ -237,13 +237,13 @@ impl Evidence<'_> {
                 )
             }
             _ => {
-                let operations = Explanation::of(verdict)?.operations;
+                let operations = Explanation::from_verdict(verdict)?.operations;
                 let operation = operations
                     .iter()
                     .max_by_key(|operation| (operation.stuck, operation.to))?;
                 let recorded = headline::process_nodes(verdict).remove(&operation.process);
-                let node =
-                    recorded.or_else(|| Some(self.run.asked(operation.process)?.to_owned()))?;
+                let node = recorded
+                    .or_else(|| Some(self.run.node_of_process(operation.process)?.to_owned()))?;
                 (
                     node,
                     operation.to?,
@@ -416,7 +416,7 @@ impl Evidence<'_> {
                 EntryKind::Log
             };
             let name = line.file.rsplit('/').next().unwrap_or_default();
-            let text = text::shown::short(&line.text, MAX_LINE_CHARS).replace('\t', "    ");
+            let text = text::shown::abbreviate(&line.text, MAX_LINE_CHARS).replace('\t', "    ");
             TimelineEntry::new(
                 line.time.unwrap_or_default(),
                 kind,

@@ -11,7 +11,7 @@ use crate::progress::Progress;
 use crate::spec::Spec;
 use nemesis::kill::Kill;
 use nemesis::upgrade::{Direction, Upgrade};
-use nemesis::{Aim, Clock, Context, Kind, Nemesis, ProcessJournal, Target};
+use nemesis::{Clock, Context, FaultTarget, Kind, Nemesis, ProcessJournal, Target};
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
@@ -142,9 +142,9 @@ async fn change(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesi
         .await?)
 }
 
-fn targeting(nodes: &[NodeId]) -> Aim {
-    Aim {
+fn targeting(nodes: &[NodeId]) -> FaultTarget {
+    FaultTarget {
         nodes: nodes.to_vec(),
-        ..Aim::default()
+        ..FaultTarget::default()
     }
 }

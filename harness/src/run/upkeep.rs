@@ -8,13 +8,13 @@ use systems::System;
 /// Interval between checks for tasks that are due.
 const TICK: Duration = Duration::from_millis(50);
 
-pub(crate) struct Upkeep<'a> {
+pub(crate) struct Maintenance<'a> {
     system: &'a dyn System,
     progress: &'a Progress,
     tasks: Vec<(&'static str, Duration)>,
 }
 
-impl<'a> Upkeep<'a> {
+impl<'a> Maintenance<'a> {
     /// Collects the system's tasks if the spec enables `maintenance`, and none otherwise.
     pub fn new(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
         let tasks = match spec.upkeep {

@@ -10,6 +10,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use testbed::remote::inventory::{self, Home, Login};
 
+#[doc(hidden)]
+pub use crate::compat::run_vagrant::*;
+
 /// The default directory of the Vagrantfile, and the default prefix of its private network.
 const DEFAULT_DIRECTORY: &str = "vagrant";
 const DEFAULT_NETWORK: &str = "192.168.61";
@@ -30,7 +33,7 @@ done";
 static HALT_PROCESS: Mutex<Option<Child>> = Mutex::new(None);
 
 /// Returns the directory of the Vagrantfile, and checks that the file exists.
-pub fn folder(folder: Option<&Path>) -> Result<&Path> {
+pub fn directory(folder: Option<&Path>) -> Result<&Path> {
     let folder = folder.unwrap_or(Path::new(DEFAULT_DIRECTORY));
     if folder.join("Vagrantfile").is_file() {
         Ok(folder)
@@ -45,7 +48,7 @@ pub fn folder(folder: Option<&Path>) -> Result<&Path> {
 /// Returns the logins of a Vagrantfile's machines. Machines that are not running are started, and are halted again
 /// however this process exits.
 pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
-    let folder = folder(path)?;
+    let folder = directory(path)?;
     let mut halt_process = HALT_PROCESS.lock();
     if halt_process.is_none() {
         let lock = lock(folder, note)?;
@@ -79,7 +82,7 @@ pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
 }
 
 /// Halts the machines that this process has started, and waits for that to finish.
-pub fn leave_as_found() {
+pub fn halt_started_machines() {
     let mut halt_process = HALT_PROCESS.lock();
     if let Some(mut child) = halt_process.take() {
         eprintln!("vagrant halt: stopping the machines that shakedown started");

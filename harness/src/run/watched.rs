@@ -9,6 +9,9 @@ use super::machine::bytes;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
+#[doc(hidden)]
+pub use crate::compat::run_watched::*;
+
 /// Interval between checks of the time and memory limits.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -22,7 +25,7 @@ pub struct Bounds {
 
 /// Why the watchdog stopped waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum WatchdogStop {
     ByItself,
     OutOfTime,
     OutOfMemory,
@@ -32,7 +35,7 @@ pub enum End {
 pub fn within<T: Send + 'static>(
     bounds: Bounds,
     work: impl FnOnce(&Sender<T>) + Send + 'static,
-) -> std::io::Result<(Option<T>, End)> {
+) -> std::io::Result<(Option<T>, WatchdogStop)> {
     let deadline = Instant::now() + bounds.time;
     let (results, received) = mpsc::channel();
     std::thread::Builder::new()
@@ -42,13 +45,13 @@ pub fn within<T: Send + 'static>(
     loop {
         match received.recv_timeout(POLL_INTERVAL) {
             Ok(result) => last = Some(result),
-            Err(RecvTimeoutError::Disconnected) => return Ok((last, End::ByItself)),
+            Err(RecvTimeoutError::Disconnected) => return Ok((last, WatchdogStop::ByItself)),
             Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
-                return Ok((last, End::OutOfTime));
+                return Ok((last, WatchdogStop::OutOfTime));
             }
             Err(RecvTimeoutError::Timeout) => {
-                if held().is_some_and(|held| held > bounds.memory) {
-                    return Ok((last, End::OutOfMemory));
+                if resident_bytes().is_some_and(|held| held > bounds.memory) {
+                    return Ok((last, WatchdogStop::OutOfMemory));
                 }
             }
         }
@@ -56,12 +59,12 @@ pub fn within<T: Send + 'static>(
 }
 
 /// Returns the resident memory of this process in bytes, if the kernel reports it.
-pub fn held() -> Option<u64> {
+pub fn resident_bytes() -> Option<u64> {
     bytes("/proc/self/status", "VmRSS")
 }
 
 /// Returns the peak resident memory of this process in bytes.
-pub fn held_at_most() -> Option<u64> {
+pub fn peak_resident_bytes() -> Option<u64> {
     bytes("/proc/self/status", "VmHWM")
 }
 
@@ -81,7 +84,7 @@ mod tests {
                 results.send(n).unwrap();
             }
         });
-        assert_eq!(ended.unwrap(), (Some(2), End::ByItself));
+        assert_eq!(ended.unwrap(), (Some(2), WatchdogStop::ByItself));
     }
 
     #[test]
@@ -95,12 +98,18 @@ mod tests {
             time: Duration::from_millis(20),
             ..UNLIMITED
         };
-        assert_eq!(within(late, stuck).unwrap(), (None, End::OutOfTime));
+        assert_eq!(
+            within(late, stuck).unwrap(),
+            (None, WatchdogStop::OutOfTime)
+        );
         let small = Bounds {
             memory: 1,
             ..UNLIMITED
         };
-        assert_eq!(within(small, stuck).unwrap(), (None, End::OutOfMemory));
-        assert!(held() <= held_at_most() && held() > Some(1 << 20));
+        assert_eq!(
+            within(small, stuck).unwrap(),
+            (None, WatchdogStop::OutOfMemory)
+        );
+        assert!(resident_bytes() <= peak_resident_bytes() && resident_bytes() > Some(1 << 20));
     }
 }

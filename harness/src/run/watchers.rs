@@ -6,7 +6,7 @@ use super::server_logs;
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
 use crate::watch::{Observation, probes::Prober, recent::Recent, status};
-use results::Folder;
+use results::RunDir;
 use results::lines::Lines;
 use results::observe::{Probe, Sample};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    pub fn start(prepared: &Prepared, folder: &Folder, clock: Clock) -> Result<Self> {
+    pub fn start(prepared: &Prepared, folder: &RunDir, clock: Clock) -> Result<Self> {
         let (stop, stopped) = watch::channel(false);
         let (observations, received) = mpsc::unbounded_channel();
         let mut tasks = tokio::task::JoinSet::new();
@@ -88,7 +88,7 @@ async fn write(
     status: Lines<Sample>,
 ) -> Result<()> {
     while let Some(observation) = observations.recv().await {
-        recent.see(&observation);
+        recent.observe(&observation);
         match observation {
             Observation::Probe(probe) => probes.append(&probe)?,
             Observation::Sample(sample) => status.append(&sample)?,

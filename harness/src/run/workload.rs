@@ -5,6 +5,9 @@ use checker::{Checker, History, Key, store::BLOCK};
 use systems::System;
 use workloads::{Workload, keys::LEDGER};
 
+#[doc(hidden)]
+pub use crate::compat::run_workload::*;
+
 /// Combines the named workloads into one.
 pub fn by_names(names: &[String]) -> Result<Box<dyn Workload>> {
     workloads::by_name(&names.join("+"))
@@ -29,7 +32,7 @@ pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
 
 /// Returns the default workloads that a system supports, in a form without the operations that it lacks. If it supports
 /// none, returns for each supported data type the workload with the weakest ordering requirements.
-pub fn usual(system: &dyn System) -> Vec<String> {
+pub fn defaults_for(system: &dyn System) -> Vec<String> {
     let usual = [&["register", "register:cas=0"][..], &["ledger"]];
     let others = [
         &["list-append", "rw-register", "unique-ids"][..],
@@ -61,7 +64,7 @@ pub fn checkers(names: &[String]) -> Result<Vec<Box<dyn Checker>>> {
 }
 
 /// Returns the ledger metrics from which the RPO is computed. The result is empty for a run without a ledger.
-pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerFigures> {
+pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerMetrics> {
     // `--workload transfers+ledger` arrives as a single string.
     let mut names = names.iter().flat_map(|names| names.split('+'));
     if !names.any(|name| name.split(':').next() == Some("ledger")) {
@@ -70,8 +73,8 @@ pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerFigure
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
     // Other workloads also append to lists, but their own checkers cover those.
     let own = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
-    let figures = ledger.only(own).judge(history).figures;
-    vec![results::LedgerFigures {
+    let figures = ledger.only(own).analyze(history).figures;
+    vec![results::LedgerMetrics {
         name: "ledger".into(),
         acknowledged: figures.acknowledged,
         lost: figures.lost,
@@ -108,7 +111,7 @@ mod tests {
             std::fs::write(&file, text).unwrap();
             let name = file.display().to_string();
             let system = systems::by_name(&name, systems::registry::Options::default());
-            usual(system.unwrap().as_ref())
+            defaults_for(system.unwrap().as_ref())
         };
         assert_eq!(
             described("read, write, cas, append, list"),

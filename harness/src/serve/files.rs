@@ -5,7 +5,7 @@ use axum::body::{Body, Bytes};
 use axum::http::header::{self};
 use axum::response::{IntoResponse, Response};
 use futures::stream;
-use results::web::POLICY_OF_REPORTS;
+use results::web::REPORT_POLICY;
 use std::fs::File;
 use std::io::Read as _;
 
@@ -27,7 +27,7 @@ pub fn file_response(name: &Name, file: File, length: u64) -> Response {
         _ => "text/plain; charset=utf-8",
     };
     let policy = match extension {
-        "html" => POLICY_OF_REPORTS,
+        "html" => REPORT_POLICY,
         _ => FILE_POLICY,
     };
     let headers = [

@@ -12,9 +12,9 @@ use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
-use results::suite::nights::NIGHTS;
+use results::suite::nights::RECENT_SUITE_RUNS;
 use results::web::collections::{self, Collection, Entry, Kind};
-use results::web::live::Circumstances;
+use results::web::live::LiveState;
 use results::web::row::{Row, State as RunState};
 use results::web::{self, comparison, list, live, run, trend};
 use std::collections::BTreeMap;
@@ -138,7 +138,7 @@ fn field<'a>(fields: &'a [(String, String)], name: &str) -> &'a str {
 
 fn runs(site: &Shared, Query(fields): Fields) -> PageResult {
     let store = site.store.root().display().to_string();
-    let filter = list::Filter::of(&fields);
+    let filter = list::Filter::from_fields(&fields);
     html_response(list::render(&site.all()?, &filter, &store))
 }
 
@@ -171,7 +171,7 @@ fn live_run(site: &Shared, Path(id): Path<String>) -> PageResult {
         .map_err(|error| unreadable("The run", error))?;
     let planned =
         rows::stored(&site.store, &id).map_or(0.0, |stored| stored.spec.time.0.as_secs_f64());
-    let circumstances = Circumstances {
+    let circumstances = LiveState {
         planned_seconds: planned,
         phase: phase(&site.store, &id, tail.follow.newest, planned),
         bytes: tail.history_bytes,
@@ -309,7 +309,7 @@ fn nights(site: &Shared, Query(fields): Fields) -> PageResult {
         _ => return Err(missing("There is no such suite. It may have been removed.")),
     };
     let all = folders.get(suite).into_iter().flatten().copied();
-    let all: Vec<_> = all.filter_map(read).take(NIGHTS).collect();
+    let all: Vec<_> = all.filter_map(read).take(RECENT_SUITE_RUNS).collect();
     html_response(web::nights::render(&suites, suite, &all))
 }
 
@@ -343,7 +343,7 @@ fn entry(site: &Shared, id: &Id, collection: Collection) -> Entry {
 
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     let store = &site.store;
-    let kind = match store.folder(id).map(|folder| Contents::of(&folder)) {
+    let kind = match store.folder(id).map(|folder| Contents::detect(&folder)) {
         Some(Contents::Sweep) => Kind::Sweep,
         Some(Contents::Tuning) => Kind::Tuning,
         Some(Contents::Night) => Kind::Suite,
@@ -385,7 +385,7 @@ fn exploration_report(site: &Shared, path: &str) -> Option<Response> {
     let id = Id::parse(path.strip_suffix("/report.html")?)?;
     let store = site.store.exploration(&id)?;
     let page = results::explore::document(&store.summary().ok()?, store.path()).html();
-    let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
+    let policy = [(header::CONTENT_SECURITY_POLICY, web::REPORT_POLICY)];
     Some((policy, Html(page)).into_response())
 }
 
@@ -399,7 +399,7 @@ fn file(site: &Shared, Path(path): Path<String>) -> PageResult {
     });
     let removed = || {
         let run = Id::parse(path.strip_suffix("/report.html")?)?;
-        let policy = [(header::CONTENT_SECURITY_POLICY, web::POLICY_OF_REPORTS)];
+        let policy = [(header::CONTENT_SECURITY_POLICY, web::REPORT_POLICY)];
         let page = (
             StatusCode::NOT_FOUND,
             policy,

@@ -3,7 +3,7 @@
 
 use super::store::{Id, Store, changed};
 use super::writer;
-use crate::spec::stored::Stored;
+use crate::spec::stored::StoredSpec;
 use parking_lot::Mutex;
 use results::Results;
 use results::web::row::{Row, State};
@@ -59,14 +59,14 @@ fn fresh(store: &Store, id: &Id, before: Option<(Stamp, Row)>) -> (Stamp, Row) {
 
 fn read(store: &Store, id: &Id, has_results: bool) -> Row {
     let state = match has_results.then(|| results(store, id)) {
-        Some(Ok(results)) => return Row::judged(&id.to_string(), &results),
+        Some(Ok(results)) => return Row::from_results(&id.to_string(), &results),
         Some(Err(why)) => State::Damaged(why),
         None => unfinished(store, id),
     };
     let run = stored(store, id)
         .map(|stored| stored.run)
         .unwrap_or_default();
-    Row::unjudged(&id.to_string(), state, &run)
+    Row::without_results(&id.to_string(), state, &run)
 }
 
 fn unfinished(store: &Store, id: &Id) -> State {
@@ -83,9 +83,9 @@ pub fn results(store: &Store, id: &Id) -> Result<Results, String> {
     Results::parse(&text).map_err(|error| format!("results.json: {error}"))
 }
 
-pub fn stored(store: &Store, id: &Id) -> Result<Stored, String> {
+pub fn stored(store: &Store, id: &Id) -> Result<StoredSpec, String> {
     let text = text(store, id, "spec.yaml")?;
-    Stored::parse(&text, "spec.yaml").map_err(|failure| failure.to_string())
+    StoredSpec::parse(&text, "spec.yaml").map_err(|failure| failure.to_string())
 }
 
 pub fn text(store: &Store, id: &Id, name: &str) -> Result<String, String> {

@@ -6,7 +6,7 @@
 
 use crate::run_store::{self, Contents};
 use itertools::Itertools;
-use results::{Folder, explore};
+use results::{RunDir, explore};
 use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io;
@@ -152,8 +152,8 @@ impl Store {
         path.is_dir().then_some(path)
     }
 
-    pub fn run(&self, id: &Id) -> Option<Folder> {
-        Folder::open(&self.folder(id)?).ok()
+    pub fn run(&self, id: &Id) -> Option<RunDir> {
+        RunDir::open(&self.folder(id)?).ok()
     }
 
     /// Returns the exploration in this directory, unless one of its records is something that [`Self::open`] refuses.
@@ -221,10 +221,10 @@ impl Store {
             read => read.map(drop)?,
         }
         // Ignore directories that disappear during the scan or are not readable.
-        for (path, contents) in run_store::folders(&self.root).flatten() {
+        for (path, contents) in run_store::walk(&self.root).flatten() {
             let below = path.strip_prefix(&self.root).ok().and_then(Path::to_str);
             match (contents, below.and_then(Id::parse)) {
-                (Contents::Other, Some(id)) if explore::Store::is_one(&path) => {
+                (Contents::Other, Some(id)) if explore::Store::exists_at(&path) => {
                     found.collections.push(id);
                 }
                 (Contents::Other, _) | (_, None) => {}

@@ -4,7 +4,7 @@ use super::rows;
 use super::store::{Id, Store, changed};
 use checker::Validity;
 use parking_lot::Mutex;
-use results::suite::{Because, Blame, Summary};
+use results::suite::{Blame, RunReason, Summary};
 use results::web::row::{Row, State};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -60,13 +60,13 @@ impl SuiteRuns {
                 .iter()
                 .find(|run| run.run == row.id[folder.len() + 1..])
             {
-                row.is_rerun = run.because == Because::Rerun;
+                row.is_rerun = run.because == RunReason::Rerun;
                 let adds_information = match row.state {
                     State::Judged(Validity::Valid) => true,
                     State::Judged(Validity::Unknown) => run.missed().next().is_some(),
                     _ => false,
                 };
-                let describe = |blame: Blame| format!("[{blame}] {}", run.complaint());
+                let describe = |blame: Blame| format!("[{blame}] {}", run.failure_reasons());
                 row.missed = run.blamed().filter(|_| adds_information).map(describe);
             }
             row.night = Some(folder);

@@ -9,6 +9,9 @@ use std::path::{Path, PathBuf};
 use systems::described::{Description, add_imports, join, named_files};
 use testbed::content;
 
+#[doc(hidden)]
+pub use crate::compat::spec_files::*;
+
 /// Maximum size of a file that is copied. Larger files are linked, because there may be thousands of runs.
 const MAX_COPIED_BYTES: u64 = 32 << 20;
 
@@ -26,7 +29,7 @@ pub struct UsedFile {
 impl UsedFile {
     /// Returns a message if the file at `path` is missing or differs from this one.
     pub fn difference(&self, path: &Path) -> Option<String> {
-        let how = match content::of(path) {
+        let how = match content::from_file(path) {
             Ok(now) if now.sha256 == self.sha256 => return None,
             Ok(_) => "has changed since the run",
             Err(_) => "no longer exists",
@@ -36,8 +39,11 @@ impl UsedFile {
 }
 
 /// Copies a description and the files that it names to `system/` in the run directory, preserving their relative paths.
-pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<UsedFile>> {
-    let named = named_files(description, &description.settle(&spec.system_settings())?);
+pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<UsedFile>> {
+    let named = named_files(
+        description,
+        &description.resolve_settings(&spec.system_settings())?,
+    );
     let (installed, beside): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
     let folder = description.folder.canonicalize().unwrap_or_default();
@@ -58,7 +64,7 @@ pub fn keep(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
         let is_new = path.to_str().is_some() && used.iter().all(|known| known.path != *path);
         // Skip kernel pseudo-files, which have length 0, and programs that are executable but not readable.
         let is_stored = own.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
-        let Some(Ok(content)) = (is_new && is_stored).then(|| content::of(path)) else {
+        let Some(Ok(content)) = (is_new && is_stored).then(|| content::from_file(path)) else {
             continue;
         };
         let below = root

@@ -1,7 +1,7 @@
 //! Repeats a stored run, even after its directory has been moved. It uses the same files and versions where possible,
 //! and reports any differences.
 
-use super::stored::Stored;
+use super::stored::StoredSpec;
 use super::{Span, Spec};
 use nemesis::Plan;
 use results::Program;
@@ -13,7 +13,7 @@ use systems::{System, registry};
 pub struct Repeat {
     /// The run's spec, with paths that are valid from the current directory.
     pub spec: Spec,
-    stored: Stored,
+    stored: StoredSpec,
     directory: PathBuf,
     notes: Vec<String>,
 }
@@ -21,8 +21,8 @@ pub struct Repeat {
 impl Repeat {
     /// Loads the run whose `spec.yaml` is at `path` and contains `text`. Returns `None` if the file is not a stored
     /// spec.
-    pub fn of(text: &str, path: &Path) -> Option<Self> {
-        let stored = Stored::parse(text, "spec.yaml").ok()?;
+    pub fn load(text: &str, path: &Path) -> Option<Self> {
+        let stored = StoredSpec::parse(text, "spec.yaml").ok()?;
         // Resolve `latest` now, because it is about to point to the new run.
         let directory = path.canonicalize().ok()?.parent()?.to_owned();
         let mut repeat = Self {
@@ -53,7 +53,7 @@ impl Repeat {
     /// exactly.
     fn schedule(&mut self) {
         let spec = &mut self.spec;
-        let mut plan = Plan::of(0, spec.nodes, spec.time.0, &spec.schedule);
+        let mut plan = Plan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
         // Versions that did not record `started_in` never overlapped faults.
         if self.stored.started_in.as_os_str().is_empty() {
             self.notes.extend(plan.one_by_one());

@@ -2,18 +2,21 @@
 
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
-use results::{Folder, Marks, Method, Run};
+use results::{Marks, Method, Run, RunDir};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Key in [`Stored::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
+#[doc(hidden)]
+pub use crate::compat::spec_stored::*;
+
+/// Key in [`StoredSpec::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
 pub const BOOTS: &str = "boots";
-/// Key in [`Stored::host`] for the source hash that the server program reports.
+/// Key in [`StoredSpec::host`] for the source hash that the server program reports.
 pub const SOURCES: &str = "sources of the program";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Stored {
+pub struct StoredSpec {
     pub spec: Spec,
     /// The command line as it was given.
     pub argv: Vec<String>,
@@ -33,12 +36,12 @@ pub struct Stored {
     pub marks: Marks,
 }
 
-impl Stored {
+impl StoredSpec {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         text::yaml::parse(text, origin).map_err(Failure::usage)
     }
 
-    pub fn read(folder: &Folder) -> Result<Self> {
+    pub fn read(folder: &RunDir) -> Result<Self> {
         Self::parse(&folder.read_spec()?, &folder.spec().display().to_string())
     }
 
@@ -48,7 +51,7 @@ impl Stored {
 
     /// Writes the current state to the run directory. The write runs on a blocking thread, so clients and probes are
     /// not delayed.
-    pub async fn keep(&self, folder: &Folder) -> Result<()> {
+    pub async fn save(&self, folder: &RunDir) -> Result<()> {
         let (folder, text) = (folder.clone(), self.yaml()?);
         let written = tokio::task::spawn_blocking(move || folder.write_spec(&text)).await;
         Ok(written.map_err(|error| Failure::harness(format!("spec.yaml: {error}")))??)

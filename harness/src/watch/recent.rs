@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::watch_recent::*;
+
 /// How long observations are retained. All times are in nanoseconds.
 const RETENTION: u64 = 4_000_000_000;
 /// Tolerated lag of a follower. It learns of a commit with the leader's next message, and is polled at a different
@@ -39,7 +42,7 @@ struct Seen {
 
 /// The level of service during an interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Level {
+pub struct ServiceLevel {
     /// Whether there were probes, and all of them succeeded in time.
     pub served: bool,
     /// Median probe latency in nanoseconds.
@@ -56,7 +59,7 @@ impl Recent {
         })))
     }
 
-    pub fn see(&self, observation: &Observation) {
+    pub fn observe(&self, observation: &Observation) {
         match observation {
             Observation::Probe(probe) => self.0.lock().probe(probe),
             Observation::Sample(sample) => self.0.lock().sample(sample),
@@ -92,7 +95,7 @@ impl Recent {
     }
 
     /// Returns the level of service between two times, which must be within the last four seconds.
-    pub fn level(&self, from: u64, to: u64) -> Level {
+    pub fn level(&self, from: u64, to: u64) -> ServiceLevel {
         let seen = self.0.lock();
         let probes = seen.probes.iter();
         let probes: Vec<_> = probes
@@ -104,7 +107,7 @@ impl Recent {
         let first = seen.commits.iter().find(within);
         let last = seen.commits.iter().rfind(within);
         let entries = first.zip(last).filter(|(first, last)| last.0 > first.0);
-        Level {
+        ServiceLevel {
             served: !probes.is_empty() && probes.iter().all(|(_, _, served)| *served),
             median: took.get(took.len() / 2).copied().unwrap_or_default(),
             entries: entries
@@ -129,8 +132,8 @@ impl Seen {
             self.written_at = self.written_at.max(probe.write.then_some(probe.sent));
         }
         let took = probe.done.saturating_sub(probe.intended);
-        let served =
-            probe.ok && Duration::from_nanos(took) <= self.late.unwrap_or(systems::USUALLY_LATE);
+        let served = probe.ok
+            && Duration::from_nanos(took) <= self.late.unwrap_or(systems::DEFAULT_SLOW_RESPONSE);
         self.probes.push_back((probe.done, took, served));
         let is_old = |(done, ..): &mut (u64, u64, bool)| *done + RETENTION < probe.done;
         while self.probes.pop_front_if(is_old).is_some() {}
@@ -147,10 +150,10 @@ impl Seen {
     }
 }
 
-impl Level {
+impl ServiceLevel {
     /// Returns whether this level is nearly as good as the baselines in `before`. Their median is used, so that one
     /// baseline measured just after a recovery does not lower the requirement.
-    pub fn is_as_good_as(&self, before: &[Level]) -> bool {
+    pub fn is_as_good_as(&self, before: &[ServiceLevel]) -> bool {
         let mut medians: Vec<u64> = before.iter().map(|level| level.median).collect();
         medians.sort_unstable();
         let mut rates: Vec<f64> = before.iter().filter_map(|level| level.entries).collect();
@@ -177,7 +180,7 @@ mod tests {
     fn second(recent: &Recent, from_ms: u64, took_ms: u64, entries_per_ms: u64) {
         for at in (from_ms..from_ms + 1_000).step_by(10) {
             if at % 20 == 0 {
-                recent.see(&Observation::Probe(Probe {
+                recent.observe(&Observation::Probe(Probe {
                     intended: at * MS,
                     sent: at * MS,
                     done: (at + took_ms) * MS,
@@ -189,7 +192,7 @@ mod tests {
                 }));
             }
             let commit = Some(at.min(from_ms) * 2 + (at - from_ms) * entries_per_ms);
-            recent.see(&Observation::Sample(Box::new(Sample {
+            recent.observe(&Observation::Sample(Box::new(Sample {
                 time: at * MS,
                 node: "n1".into(),
                 up: true,
@@ -203,7 +206,7 @@ mod tests {
         }
     }
 
-    fn level(recent: &Recent, from_ms: u64) -> Level {
+    fn level(recent: &Recent, from_ms: u64) -> ServiceLevel {
         recent.level((from_ms + 300) * MS, (from_ms + 990) * MS)
     }
 
@@ -239,10 +242,10 @@ mod tests {
             ..Sample::default()
         };
         behind.status.applied = Some(100);
-        recent.see(&Observation::Sample(Box::new(behind.clone())));
+        recent.observe(&Observation::Sample(Box::new(behind.clone())));
         assert!(!recent.is_caught_up(1_000 * MS));
         behind.status.applied = Some(1_900);
-        recent.see(&Observation::Sample(Box::new(behind)));
+        recent.observe(&Observation::Sample(Box::new(behind)));
         assert!(recent.is_caught_up(1_000 * MS));
     }
 }

@@ -80,9 +80,9 @@ fn txn(step: Mop) -> Op {
     Op::Txn { ops: [step].into() }
 }
 
-fn shape(step: &Mop) -> store::Shape {
+fn shape(step: &Mop) -> store::ObjectType {
     let (Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. }) = step;
-    store::shape(key)
+    store::object_type(key)
 }
 
 impl Requests {
@@ -95,7 +95,7 @@ Op::Txn { ops: own } => load.iter().any(|other| {
 let alike = |step| shape(step) == shape(&own[0]);
 matches!(other, Op::Txn { ops } if ops.iter().any(alike))
 }),
-Op::Add { key: own, .. } => load.iter().any(|other| matches!(other, Op::Add { key, .. } if store::shape(key) == store::shape(own))),
+Op::Add { key: own, .. } => load.iter().any(|other| matches!(other, Op::Add { key, .. } if store::object_type(key) == store::object_type(own))),
 _ => true,
 }
         };

@@ -9,6 +9,9 @@ use systems::System;
 use testbed::Node;
 use tokio::sync::{mpsc, watch};
 
+#[doc(hidden)]
+pub use crate::compat::watch_status::*;
+
 /// Timeout of a status request. A slower server is recorded as down.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -58,6 +61,3 @@ pub async fn run(
     }
     while tasks.join_next().await.is_some() {}
 }
-
-#[deprecated(note = "renamed to recent::Recent")]
-pub type Newest = super::recent::Recent;

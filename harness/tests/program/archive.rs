@@ -5,9 +5,11 @@ use crate::tools::skip;
 use crate::workplace::Workplace;
 use checker::store::BLOCK;
 use cluster::api::Scan;
-use cluster::archive::restore::{Wanted, Which, clusters, newest_snapshot, restore, stocks};
+use cluster::archive::restore::{
+    ClusterSelector, RestoreTarget, clusters, inventories, newest_snapshot, restore,
+};
 use cluster::archive::{Objects, place};
-use cluster::checkpoint::{Keep, Policy, chain::Mode};
+use cluster::checkpoint::{Policy, RetentionPolicy, chain::Mode};
 use cluster::disk::{Disk, SimDisk};
 use cluster::log::Segments;
 use cluster::machine::{Machine, Message};
@@ -76,8 +78,8 @@ fn shards_that_lost_everything_are_restored_to_one_point_in_time() {
 
 /// Returns the states of all shards at a global snapshot.
 fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
-    let wanted = Wanted {
-        cluster: Which::Newest,
+    let wanted = RestoreTarget {
+        cluster: ClusterSelector::Newest,
         point: Point::Time(snapshot),
         voters: None,
     };
@@ -86,10 +88,10 @@ fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
     assert_eq!(restored.snapshot, snapshot);
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
     let layout = folder::read(disk.as_ref()).unwrap();
-    let segments = Segments::of(1 << 20);
+    let segments = Segments::with_size(1 << 20);
     let opened = open_shards_as(ServerId(1), &layout, disk, segments, 0, policy, 1).unwrap();
     let shards = opened.load_shards().unwrap().shards;
     let machines = shards.into_iter().map(|shard| {
@@ -174,7 +176,7 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
         let archive = place.dir.path().join("runs/latest/nodes/archive");
         let objects = place::open(archive.to_str().unwrap(), false).unwrap();
         let (cluster, manifest) = clusters(objects.as_ref()).unwrap().pop().unwrap();
-        let stocks = stocks(objects.as_ref(), cluster, &manifest).unwrap();
+        let stocks = inventories(objects.as_ref(), cluster, &manifest).unwrap();
         let (mut until, mut whole, mut sent) = (u64::MAX, 0, 0);
         while let Some((snapshot, _)) = newest_snapshot(&stocks, until) {
             until = snapshot - 1;

@@ -30,7 +30,7 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
     child.kill().unwrap();
     child.wait().unwrap();
     let folder = folder.expect("the command wrote the expected text");
-    while results::hold::Hold::take(&folder).unwrap().is_none() && Instant::now() < end {
+    while results::hold::DirLock::take(&folder).unwrap().is_none() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
     }
     folder.display().to_string()

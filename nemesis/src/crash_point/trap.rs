@@ -2,7 +2,7 @@
 
 use super::REACHED_BY;
 use crate::servers::{STATE_TIMEOUT, Servers};
-use crate::{Aim, Context, Result, disks};
+use crate::{Context, FaultTarget, Result, disks};
 use futures::future::try_join_all;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,7 +77,12 @@ impl<'c> Trap<'c> {
     }
 
     /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and records that node in `aim`.
-    pub async fn close(&mut self, aim: &mut Aim, reached_by: &NodeId, point: &Point) -> Result<()> {
+    pub async fn close(
+        &mut self,
+        aim: &mut FaultTarget,
+        reached_by: &NodeId,
+        point: &Point,
+    ) -> Result<()> {
         let nodes = [&aim.nodes[..], std::slice::from_ref(reached_by)].concat();
         self.skips = 0;
         self.arm_only(&nodes, point).await?;

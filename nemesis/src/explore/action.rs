@@ -145,7 +145,7 @@ mod tests {
             let mut fault = action.draw_fault(&mut stream);
             let point = "before sync log".parse().unwrap();
             (fault.details).wait_for(&point, &Target::Follower, Duration::from_secs(1));
-            let mut plan = Plan::of(1, 3, Duration::from_secs(9), &[fault]);
+            let mut plan = Plan::from_faults(1, 3, Duration::from_secs(9), &[fault]);
             plan.check().unwrap();
             assert_eq!(plan.normalize(), [""; 0], "{action}");
         }

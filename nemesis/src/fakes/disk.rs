@@ -4,7 +4,7 @@ use super::{Fault, State};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use testbed::disk::{Activity, Disk, Flip, Tear, Trouble};
+use testbed::disk::{Activity, Disk, DiskFault, Flip, TornWrite};
 use testbed::{NodeId, ProcessState};
 
 /// When a server writes data to its disk.
@@ -30,10 +30,10 @@ impl FakeDisk {
 }
 
 impl Disk for FakeDisk {
-    fn set_trouble(&self, trouble: Trouble) {
+    fn set_trouble(&self, trouble: DiskFault) {
         let mut state = self.note(&format!("disk {trouble:?}"));
-        let ends = state.has(Fault::ExitsOnDiskError) && trouble != Trouble::None;
-        if trouble != Trouble::None {
+        let ends = state.has(Fault::ExitsOnDiskError) && trouble != DiskFault::None;
+        if trouble != DiskFault::None {
             state.unresponsive_until = state
                 .unresponsive_for()
                 .map(|time| tokio::time::Instant::now() + time);
@@ -47,7 +47,7 @@ impl Disk for FakeDisk {
 
     fn met(&self) -> u64 {
         match self.state.lock().unwrap().disk_faults.get(&self.id) {
-            None | Some(Trouble::None) => 0,
+            None | Some(DiskFault::None) => 0,
             Some(_) => 7,
         }
     }
@@ -57,9 +57,9 @@ impl Disk for FakeDisk {
         let works = state.has(Fault::GoodDisks);
         let trouble = state.disk_faults.get(&self.id).copied();
         match trouble.unwrap_or_default() {
-            Trouble::Full if !works => Err(io::ErrorKind::StorageFull.into()),
-            Trouble::Errors if !works => Err(io::ErrorKind::Other.into()),
-            Trouble::Slow(by) if !works => Ok(by),
+            DiskFault::Full if !works => Err(io::ErrorKind::StorageFull.into()),
+            DiskFault::Errors if !works => Err(io::ErrorKind::Other.into()),
+            DiskFault::Slow(by) if !works => Ok(by),
             _ => Ok(Duration::ZERO),
         }
     }
@@ -85,7 +85,7 @@ impl Disk for FakeDisk {
         Ok(Some(activity))
     }
 
-    fn tear(&self, tear: Tear) -> testbed::Result<(u64, u64)> {
+    fn tear(&self, tear: TornWrite) -> testbed::Result<(u64, u64)> {
         drop(self.note("tear"));
         Ok((4096, tear.piece))
     }

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use systems::{Admin, Archive, Client, Monitor, Processes, ServerStatus, Servers, System};
-use testbed::disk::{Disk, Trouble};
+use testbed::disk::{Disk, DiskFault};
 use testbed::{
     ClockOffset, Environment, LinkCounters, LinkQuality, Network, Node, NodeId, Process,
     ProcessState, Program, Signal,
@@ -108,7 +108,7 @@ const TRAILING: u64 = 100;
 struct State {
     servers: BTreeMap<NodeId, Server>,
     /// The current fault of each node's disk and of the shared disk.
-    disk_faults: BTreeMap<NodeId, Trouble>,
+    disk_faults: BTreeMap<NodeId, DiskFault>,
     faults: BTreeSet<Fault>,
     cuts: BTreeSet<Link>,
     /// Held links, each with its number of held packets.
@@ -205,7 +205,7 @@ impl FakeCluster {
             })
         };
         let nodes: Vec<Arc<dyn Node>> = ids.into_iter().map(node).collect();
-        let processes = Processes::of("fake");
+        let processes = Processes::new("fake");
         for node in &nodes {
             let held = state.lock().unwrap().servers[node.id()].process.clone();
             processes.adopt(node, held.unwrap().0, program().log);

@@ -37,7 +37,7 @@ impl Network for FakeNetwork {
 
     fn no_shapes(&self) -> Option<String> {
         let missing = self.0.lock().has(Fault::NoShapes);
-        missing.then(|| testbed::environments::NO_SHAPES.into())
+        missing.then(|| testbed::environments::NO_TRAFFIC_SHAPING.into())
     }
 
     async fn shape(&self, from: &NodeId, to: &NodeId, quality: LinkQuality) -> testbed::Result<()> {

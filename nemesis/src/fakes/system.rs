@@ -91,7 +91,9 @@ impl Servers for FakeSystem {
 
     fn answers_within(&self) -> Duration {
         let unresponsive_until = self.0.lock().unresponsive_for();
-        unresponsive_until.map_or(systems::USUALLY_ANSWERS, |_| Duration::from_secs(100))
+        unresponsive_until.map_or(systems::DEFAULT_STARTUP_TIMEOUT, |_| {
+            Duration::from_secs(100)
+        })
     }
 
     async fn wipe(&self, node: &NodeId) -> systems::Result<()> {

@@ -7,21 +7,24 @@
 
 use crate::deck::{self, Deck};
 use crate::definition::{
-    Definition, Lasts, Need, Rhythm, Targets, servers_may_exit, servers_survive,
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit, servers_survive,
 };
 use crate::disks::{prove, run_blocking};
 use crate::lose_everything::LoseEverything;
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use testbed::disk::{Disk, Trouble};
+use testbed::disk::{Disk, DiskFault};
+
+#[doc(hidden)]
+pub use crate::compat::archive::*;
 
 /// Delay added to each read and sync of a slow archive.
 const DELAY: Duration = Duration::from_millis(50);
@@ -38,17 +41,17 @@ pub static DEFINITION: Definition = Definition {
     description: "the archive is unreachable, full or slow; some variants also destroy all servers' data",
     least_nodes: 1,
     needs: &[Need::ArchiveDisk],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     // All servers use one archive.
     targets: Targets::Own(|_, seed| {
-        let mut mishaps = Deck::new(seed, "archive", Mishap::ALL.to_vec());
+        let mut mishaps = Deck::new(seed, "archive", ArchiveVariant::ALL.to_vec());
         deck::from_fn(move |_| (mishaps.draw().map(Into::into), Target::All))
     }),
     traits: |fault| {
         if fault
-            .variant_as::<Mishap>()
+            .variant_as::<ArchiveVariant>()
             .unwrap_or_default()
             .loses_everything()
         {
@@ -72,7 +75,7 @@ pub(super) const OVERLAP: Overlap = Overlap {
 named! {
     /// The variants of the `archive` fault.
     #[derive(Default)]
-    pub enum Mishap {
+    pub enum ArchiveVariant {
         /// Reads and writes fail.
         #[default]
         Unreachable = "unreachable",
@@ -88,22 +91,25 @@ named! {
     }
 }
 
-impl Mishap {
-    fn trouble(self) -> Trouble {
+impl ArchiveVariant {
+    fn trouble(self) -> DiskFault {
         match self {
-            Mishap::Unreachable | Mishap::LostWhileUnreachable => Trouble::Errors,
-            Mishap::Full => Trouble::Full,
-            Mishap::Slow | Mishap::LostWhileSlow => Trouble::Slow(DELAY),
+            ArchiveVariant::Unreachable | ArchiveVariant::LostWhileUnreachable => DiskFault::Errors,
+            ArchiveVariant::Full => DiskFault::Full,
+            ArchiveVariant::Slow | ArchiveVariant::LostWhileSlow => DiskFault::Slow(DELAY),
         }
     }
 
     fn loses_everything(self) -> bool {
-        matches!(self, Mishap::LostWhileUnreachable | Mishap::LostWhileSlow)
+        matches!(
+            self,
+            ArchiveVariant::LostWhileUnreachable | ArchiveVariant::LostWhileSlow
+        )
     }
 }
 
 pub struct Archive {
-    mishap: Mishap,
+    mishap: ArchiveVariant,
     /// Set before the disk fault is applied.
     hit: bool,
     /// Number of requests that the fault affected, as of the first attempt to heal.
@@ -112,7 +118,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    pub fn new(mishap: Mishap) -> Self {
+    pub fn new(mishap: ArchiveVariant) -> Self {
         Self {
             mishap,
             hit: false,
@@ -140,18 +146,18 @@ impl Nemesis for Archive {
         self.loss.limit() + LAG_BEFORE_LOSS + CATCH_UP_TIMEOUT
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         if self.mishap.loses_everything() {
             return self.loss.aim(fault, view, stream);
         }
         // The leader is not affected.
-        Ok(Aim::for_serving_nodes(
+        Ok(FaultTarget::for_serving_nodes(
             Target::All.resolve(view, stream)?,
             view,
         ))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let disk = disk(ctx)?;
         let trouble = self.mishap.trouble();
         await_archive_lag(ctx, MAX_LAG_MS).await?;
@@ -174,11 +180,11 @@ impl Nemesis for Archive {
         }
         let disk = disk(ctx)?;
         let met = *self.met.get_or_insert(disk.met());
-        if self.mishap == Mishap::LostWhileSlow {
+        if self.mishap == ArchiveVariant::LostWhileSlow {
             effect = self.loss.heal(ctx).await?;
-            disk.set_trouble(Trouble::None);
+            disk.set_trouble(DiskFault::None);
         } else {
-            disk.set_trouble(Trouble::None);
+            disk.set_trouble(DiskFault::None);
             if self.mishap.loses_everything() {
                 effect = self.loss.heal(ctx).await?;
             }

@@ -5,9 +5,9 @@
 
 use crate::clock::{JUMP_INTERVAL, Jump};
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::overlap::{Overlap, Resource};
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use std::time::Duration;
@@ -22,8 +22,8 @@ pub static DEFINITION: Definition = Definition {
     description: "clients of some nodes timestamp their writes with a skewed clock",
     least_nodes: 1,
     needs: &[Need::ClientClocks],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         deck::for_variants(seed, "client-clock", Jump::ALL, &[Target::One])
@@ -60,7 +60,7 @@ impl ClientClock {
             let text = format!(
                 "requests with a clock skew of {:+} ms: {}",
                 self.jump.ahead_ms(),
-                clocks.wrong_readings(node)
+                clocks.skewed_readings(node)
             );
             (node.to_string(), text.into())
         });
@@ -77,18 +77,16 @@ impl Nemesis for ClientClock {
         Kind::ClientClock
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let skew = Skew {
             ahead_ms: self.jump.ahead_ms(),
             turn: (self.jump == Jump::BackAndForth).then_some(JUMP_INTERVAL),
         };
         self.set.clone_from(&aim.nodes);
-        self.set
-            .iter()
-            .for_each(|node| clocks.set_wrong(node, skew));
+        self.set.iter().for_each(|node| clocks.set_skew(node, skew));
         let at = ctx.clock.now();
-        let is_idle = |node: &&NodeId| clocks.wrong_readings(node) == 0;
+        let is_idle = |node: &&NodeId| clocks.skewed_readings(node) == 0;
         let all_active = || async {
             match aim.nodes.iter().find(is_idle) {
                 None => Ok(()),
@@ -104,7 +102,7 @@ impl Nemesis for ClientClock {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let effect = self.effect(ctx.clock.now(), clocks);
-        self.set.drain(..).for_each(|node| clocks.set_right(&node));
+        self.set.drain(..).for_each(|node| clocks.clear_skew(&node));
         Ok(effect)
     }
 }

@@ -5,10 +5,10 @@
 //! value after healing. The fault is refused where a time service would correct the clock.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -30,8 +30,8 @@ pub static DEFINITION: Definition = Definition {
     description: "clocks of nodes are skewed by half a second or a minute (netns, ssh and vagrant)",
     least_nodes: 1,
     needs: &[Need::OwnClocks],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Follower, Target::Minority];
@@ -109,7 +109,7 @@ impl Nemesis for Clocks {
         Kind::Clock
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let queries = aim.nodes.iter().map(|id| async move {
             if let Some(server) = ctx.process(id) {
                 ctx.node(id)?.check_clock_of(&server)?;

@@ -6,12 +6,12 @@
 //!
 //! Proof: the process has exited, and the files and offsets of the flipped bits.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
     proof_from, servers,
 };
 use async_trait::async_trait;
@@ -34,8 +34,8 @@ pub static DEFINITION: Definition = Definition {
     description: "servers are killed and some bits on their disks are flipped",
     least_nodes: 1,
     needs: &[Need::Disks],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Any(disks::TARGETS),
     traits: |_| servers_may_exit(FaultColor::Ink),
@@ -85,18 +85,18 @@ impl Nemesis for Corrupt {
 
     fn limit(&self) -> Duration {
         // A server that refuses to start is awaited twice.
-        systems::USUALLY_ANSWERS * 2 + Duration::from_secs(10)
+        systems::DEFAULT_STARTUP_TIMEOUT * 2 + Duration::from_secs(10)
     }
 
     fn waits(&self) -> u32 {
         2
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         Ok(self.kill.aim(fault, view, stream)?.seeded(stream))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.hit.clone_from(&aim.nodes);
         let mut effect = self.kill.inject(ctx, aim).await?;
         for (i, node) in aim.nodes.iter().enumerate() {

@@ -2,16 +2,16 @@
 
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
-use crate::disks::{DiskFault, definition};
+use crate::disks::{DiskNemesis, definition};
 use crate::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
-use testbed::disk::Trouble;
+use testbed::disk::DiskFault;
 
 pub static DEFINITION: Definition = definition(
     "disk-error",
     "disks of servers fail: reads and syncs return errors",
     |_| servers_may_exit(FaultColor::Amber),
-    |_| DiskFault::create(Kind::DiskError, Trouble::Errors),
+    |_| DiskNemesis::create(Kind::DiskError, DiskFault::Errors),
 );
 
 pub(super) const OVERLAP: Overlap = Overlap {

@@ -2,16 +2,16 @@
 
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
-use crate::disks::{DiskFault, definition};
+use crate::disks::{DiskNemesis, definition};
 use crate::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
-use testbed::disk::Trouble;
+use testbed::disk::DiskFault;
 
 pub static DEFINITION: Definition = definition(
     "disk-full",
     "disks of servers are full: no file can be created, or grow beyond the space reserved for it",
     |_| servers_may_exit(FaultColor::Amber),
-    |_| DiskFault::create(Kind::DiskFull, Trouble::Full),
+    |_| DiskNemesis::create(Kind::DiskFull, DiskFault::Full),
 );
 
 pub(super) const OVERLAP: Overlap = Overlap {

@@ -2,11 +2,11 @@
 
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
-use crate::disks::{DiskFault, definition};
+use crate::disks::{DiskNemesis, definition};
 use crate::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
-use testbed::disk::Trouble;
+use testbed::disk::DiskFault;
 
 /// A delay that is longer than any run.
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
@@ -16,7 +16,7 @@ pub static DEFINITION: Definition = definition(
     "disks of servers hang: reads and syncs block until the fault is healed",
     // Some servers exit when their disk stalls, which is correct behaviour.
     |_| servers_may_exit(FaultColor::Amber),
-    |_| DiskFault::create(Kind::DiskHang, Trouble::Slow(WEEK)),
+    |_| DiskNemesis::create(Kind::DiskHang, DiskFault::Slow(WEEK)),
 );
 
 pub(super) const OVERLAP: Overlap = Overlap {

@@ -1,12 +1,12 @@
 //! The `disk-slow` fault: reads and syncs on the servers' disks are delayed, as on a contended disk.
 
 use crate::definition::{Definition, servers_survive};
-use crate::disks::{DiskFault, definition};
+use crate::disks::{DiskNemesis, definition};
 use crate::overlap::{Overlap, Resource};
 use crate::{Kind, PlannedFault};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
-use testbed::disk::Trouble;
+use testbed::disk::DiskFault;
 
 /// Default delay, which is many times the latency of a healthy disk.
 const DELAY: Duration = Duration::from_millis(100);
@@ -15,7 +15,7 @@ pub static DEFINITION: Definition = definition(
     "disk-slow",
     "disks of servers are slow: reads and syncs take 100 ms longer, or a schedule's `delay_ms`",
     |_| servers_survive(FaultColor::Amber),
-    |fault| DiskFault::create(Kind::DiskSlow, Trouble::Slow(delay(fault))),
+    |fault| DiskNemesis::create(Kind::DiskSlow, DiskFault::Slow(delay(fault))),
 );
 
 pub(super) const OVERLAP: Overlap = Overlap {

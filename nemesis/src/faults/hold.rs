@@ -6,14 +6,14 @@
 //! Proof: no probe arrives, and each link counts held packets. After healing, probes arrive behind those packets.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
 use crate::overlap::Overlap;
 use crate::partition::{aim_at, network, probe, reopen, with_peers};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -30,8 +30,8 @@ pub static DEFINITION: Definition = Definition {
     description: "links hold packets back and deliver them later (netns only)",
     least_nodes: 2,
     needs: &[Need::HeldLinks],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
@@ -77,7 +77,7 @@ impl Nemesis for Hold {
         Kind::Hold
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let (hit, nodes) = (fault.target.resolve(view, stream)?, view.nodes());
         let mut held = if hit == nodes {
             links::all(&nodes)
@@ -93,7 +93,7 @@ impl Nemesis for Hold {
         Ok(aim_at(hit, held, view, None))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let network = network(ctx)?;
         let at = self.0.begin(ctx, &aim.cuts, Impairment::Hold).await?;
         let mut empty = aim.cuts.clone();

@@ -5,10 +5,10 @@
 //!
 //! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::overlap::{Overlap, Resource};
 use crate::rejoin::{self, AbsentServer};
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target, deck};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target, deck};
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
 use std::time::Duration;
@@ -20,8 +20,8 @@ pub static DEFINITION: Definition = Definition {
     least_nodes: 3,
     needs: &[Need::LateJoin],
     // The schedule inserts this fault separately.
-    rhythm: Rhythm::Rounds(0),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(0),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     targets: Targets::Own(|schedule, _| {
         let last = Target::Node(NodeId::numbered(schedule.nodes));
@@ -61,7 +61,7 @@ impl Nemesis for Join {
         rejoin::LIMIT.1
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let node = &aim.nodes[0];
         if ctx.process(node).is_some() {
             return Err(Error::NoEffect(format!(

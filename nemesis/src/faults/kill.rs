@@ -2,10 +2,10 @@
 //!
 //! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
 use crate::overlap::{Overlap, Resource};
 use crate::servers::{STATE_TIMEOUT, Servers, await_response};
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -17,8 +17,8 @@ pub static DEFINITION: Definition = Definition {
     description: "servers are killed (SIGKILL) and restarted",
     least_nodes: 1,
     needs: &[],
-    rhythm: Rhythm::Rounds(2),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(2),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -54,7 +54,7 @@ impl Nemesis for Kill {
         Kind::Kill
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.killed = Servers::on_nodes(ctx, &aim.nodes)?;
         let at = self
             .killed

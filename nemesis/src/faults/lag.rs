@@ -23,14 +23,14 @@ pub(crate) use compaction::by_amount as write_filler;
 pub(crate) use filler::Amount as FillerAmount;
 
 use crate::catch_up::{self, Goal, highest_index};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::kill::Kill;
 use crate::overlap::Overlap;
 use crate::partition::{self, Partition};
 use crate::snapshots::SnapshotCounter;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, links,
-    proof_from,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    links, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -64,8 +64,8 @@ pub static DEFINITION: Definition = Definition {
     description: "a follower is isolated until the leader's log is compacted past it, so that it needs a snapshot",
     least_nodes: 3,
     needs: &[Need::Links, Need::CompactedLog],
-    rhythm: Rhythm::Every(30_000),
-    lasts: Lasts::UntilEffective(3_500),
+    rhythm: Frequency::Every(30_000),
+    lasts: Lifetime::UntilEffective(3_500),
     overhead_ms: 1_500,
     targets: Targets::Always(Target::Follower),
     traits: |_| FaultTraits {
@@ -93,7 +93,7 @@ pub struct Lag {
 
 struct Behind {
     follower: NodeId,
-    aim: Aim,
+    aim: FaultTarget,
     snapshots: Mutex<SnapshotCounter>,
     /// The filler that the follower has missed. `None` if the log indexes made filler unnecessary.
     filler: Option<Filler>,
@@ -154,14 +154,14 @@ impl Nemesis for Lag {
         3
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         let cuts = links::isolate(&nodes, &view.nodes());
         Ok(partition::aim_at(nodes, cuts, view, None))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let retained = ctx
             .system
             .snapshots()
@@ -228,7 +228,7 @@ impl Lag {
     async fn leave_behind(
         &mut self,
         ctx: &Context,
-        aim: &Aim,
+        aim: &FaultTarget,
         failed_attempts: u32,
         filler_bytes: u64,
     ) -> Result<(Behind, Map<String, Value>)> {
@@ -433,7 +433,7 @@ impl Behind {
         let is_fit = View::until(ctx, max_wait, POLL_INTERVAL, |view| {
             let has_grown = !is_indexed(ctx)
                 || !matches!(reached, Goal::Index(index) if highest_index(view) <= index);
-            let is_fit = view.why_not_whole().is_none()
+            let is_fit = view.why_unhealthy().is_none()
                 && view.leader() != Some(&self.follower)
                 && has_grown;
             is_fit

@@ -6,11 +6,11 @@
 //! backup's start time.
 
 use crate::archive::await_archive_lag;
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::Kill;
 use crate::overlap::{Overlap, Resource};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from, servers,
 };
 use async_trait::async_trait;
@@ -32,8 +32,8 @@ pub static DEFINITION: Definition = Definition {
     description: "all servers are killed and their data is deleted; they are restored from the archive or a backup",
     least_nodes: 1,
     needs: &[Need::Archive],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 1_500,
     targets: Targets::Always(Target::All),
     traits: |_| FaultTraits {
@@ -111,11 +111,11 @@ impl Nemesis for LoseEverything {
         3
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         Ok(servers::aim_at(Target::All.resolve(view, stream)?, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         match ctx.system.backups() {
             Some(backups) => self.choose_backup(backups).await?,
             // Nothing can be restored from an empty archive.
@@ -135,7 +135,7 @@ impl Nemesis for LoseEverything {
         }
         for id in &aim.nodes {
             let node = ctx.node(id)?;
-            let dir = systems::data_folder(node.as_ref());
+            let dir = systems::data_dir(node.as_ref());
             // The directory may already be gone.
             let bytes = node.bytes(&dir).await.unwrap_or(0);
             self.lost.push(id.clone());

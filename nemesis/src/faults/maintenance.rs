@@ -3,10 +3,10 @@
 //! Proof: the store reports that the task is done. Another fault may interrupt it, so it is retried. There is nothing
 //! to undo.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::overlap::Overlap;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -24,8 +24,8 @@ pub static DEFINITION: Definition = Definition {
     description: "a maintenance task of the store runs under load: compaction, defragmentation, backup",
     least_nodes: 1,
     needs: &[Need::Maintenance],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 300,
     // The task determines which servers it runs on.
     targets: Targets::Always(Target::All),
@@ -57,11 +57,11 @@ impl Nemesis for Maintenance {
         RETRY_TIMEOUT * 4
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
-        Ok(Aim::for_serving_nodes(view.nodes(), view).seeded(stream))
+    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+        Ok(FaultTarget::for_serving_nodes(view.nodes(), view).seeded(stream))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let drawn = Stream::derive(aim.seed(), "task")
             .pick(&ctx.system.maintenance())
             .copied();

@@ -8,14 +8,15 @@
 //! it needed a snapshot it has counted a full one.
 
 use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::plan::Variant;
 use crate::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
 use crate::schedule::Schedule;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, servers,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -31,8 +32,8 @@ pub static DEFINITION: Definition = Definition {
     description: "a server is removed from the cluster and added again, with or without its data",
     least_nodes: 3,
     needs: &[Need::Members],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     targets: Targets::Own(create_deck),
     traits: |fault| FaultTraits {
@@ -115,13 +116,13 @@ impl Nemesis for Members {
         rejoin::LIMIT.1
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         Ok(servers::aim_at(nodes, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let node = aim.nodes[0].clone();
         if self.needs_snapshot(ctx) {
             await_discarded(ctx, &node).await?;

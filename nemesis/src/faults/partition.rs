@@ -5,15 +5,15 @@
 //! packets. After healing, probes arrive on all links.
 
 use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link, Shape};
 use crate::overlap::Overlap;
 use crate::plan::Variant;
 use crate::schedule::Schedule;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, impact,
-    proof_from,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    impact, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -35,8 +35,8 @@ pub static DEFINITION: Definition = Definition {
     description: "nodes cannot reach each other: one, halves, ring, bridge, one-way",
     least_nodes: 2,
     needs: &[Need::Links],
-    rhythm: Rhythm::Rounds(2),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(2),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(create_deck),
     traits: |_| servers_survive(FaultColor::Amber),
@@ -58,7 +58,7 @@ impl Nemesis for Partition {
         Kind::Partition
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = view.nodes();
         let mut hit = fault.target.resolve(view, stream)?;
         let mut direction = None;
@@ -90,7 +90,7 @@ impl Nemesis for Partition {
     }
 
     /// Blocks the links, then verifies that exactly these are blocked.
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let (network, links) = (network(ctx)?, &aim.cuts);
         let at = self.0.begin(ctx, links, Impairment::Cut).await?;
         // Read the counters after blocking, so as not to delay it. The probes are sent later still.
@@ -183,13 +183,13 @@ pub(crate) fn with_peers(
     Ok(links)
 }
 
-/// Returns the [`Aim`] for blocking these links, with its impact and the remaining connectivity.
+/// Returns the [`FaultTarget`] for blocking these links, with its impact and the remaining connectivity.
 pub(crate) fn aim_at(
     nodes: Vec<NodeId>,
     cuts: Vec<Link>,
     view: &View,
     direction: Option<&str>,
-) -> Aim {
+) -> FaultTarget {
     let all = view.nodes();
     let impact = impact::compute(&all, view.leader(), &[], &cuts);
     let reach = links::reachable(&all, &cuts)
@@ -202,7 +202,7 @@ pub(crate) fn aim_at(
     if let Some(direction) = direction {
         shape.insert("direction".into(), json!(direction));
     }
-    Aim {
+    FaultTarget {
         leader: view.leader().cloned(),
         hit_leader: impact.leader,
         hit_majority: impact.majority,

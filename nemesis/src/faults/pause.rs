@@ -2,10 +2,12 @@
 //!
 //! Proof: the kernel reports that the process is stopped, and after healing that it is running.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
 use crate::overlap::{Overlap, Resource};
 use crate::servers::{self, Servers};
-use crate::{Aim, Context, Effect, Kind, Nemesis, PlannedFault, Result, Stream, Target, View};
+use crate::{
+    Context, Effect, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use testbed::{ProcessState, Signal};
@@ -15,8 +17,8 @@ pub static DEFINITION: Definition = Definition {
     description: "servers are suspended (SIGSTOP) and resumed later (SIGCONT)",
     least_nodes: 1,
     needs: &[],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -47,11 +49,11 @@ impl Nemesis for Pause {
         Kind::Pause
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.stopped = Servers::on_nodes(ctx, &aim.nodes)?;
         let at = self
             .stopped

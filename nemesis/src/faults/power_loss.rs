@@ -7,20 +7,20 @@
 //! Proof: each process has exited, with the bytes and name operations that its disk lost. `disks::usage` checks that
 //! the disks hold the store's data at all.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View, disks,
-    servers,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    disks, servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::{join, try_join_all};
 use std::sync::Arc;
 use testbed::NodeId;
-use testbed::disk::{Disk, Tear};
+use testbed::disk::{Disk, TornWrite};
 
 const SECTOR: u64 = 512;
 /// Maximum number of lost name operations of one disk that the proof lists.
@@ -31,14 +31,14 @@ pub static DEFINITION: Definition = Definition {
     description: "servers are killed and lose their unsynced data: all servers, unless a schedule names some",
     least_nodes: 1,
     needs: &[Need::UnsyncedLoss],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::All),
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(PowerLoss {
-            tear: fault.variant_as().map(|survivors: Survivors| Tear {
+            tear: fault.variant_as().map(|survivors: Survivors| TornWrite {
                 seed: 0,
                 piece: fault.details.piece.unwrap_or(SECTOR),
                 reorders: survivors == Survivors::Reordered,
@@ -67,7 +67,7 @@ named! {
 #[derive(Default)]
 pub struct PowerLoss {
     kill: Kill,
-    tear: Option<Tear>,
+    tear: Option<TornWrite>,
     /// Nodes that are marked as without power.
     held: Vec<NodeId>,
     /// Nodes whose servers the disk fault on them will restart.
@@ -80,7 +80,7 @@ impl Nemesis for PowerLoss {
         Kind::PowerLoss
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut aim = servers::aim_at(fault.target.resolve(view, stream)?, view);
         if self.tear.is_some() {
             aim = aim.seeded(stream);
@@ -88,7 +88,7 @@ impl Nemesis for PowerLoss {
         Ok(aim)
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         disks::usage::await_first_write(ctx, &aim.nodes).await;
         let mut effect = self.kill_servers(ctx, aim).await?;
         let mut operations = Vec::new();
@@ -166,7 +166,7 @@ async fn lost_operations(disk: &Arc<dyn Disk>, owner: &str) -> Result<Vec<String
 
 impl PowerLoss {
     /// Kills the targets. A server whose disk is faulty may have exited already, or do so at any moment.
-    async fn kill_servers(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn kill_servers(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.held.clone_from(&aim.nodes);
         let (mut on_faulty_disks, mut others) = (Vec::new(), aim.clone());
         for node in &aim.nodes {

@@ -5,10 +5,10 @@
 //!
 //! Proof: the machine stops responding. After healing it has a new boot id, and its server responds.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::overlap::{Overlap, Resource};
 use crate::servers::await_response;
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -29,8 +29,8 @@ pub static DEFINITION: Definition = Definition {
     description: "machines are rebooted by a hard reset (ssh and vagrant only)",
     least_nodes: 1,
     needs: &[Need::Machines],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -71,7 +71,7 @@ impl Nemesis for Reboot {
         BOOT_TIMEOUT + MARGIN
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let machines = aim.nodes.iter().map(|node| async move {
             let boot = ctx.node(node)?.boot().await?;
             let server = ctx.server(node)?;

@@ -5,14 +5,14 @@
 //! After healing, probes arrive quickly again.
 
 use crate::deck::{self};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
 use crate::overlap::Overlap;
 use crate::partition::{network, reopen, with_peers};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -36,8 +36,8 @@ pub static DEFINITION: Definition = Definition {
     description: "packets to and from a node are delayed, lost or duplicated (netns, ssh and vagrant)",
     least_nodes: 2,
     needs: &[Need::ShapedLinks],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
@@ -108,7 +108,7 @@ impl Nemesis for SlowLink {
         Kind::SlowLink
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         let all = view.nodes();
         let links = match self.quality {
@@ -120,14 +120,14 @@ impl Nemesis for SlowLink {
         };
         let links = with_peers(links, &nodes, fault, view, stream)?;
         let names: Vec<String> = links.iter().map(Link::to_string).collect();
-        Ok(Aim {
+        Ok(FaultTarget {
             shape: proof_from([("links", json!(names.join(" ")))]),
             links,
-            ..Aim::for_serving_nodes(nodes, view)
+            ..FaultTarget::for_serving_nodes(nodes, view)
         })
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let network = network(ctx)?;
         let quality = self.quality.link_quality();
         let at = self

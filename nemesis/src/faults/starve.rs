@@ -4,10 +4,10 @@
 //! Proof: over several cycles, a server was allowed to run for at most half of the time, and the kernel counted no more
 //! CPU time than that allows. After healing it is running.
 
-use crate::definition::{Definition, Lasts, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
 use crate::overlap::{Overlap, Resource};
 use crate::servers::Servers;
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -33,8 +33,8 @@ pub static DEFINITION: Definition = Definition {
     description: "servers run for only a fifth of the time, in cycles of 50 ms",
     least_nodes: 1,
     needs: &[],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 700,
     targets: Targets::Any(&[
         Target::Leader,
@@ -71,7 +71,7 @@ impl Nemesis for Starve {
         Kind::Starve
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         self.starved = Servers::on_nodes(ctx, &aim.nodes)?;
         let mut watched = Vec::new();
         for server in self.starved.iter() {

@@ -5,10 +5,10 @@
 //!
 //! Proof: another server is the leader. There is nothing to undo; healing verifies that all servers follow one leader.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_survive};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::overlap::Overlap;
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -29,8 +29,8 @@ pub static DEFINITION: Definition = Definition {
     description: "the leader transfers leadership to another server",
     least_nodes: 2,
     needs: &[Need::Admin],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::Leader),
     traits: |_| servers_survive(FaultColor::Blue),
@@ -55,7 +55,7 @@ impl Nemesis for Transfer {
         Kind::Transfer
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = Target::Leader.resolve(view, stream)?;
         let others: Vec<NodeId> = view
             .nodes()
@@ -72,17 +72,17 @@ impl Nemesis for Transfer {
                 .or(heir);
         }
         let to = heir.as_ref().map_or("any", NodeId::as_str);
-        Ok(Aim {
+        Ok(FaultTarget {
             shape: proof_from([("to", json!(to))]),
             leader: nodes.first().cloned(),
             hit_leader: true,
             nodes,
             heir,
-            ..Aim::default()
+            ..FaultTarget::default()
         })
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let old = &aim.nodes[0];
         self.requested = true;
         let began = tokio::time::Instant::now();
@@ -125,7 +125,7 @@ impl Nemesis for Transfer {
             return Ok(Effect::nothing(ctx));
         }
         let whole = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
-            match view.why_not_whole() {
+            match view.why_unhealthy() {
                 None => Ok(view.leader().map(NodeId::to_string)),
                 Some(why_not_whole) => Err(Error::Failed(format!(
                     "the cluster is not healthy {WAIT_TIMEOUT:?} after a leadership transfer: {why_not_whole}"

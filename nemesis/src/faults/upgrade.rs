@@ -5,13 +5,13 @@
 //! Proof: as for `kill`, plus the release that each server runs afterwards.
 
 use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
 use crate::servers::Servers;
-use crate::{Aim, Context, Effect, Error, Kind, Nemesis, Plan, Result, Target, Variant};
+use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Plan, Result, Target, Variant};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -22,8 +22,8 @@ pub static DEFINITION: Definition = Definition {
     description: "servers are upgraded to another release one by one, and downgraded again (--upgrade-to)",
     least_nodes: 1,
     needs: &[Need::Release],
-    rhythm: Rhythm::Rounds(2),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(2),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Own(create_deck),
     traits: |_| servers_may_exit(FaultColor::Green),
@@ -96,7 +96,7 @@ impl Nemesis for Upgrade {
         Kind::Upgrade
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let releases = ctx
             .servers()?
             .releases()

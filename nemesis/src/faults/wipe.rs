@@ -7,12 +7,12 @@
 //! Proof: the process has exited and its data directory is empty. After healing, the server has caught up, and is a
 //! member again if it was removed.
 
-use crate::definition::{Definition, Lasts, Need, Rhythm, Targets, servers_may_exit};
+use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::Kill;
 use crate::overlap::{Overlap, Resource};
 use crate::rejoin::{self, AbsentServer};
 use crate::{
-    Aim, Context, Effect, Error, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     catch_up, servers,
 };
 use async_trait::async_trait;
@@ -29,8 +29,8 @@ pub static DEFINITION: Definition = Definition {
     description: "one server crashes, loses its disk, and returns as the store's manual prescribes",
     least_nodes: 3,
     needs: &[Need::Rejoin],
-    rhythm: Rhythm::Rounds(1),
-    lasts: Lasts::AsDrawn,
+    rhythm: Frequency::Rounds(1),
+    lasts: Lifetime::AsDrawn,
     overhead_ms: 4_000,
     targets: Targets::Any(&[Target::Follower, Target::Follower, Target::Leader]),
     traits: |_| FaultTraits {
@@ -69,17 +69,17 @@ impl Nemesis for Wipe {
         rejoin::LIMIT.1
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<Aim> {
+    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         Ok(servers::aim_at(nodes, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &Aim) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
         let id = &aim.nodes[0];
         // With another server down or empty, this could destroy the last copy of a write.
         let is_whole = |view: &View| {
-            view.why_not_whole().map_or(Ok(()), |why| {
+            view.why_unhealthy().map_or(Ok(()), |why| {
                 Err(Error::NoEffect(format!(
                     "the cluster is already degraded: {why}"
                 )))
@@ -145,7 +145,7 @@ async fn await_other_leader(ctx: &Context, gone: &NodeId) -> Result<()> {
             && view
                 .answers()
                 .all(|(_, status)| status.leader.as_deref() == leader);
-        if agree || !view.tells_leader() {
+        if agree || !view.reports_roles() {
             return Ok(());
         }
         Err(Error::Failed(format!(

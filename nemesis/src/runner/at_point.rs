@@ -1,12 +1,12 @@
 //! Determines when and where a fault that waits for a crash point is injected.
 //!
 //! The point is armed before the earlier faults that end by then are healed, so that a restarting server cannot pass it
-//! first. When this module returns an [`Aim`], the disk that reached the point is still frozen.
+//! first. When this module returns a [`FaultTarget`], the disk that reached the point is still frozen.
 
 use super::group::Group;
 use super::{Flow, Run, SETTLE_POLL_INTERVAL};
 use crate::crash_point::trap::Trap;
-use crate::{Aim, Error, PlannedFault, Result, Target, View, disks};
+use crate::{Error, FaultTarget, PlannedFault, Result, Target, View, disks};
 use futures::future::join_all;
 use std::time::Duration;
 use testbed::NodeId;
@@ -24,7 +24,7 @@ impl Run<'_> {
         group: &Group<'_>,
         fault_index: usize,
         point: Point,
-    ) -> Result<Option<Aim>> {
+    ) -> Result<Option<FaultTarget>> {
         self.until(|| group.may_arm(fault_index)).await;
         let mut trap = Trap::new(self.ctx);
         trap.skips = group.faults[fault_index].details.when_skip().unwrap_or(0);
@@ -42,7 +42,7 @@ impl Run<'_> {
         self.last_hit.lock().clear();
         self.fail(
             &group.faults[fault_index],
-            &Aim::default(),
+            &FaultTarget::default(),
             error.to_string(),
         )
         .await?;
@@ -50,7 +50,7 @@ impl Run<'_> {
     }
 
     /// Resumes the disks that a fault at a crash point has left armed or frozen, however its injection ended.
-    pub(super) async fn resume_disks(&self, fault: &PlannedFault, aim: &Aim) -> Result<()> {
+    pub(super) async fn resume_disks(&self, fault: &PlannedFault, aim: &FaultTarget) -> Result<()> {
         if fault.crash_point().is_none() {
             return Ok(());
         }
@@ -66,7 +66,7 @@ impl Run<'_> {
         fault_index: usize,
         point: &Point,
         trap: &mut Trap<'_>,
-    ) -> Result<Option<Aim>> {
+    ) -> Result<Option<FaultTarget>> {
         let fault = &group.faults[fault_index];
         let when = fault.details.when.clone().unwrap_or_default();
         let within = when.within();
@@ -143,7 +143,7 @@ impl Run<'_> {
                 let last_hit = self.last_hit.lock();
                 nodes.retain(|node| last_hit.contains(node) == (on == Some(Target::Same)));
             }
-            (Target::Leader | Target::Follower, _) if !view.tells_leader() => {}
+            (Target::Leader | Target::Follower, _) if !view.reports_roles() => {}
             (Target::Leader | Target::Follower, None) => nodes.clear(),
             (Target::Leader, Some(leader)) => nodes.retain(|node| node == leader),
             (Target::Follower, Some(leader)) => nodes.retain(|node| node != leader),

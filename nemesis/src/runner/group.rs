@@ -3,7 +3,7 @@
 //! Injections and healings keep the order of their planned times, however long each takes, so the same faults overlap
 //! on a busy machine as on an idle one.
 
-use crate::{Aim, Kind, PlannedFault, View, impact};
+use crate::{FaultTarget, Kind, PlannedFault, View, impact};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
@@ -31,7 +31,7 @@ struct FaultState<'a> {
     fault: &'a PlannedFault,
     stage: Stage,
     began: Instant,
-    aim: Aim,
+    aim: FaultTarget,
     /// Whether it has a crash point that has not been armed yet.
     is_unarmed: bool,
 }
@@ -69,7 +69,7 @@ impl<'a> Group<'a> {
             fault,
             stage: Stage::Planned,
             began: Instant::now(),
-            aim: Aim::default(),
+            aim: FaultTarget::default(),
             is_unarmed: fault.crash_point().is_some(),
         });
         Self {
@@ -175,7 +175,7 @@ impl<'a> Group<'a> {
 
     /// Assigns a fault its nodes. It also counts as hitting the leader or the majority if it does so in combination
     /// with the other active faults.
-    pub fn begin(&self, fault_index: usize, began: Instant, aim: &mut Aim) {
+    pub fn begin(&self, fault_index: usize, began: Instant, aim: &mut FaultTarget) {
         let leader = aim.leader.clone();
         let impact = || {
             let down = self.down();

@@ -1,11 +1,11 @@
 //! Takes one fault from the intent to inject it through to its healing, and records each step.
 
 use super::{Group, NOT_UNDONE, Run, Stage, stopped, targeting};
-use crate::definition::Lasts;
-use crate::{Aim, Effect, Error, Nemesis, PlannedFault, Result};
+use crate::definition::Lifetime;
+use crate::{Effect, Error, FaultTarget, Nemesis, PlannedFault, Result};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
-use systems::USUALLY_ANSWERS;
+use systems::DEFAULT_STARTUP_TIMEOUT;
 use testbed::NodeId;
 use tokio::time::{Instant, timeout};
 
@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
     pub fault: PlannedFault,
-    pub aim: Aim,
+    pub aim: FaultTarget,
 }
 
 impl Injection {
@@ -39,7 +39,7 @@ impl Run<'_> {
         };
         self.write_filler(&begun).await;
         // The stop signal cuts the wait short, but the fault is still healed.
-        if fault.kind.definition().lasts == Lasts::AsDrawn {
+        if fault.kind.definition().lasts == Lifetime::AsDrawn {
             self.wait(end, Some(group)).await?;
         }
         self.until(|| group.may_heal(fault_index)).await;
@@ -53,12 +53,12 @@ impl Run<'_> {
     pub(super) async fn start(
         &self,
         fault: &PlannedFault,
-        aim: Aim,
+        aim: FaultTarget,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
         let intention = Effect::now(self.ctx, aim.shape.clone());
         let mut begun = Injection {
-            nemesis: crate::of(fault),
+            nemesis: crate::create(fault),
             fault: fault.clone(),
             aim,
         };
@@ -137,7 +137,7 @@ impl Run<'_> {
     }
 
     /// Injects a fault with a timeout. The stop signal cancels the injection.
-    async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &Aim) -> Result<Effect> {
+    async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &FaultTarget) -> Result<Effect> {
         let limit = nemesis.limit();
         let injection = timeout(limit, nemesis.inject(self.ctx, aim));
         tokio::select! {
@@ -152,15 +152,21 @@ impl Run<'_> {
     /// Heals a fault within `limit`, if given, and within the nemesis's own timeout.
     async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
         let servers = self.ctx.system.servers();
-        let answers = servers.map_or(USUALLY_ANSWERS, |servers| servers.answers_within());
-        let own = nemesis.limit() + answers.saturating_sub(USUALLY_ANSWERS) * nemesis.waits();
+        let answers = servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.answers_within());
+        let own =
+            nemesis.limit() + answers.saturating_sub(DEFAULT_STARTUP_TIMEOUT) * nemesis.waits();
         let limit = limit.map_or(own, |limit| limit.min(own));
         timeout(limit, nemesis.heal(self.ctx))
             .await
             .unwrap_or_else(|_| Err(Error::Failed(format!("not healed within {limit:?}"))))
     }
 
-    pub(super) async fn fail(&self, fault: &PlannedFault, aim: &Aim, error: String) -> Result<()> {
+    pub(super) async fn fail(
+        &self,
+        fault: &PlannedFault,
+        aim: &FaultTarget,
+        error: String,
+    ) -> Result<()> {
         let error = systems::last_words::one_line(&error);
         self.summary
             .lock()
@@ -174,7 +180,7 @@ impl Run<'_> {
     }
 }
 
-fn record(fault: &PlannedFault, aim: &Aim, step: Step, effect: Effect) -> FaultRecord {
+fn record(fault: &PlannedFault, aim: &FaultTarget, step: Step, effect: Effect) -> FaultRecord {
     FaultRecord {
         fault: fault.number,
         step,

@@ -16,7 +16,7 @@ use super::injection::Injection;
 use super::{Flow, Run};
 use crate::explore::scenario::Scenario;
 use crate::explore::{Action, Episode, Explorer, Phase, Role, fault};
-use crate::{Kind, PlannedFault, Result, Stream, Surroundings, Target, View, disks};
+use crate::{Capabilities, Kind, PlannedFault, Result, Stream, Target, View, disks};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
@@ -65,7 +65,7 @@ struct Victim {
 
 impl<'r, 'a> Round<'r, 'a> {
     pub fn new(run: &'r Run<'a>, explorer: &'r Explorer) -> Self {
-        let surroundings = Surroundings::of(run.ctx.env.as_ref());
+        let surroundings = Capabilities::from_environment(run.ctx.env.as_ref());
         let is_available =
             |kind| crate::check_at(&[kind], &surroundings, run.ctx.system.as_ref()).is_ok();
         let is_possible = |action: &Action| {
@@ -211,7 +211,7 @@ impl<'r, 'a> Round<'r, 'a> {
         fault: PlannedFault,
         view: &View,
     ) -> Result<Option<(NodeId, Injection)>> {
-        let Ok(aim) = crate::of(&fault).aim(&fault, view, &mut self.stream.lock()) else {
+        let Ok(aim) = crate::create(&fault).aim(&fault, view, &mut self.stream.lock()) else {
             return Ok(None);
         };
         let node = aim.nodes[0].clone();

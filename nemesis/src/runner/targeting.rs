@@ -4,7 +4,7 @@
 use super::group::{Group, Stage};
 use super::{Flow, LEADER_TIMEOUT, Run, SETTLE_POLL_INTERVAL};
 use crate::when::ConditionWatcher;
-use crate::{Aim, Error, PlannedFault, Result, Stream, Target, View, When};
+use crate::{Error, FaultTarget, PlannedFault, Result, Stream, Target, View, When};
 use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
@@ -20,11 +20,17 @@ const MAX_DRAWS: usize = 200;
 impl Run<'_> {
     /// Waits until the fault at this index can begin, and reserves its nodes. Returns `None` if it has failed or the
     /// run is stopping.
-    pub(super) async fn aim(&self, group: &Group<'_>, fault_index: usize) -> Result<Option<Aim>> {
+    pub(super) async fn aim(
+        &self,
+        group: &Group<'_>,
+        fault_index: usize,
+    ) -> Result<Option<FaultTarget>> {
         let fault = &group.faults[fault_index];
         let fail = |why: String| async move {
             self.last_hit.lock().clear();
-            self.fail(fault, &Aim::default(), why).await.map(|()| None)
+            self.fail(fault, &FaultTarget::default(), why)
+                .await
+                .map(|()| None)
         };
         let query = || async { View::without(self.ctx, &group.down()).await };
         let pause = |time| self.wait(Instant::now() + time, Some(group));
@@ -106,11 +112,11 @@ impl Run<'_> {
         fault_index: usize,
         began: Instant,
         view: &View,
-        aim: &mut Aim,
+        aim: &mut FaultTarget,
         seen: Option<String>,
     ) {
         self.note_state(&group.faults[fault_index], view, group.is_busy());
-        let cluster = view.why_not_whole().unwrap_or_else(|| "whole".into());
+        let cluster = view.why_unhealthy().unwrap_or_else(|| "whole".into());
         aim.shape.insert("cluster".into(), json!(cluster));
         aim.shape
             .extend(seen.map(|seen| (WHEN.into(), json!(seen))));
@@ -164,8 +170,8 @@ impl Run<'_> {
         fault_index: usize,
         fault: &PlannedFault,
         view: &View,
-    ) -> Result<Aim> {
-        let (nemesis, mut stream) = (crate::of(fault), self.stream(fault));
+    ) -> Result<FaultTarget> {
+        let (nemesis, mut stream) = (crate::create(fault), self.stream(fault));
         let mut why_not = Error::Failed(format!("another fault is active on `{}`", fault.target));
         let mut stage = Stage::Blocked;
         for _ in 0..MAX_DRAWS {

@@ -545,7 +545,7 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
     }
 }
 
-fn archive(mishap: Mishap) -> PlannedFault {
+fn archive(mishap: ArchiveVariant) -> PlannedFault {
     PlannedFault {
         variant: Some(Variant::Archive(mishap)),
         ..fault(1, Kind::Archive, Target::All)
@@ -555,9 +555,9 @@ fn archive(mishap: Mishap) -> PlannedFault {
 #[tokio::test(start_paused = true)]
 async fn an_archive_fault_affects_no_server() {
     for (mishap, expected_text) in [
-        (Mishap::Unreachable, "no file can be synced: "),
-        (Mishap::Full, "no file can be created: "),
-        (Mishap::Slow, "a file was synced after 50 ms"),
+        (ArchiveVariant::Unreachable, "no file can be synced: "),
+        (ArchiveVariant::Full, "no file can be created: "),
+        (ArchiveVariant::Slow, "a file was synced after 50 ms"),
     ] {
         let plan = plan(vec![archive(mishap)]);
         let outcome = trial(&plan, &[], None).await;
@@ -586,8 +586,8 @@ async fn an_archive_fault_affects_no_server() {
 #[tokio::test(start_paused = true)]
 async fn data_lost_during_an_archive_fault_is_restored() {
     for (mishap, first) in [
-        (Mishap::LostWhileUnreachable, "disk None archive"),
-        (Mishap::LostWhileSlow, "restore n1"),
+        (ArchiveVariant::LostWhileUnreachable, "disk None archive"),
+        (ArchiveVariant::LostWhileSlow, "restore n1"),
     ] {
         let trial = trial(&plan(vec![archive(mishap)]), &[], None).await;
         let done = trial.cluster.done();

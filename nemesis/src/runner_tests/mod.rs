@@ -7,7 +7,7 @@ mod whole_run;
 
 use super::*;
 use crate::Kind;
-use crate::archive::Mishap;
+use crate::archive::ArchiveVariant;
 use crate::clock::Jump;
 use crate::fakes::{FakeCluster, Fault};
 use crate::links::Shape;

@@ -15,7 +15,7 @@ pub(super) fn written(faults: Value) -> Plan {
         }
         serde_json::from_value(fault).unwrap()
     });
-    Plan::of(42, 5, Duration::from_secs(60), &Vec::from_iter(faults))
+    Plan::from_faults(42, 5, Duration::from_secs(60), &Vec::from_iter(faults))
 }
 
 /// Executes a plan, and asserts that every fault takes effect and is healed.

@@ -254,7 +254,7 @@ async fn healing_twice_does_nothing_the_second_time() {
     ] {
         let cluster = FakeCluster::new(5);
         let ctx = cluster.context(dir.path());
-        let mut nemesis = crate::of(&fault(1, kind, Target::Follower));
+        let mut nemesis = crate::create(&fault(1, kind, Target::Follower));
         let view = View::take(&ctx).await;
         let planned = fault(1, kind, Target::Follower);
         let aim = nemesis

@@ -1,6 +1,6 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::records::explore::{
     Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage, Store, Tally,
 };
@@ -157,7 +157,7 @@ impl Summary {
                 more => format!(
                     "{} (and {})",
                     first.finding.reason,
-                    several(more, "other finding")
+                    pluralize(more, "other finding")
                 ),
             };
             return (Validity::Invalid, reason);
@@ -173,7 +173,7 @@ impl Summary {
             .next()
             .map(|round| format!(": {}", round.reason))
             .unwrap_or_default();
-        let injections = several(self.injections, "injection");
+        let injections = pluralize(self.injections, "injection");
         if self.injections == 0 {
             return (
                 Validity::Unknown,
@@ -189,7 +189,7 @@ impl Summary {
         let (tried, all) = (self.sites_tried(|_| true), self.injectable().count());
         let mut reason = format!(
             "no violation in {injections} at {tried} of {}",
-            several(all, "crash point")
+            pluralize(all, "crash point")
         );
         if self.undecided > 0 {
             reason += &format!(", of which {} could not be decided", self.undecided);

@@ -5,10 +5,13 @@
 //! bound: see [`Metric::reading`].
 
 use crate::amounts::{count, duration};
-use crate::analysis::measure::{CheckpointFigures, Lane, Quantiles, Results, Rpo};
+use crate::analysis::measure::{CheckpointMetrics, Lane, Quantiles, Results, Rpo};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
 use std::fmt;
+
+#[doc(hidden)]
+pub use crate::compat::analysis_metrics::*;
 
 /// A named scalar that is derived from the results of a run.
 pub struct Metric {
@@ -75,7 +78,7 @@ impl fmt::Debug for Metric {
 
 impl Metric {
     /// Returns the exact value, or `None` if it is missing or censored.
-    pub fn of(&self, results: &Results) -> Option<f64> {
+    pub fn exact_value(&self, results: &Results) -> Option<f64> {
         self.reading(results)?.exact()
     }
 
@@ -182,7 +185,7 @@ pub fn reading(reading: Reading, unit: Unit) -> String {
 }
 
 /// Formats a reading of the named metric for use in a sentence.
-pub fn said(reading: Reading, metric: &str) -> String {
+pub fn format_in_sentence(reading: Reading, metric: &str) -> String {
     let known = match Metric::by_name(metric) {
         Some(metric) => value(reading.known(), metric.unit),
         None => reading.known().to_string(),
@@ -217,7 +220,7 @@ fn load_seconds(results: &Results) -> Option<f64> {
 fn outage(results: &Results, of: fn(&Lane) -> f64) -> Option<Reading> {
     let service = &results.availability.service;
     let ms = of(service);
-    (service.probes > 0).then_some(Reading::new(ms, service.outages.goes_on()))
+    (service.probes > 0).then_some(Reading::new(ms, service.outages.is_ongoing()))
 }
 
 /// Returns the median time to the first success after a leader kill. An outage too short to observe counts as one probe
@@ -233,7 +236,7 @@ fn after_leader_kills(results: &Results) -> Option<Reading> {
         let served = rto
             .first_success_ms
             .map(|ms| ms.max(results.rto.resolution_ms));
-        Reading::of(served, (!rto.censored.is_empty()).then_some(rto.window_ms))
+        Reading::from_parts(served, (!rto.censored.is_empty()).then_some(rto.window_ms))
     });
     censored::quantile(&Vec::from_iter(readings), median)
 }
@@ -245,7 +248,7 @@ fn lost(results: &Results, of: fn(&Rpo) -> f64) -> Option<Reading> {
         .then_some(Reading::new(of(rpo), rpo.unread_lists > 0))
 }
 
-fn checkpoints(results: &Results) -> Option<&CheckpointFigures> {
+fn checkpoints(results: &Results) -> Option<&CheckpointMetrics> {
     let checkpoints = &results.checkpoints;
     checkpoints.measured.then_some(&checkpoints.all)
 }

@@ -9,12 +9,15 @@ use crate::analysis::statistics::random::Random;
 use crate::analysis::statistics::{mean, student, variance};
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::analysis_trials::*;
+
 /// Confidence level of an effect's interval. It exceeds the usual 95 % because a report has several effects, and they
 /// are tested repeatedly.
 pub const CONFIDENCE: f64 = 0.99;
-/// Minimum number of pairs to estimate an effect. Settling one takes at least [`ENOUGH`].
-pub const FEWEST: usize = 3;
-pub const ENOUGH: usize = 8;
+/// Minimum number of pairs to estimate an effect. Settling one takes at least [`SUFFICIENT_PAIRS`].
+pub const MIN_PAIRS: usize = 3;
+pub const SUFFICIENT_PAIRS: usize = 8;
 /// A difference below this fraction of the metric is negligible, even if it is statistically significant.
 const NEGLIGIBLE: f64 = 0.05;
 /// A difference is precise enough if the half-width of its interval is at most this fraction of it.
@@ -67,21 +70,21 @@ impl Effect {
     ///
     /// The estimate is the 20 % trimmed mean of the paired differences (Tukey and McLaughlin 1963), so that an extra
     /// election or a machine stall neither creates nor hides an effect.
-    pub fn of(
+    pub fn estimate(
         [of, from, to]: [&str; 3],
         on: &str,
         pairs: &[(f64, f64)],
         resolution: f64,
     ) -> Option<Self> {
         let n = pairs.len();
-        if n < FEWEST {
+        if n < MIN_PAIRS {
             return None;
         }
         let mut pairs = pairs.to_vec();
         pairs.sort_by(|a, b| (a.1 - a.0).total_cmp(&(b.1 - b.0)));
         let (befores, steps): (Vec<f64>, Vec<f64>) =
             pairs.iter().map(|(from, to)| (from, to - from)).unzip();
-        let trimmed = if n < ENOUGH { 0 } else { n / 5 };
+        let trimmed = if n < SUFFICIENT_PAIRS { 0 } else { n / 5 };
         let kept = &steps[trimmed..n - trimmed];
         let winsorised = Vec::from_iter(
             steps
@@ -128,7 +131,7 @@ impl Effect {
 
     /// Returns whether further rounds would add no useful information.
     pub fn is_settled(&self) -> bool {
-        self.pairs >= ENOUGH
+        self.pairs >= SUFFICIENT_PAIRS
             && match self.finding {
                 Finding::Differs => self.high - self.difference <= PRECISE * self.difference.abs(),
                 Finding::Negligible => true,
@@ -148,7 +151,7 @@ mod tests {
             500.0 + 30.0 * round as f64 + 60.0 * random.normal() + stall
         };
         let pairs = Vec::from_iter((0..pairs).map(|round| (take(round), take(round) + more)));
-        Effect::of(["a", "1", "2"], "recovery_ms", &pairs, 1.0).unwrap()
+        Effect::estimate(["a", "1", "2"], "recovery_ms", &pairs, 1.0).unwrap()
     }
 
     #[test]
@@ -177,7 +180,8 @@ mod tests {
 
     #[test]
     fn a_significant_but_tiny_difference_is_negligible() {
-        let effect = Effect::of(["a", "1", "2"], "ms", &[(1_000.0, 1_010.0); 10], 1.0).unwrap();
+        let effect =
+            Effect::estimate(["a", "1", "2"], "ms", &[(1_000.0, 1_010.0); 10], 1.0).unwrap();
         assert_eq!(
             (effect.finding, effect.at_most()),
             (Finding::Negligible, 10.0)

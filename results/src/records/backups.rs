@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-pub struct BackupFigures {
+pub struct BackupMetrics {
     /// Number of backups that reported success. `incremental` is how many of them were incremental.
     pub taken: u64,
     pub incremental: u64,
@@ -17,14 +17,14 @@ pub struct BackupFigures {
     /// Total size of the successful backups. `seconds` is their total duration.
     pub bytes: u64,
     pub seconds: f64,
-    pub losses: Vec<LossFigures>,
+    pub losses: Vec<LossMetrics>,
 }
 
 /// One loss of all data, followed by a restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-pub struct LossFigures {
+pub struct LossMetrics {
     pub fault: u32,
     /// The backup that was restored.
     pub backup: u32,
@@ -36,7 +36,7 @@ pub struct LossFigures {
     pub lost_seconds: Option<f64>,
 }
 
-impl BackupFigures {
+impl BackupMetrics {
     /// The name of the check, which is also the key of these metrics in its details.
     pub const DETAIL: &str = "backups";
 

@@ -36,7 +36,7 @@ impl<H: Header> Campaign<H> {
         replace(&Self::spec(path), spec.as_bytes())?;
         let campaign = Self::at(path);
         // Write the header last, because its presence marks the directory as complete.
-        campaign.settle(header)?;
+        campaign.write_header(header)?;
         Ok(campaign)
     }
 
@@ -49,7 +49,7 @@ impl<H: Header> Campaign<H> {
     }
 
     /// Returns whether a directory holds a campaign of this kind.
-    pub fn is_one(path: &Path) -> bool {
+    pub fn exists_at(path: &Path) -> bool {
         header(path, H::NAME).is_file()
     }
 
@@ -71,7 +71,7 @@ impl<H: Header> Campaign<H> {
     }
 
     /// Writes the header, either initially or after the target or the time has changed.
-    pub fn settle(&self, settled: &H) -> Result<()> {
+    pub fn write_header(&self, settled: &H) -> Result<()> {
         write_document(&header(&self.path, H::NAME), settled)
     }
 

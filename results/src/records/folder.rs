@@ -5,7 +5,7 @@
 //! partial one. A directory without `results.json` belongs to a run that did not finish.
 
 use crate::records::lines::{Lines, Read, read_lines};
-use crate::records::suite::Night;
+use crate::records::suite::SuiteRunDir;
 use checker::history::faults::FaultRecord;
 use checker::history::observed::{Probe, Sample};
 use serde::Serialize;
@@ -13,6 +13,9 @@ use serde::de::DeserializeOwned;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::records_folder::*;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -44,11 +47,11 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// The directory of one run.
 #[derive(Clone, Debug)]
-pub struct Folder {
+pub struct RunDir {
     path: PathBuf,
 }
 
-impl Folder {
+impl RunDir {
     /// Creates the directory of a new run and points `latest` at it.
     pub fn create(root: &Path, name: &str, seed: u64) -> Result<Self> {
         let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
@@ -232,7 +235,7 @@ pub(crate) fn read_document<T: DeserializeOwned>(path: &Path) -> Result<T> {
 fn holds_suite_runs(path: &Path) -> bool {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let mut paths = entries.map(|entry| entry.path());
-    !path.join("spec.yaml").exists() && paths.any(|path| Night::is_one(&path))
+    !path.join("spec.yaml").exists() && paths.any(|path| SuiteRunDir::exists_at(&path))
 }
 
 fn point_latest(root: &Path, target: &Path) -> Result<()> {
@@ -269,11 +272,11 @@ mod tests {
     #[test]
     fn latest_follows_the_newest_run_and_equal_names_get_separate_directories() {
         let root = tempfile::tempdir().unwrap();
-        let first = Folder::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
-        let second = Folder::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
+        let first = RunDir::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
+        let second = RunDir::create_at(root.path(), "smoke", "20261122T000000Z-7").unwrap();
         assert_ne!(first.path(), second.path());
         second.write_spec("seed: 7\n").unwrap();
-        let latest = Folder::open(&root.path().join("latest")).unwrap();
+        let latest = RunDir::open(&root.path().join("latest")).unwrap();
         assert_eq!(
             latest.path(),
             fs::canonicalize(second.path()).unwrap().as_path()
@@ -286,7 +289,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         for name in ["", "..", "a/b", ".hidden", "latest"] {
             assert!(matches!(
-                Folder::create(root.path(), name, 1),
+                RunDir::create(root.path(), name, 1),
                 Err(Error::Name(_))
             ));
         }
@@ -295,7 +298,7 @@ mod tests {
     #[test]
     fn a_directory_without_a_run_is_rejected() {
         let root = tempfile::tempdir().unwrap();
-        let error = Folder::open(root.path()).unwrap_err().to_string();
+        let error = RunDir::open(root.path()).unwrap_err().to_string();
         assert!(error.contains("is not a run directory"), "{error}");
     }
 
@@ -304,19 +307,19 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("history.jsonl"), "{}\n").unwrap();
         assert!(
-            Folder::open(root.path()).is_ok(),
+            RunDir::open(root.path()).is_ok(),
             "a history alone makes a run"
         );
         fs::create_dir(root.path().join("n")).unwrap();
         fs::write(root.path().join("n/suite.json"), "{}").unwrap();
-        let error = Folder::open(root.path()).unwrap_err();
+        let error = RunDir::open(root.path()).unwrap_err();
         assert!(matches!(error, Error::NotARun(_)), "{error}");
     }
 
     #[test]
     fn a_torn_last_line_does_not_affect_other_lines() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "cut", 1).unwrap();
+        let folder = RunDir::create(root.path(), "cut", 1).unwrap();
         let lines = folder.append_probes().unwrap();
         lines.append(&probe(1)).unwrap();
         lines.append(&probe(2)).unwrap();
@@ -334,7 +337,7 @@ mod tests {
     #[test]
     fn a_broken_line_in_the_middle_is_named() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "broken", 1).unwrap();
+        let folder = RunDir::create(root.path(), "broken", 1).unwrap();
         fs::write(folder.faults(), "{\"fault\":1\n{}\n").unwrap();
         let error = folder.read_faults().unwrap_err().to_string();
         assert!(error.contains("faults.jsonl, line 1"), "{error}");
@@ -343,14 +346,14 @@ mod tests {
     #[test]
     fn a_missing_record_is_an_empty_one() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "none", 1).unwrap();
+        let folder = RunDir::create(root.path(), "none", 1).unwrap();
         assert_eq!(folder.read_status().unwrap().items, vec![]);
     }
 
     #[test]
     fn a_failed_write_names_the_file_and_keeps_what_was_there() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "full", 1).unwrap();
+        let folder = RunDir::create(root.path(), "full", 1).unwrap();
         folder.write_report("old").unwrap();
         // A directory in place of the temporary file makes the write fail on any machine, even for root.
         fs::create_dir(folder.path().join("report.html.tmp")).unwrap();

@@ -4,13 +4,17 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 
-/// A lock guard. While it exists, [`Hold::take`] returns `None` for the same directory, in this or any other process.
+#[doc(hidden)]
+pub use crate::compat::records_hold::*;
+
+/// A lock guard. While it exists, [`DirLock::take`] returns `None` for the same directory, in this or any other
+/// process.
 #[derive(Debug)]
-pub struct Hold {
+pub struct DirLock {
     _dir: File,
 }
 
-impl Hold {
+impl DirLock {
     /// Locks a directory, or returns `None` if it is already locked.
     pub fn take(dir: &Path) -> io::Result<Option<Self>> {
         let file = File::open(dir)?;
@@ -29,10 +33,10 @@ mod tests {
     #[test]
     fn a_directory_is_locked_until_the_guard_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Hold::take(dir.path()).unwrap();
+        let first = DirLock::take(dir.path()).unwrap();
         assert!(first.is_some());
-        assert!(Hold::take(dir.path()).unwrap().is_none());
+        assert!(DirLock::take(dir.path()).unwrap().is_none());
         drop(first);
-        assert!(Hold::take(dir.path()).unwrap().is_some());
+        assert!(DirLock::take(dir.path()).unwrap().is_some());
     }
 }

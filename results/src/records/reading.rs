@@ -21,7 +21,7 @@ impl Reading {
     }
 
     /// Creates a reading from its stored form, in which the exact value and the lower bound are separate fields.
-    pub fn of(exactly: Option<f64>, at_least: Option<f64>) -> Option<Self> {
+    pub fn from_parts(exactly: Option<f64>, at_least: Option<f64>) -> Option<Self> {
         let exactly = exactly.map(Reading::Exactly);
         exactly.or(at_least.map(Reading::AtLeast))
     }

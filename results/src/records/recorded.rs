@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::records_recorded::*;
+
 /// The input of `measure`. All times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default)]
 pub struct Recorded {
@@ -19,7 +22,7 @@ pub struct Recorded {
     pub marks: Marks,
     /// Verdicts by checker name.
     pub verdicts: BTreeMap<String, Verdict>,
-    pub ledgers: Vec<LedgerFigures>,
+    pub ledgers: Vec<LedgerMetrics>,
     pub method: Method,
 }
 
@@ -107,7 +110,7 @@ pub struct Run {
     /// Number of seconds after which a response counts as late. It is 0 in older runs.
     #[serde(default)]
     pub late_after_s: f64,
-    /// Number of concurrent clients. It is 0 in older runs. See [`Run::asked`].
+    /// Number of concurrent clients. It is 0 in older runs. See [`Run::node_of_process`].
     #[serde(default)]
     pub clients: u64,
     /// The first process number of the final reads, which use one client per node. Set only if the run had fewer
@@ -126,7 +129,7 @@ pub struct Run {
 impl Run {
     /// Returns the node to which a process of the history sent its requests. Clients are assigned to nodes round-robin,
     /// and a client keeps its node when it gets a new process number.
-    pub fn asked(&self, process: u64) -> Option<&str> {
+    pub fn node_of_process(&self, process: u64) -> Option<&str> {
         let nodes = self.nodes.len() as u64;
         let client = match self.final_readers_from {
             Some(first) if process >= first => process,
@@ -155,7 +158,7 @@ pub struct Marks {
 /// The findings of a durability ledger, from which the RPO is computed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct LedgerFigures {
+pub struct LedgerMetrics {
     pub name: String,
     /// Number of acknowledged writes.
     pub acknowledged: u64,
@@ -203,7 +206,7 @@ pub struct Method {
 
 impl Marks {
     /// Infers the marks from the records of a run that ended before they were stored. The whole history counts as load.
-    pub fn of(history: &History, faults: &[FaultRecord]) -> Self {
+    pub fn infer(history: &History, faults: &[FaultRecord]) -> Self {
         let times = || history.events.iter().map(|event| event.time);
         let load_end = times().max().unwrap_or_default();
         let end = faults
@@ -229,7 +232,7 @@ impl Recorded {
 
     /// Returns the number of lists in a ledger and how many of them the final reads missed, as its checker counted
     /// them. Losses in unread lists are unknown.
-    pub(crate) fn lists(&self, ledger: &LedgerFigures) -> (u64, u64) {
+    pub(crate) fn lists(&self, ledger: &LedgerMetrics) -> (u64, u64) {
         let verdict = self.verdicts.get(&ledger.name);
         let count = |name: &str| verdict?.details.get(name)?.as_u64();
         (
@@ -245,7 +248,7 @@ impl Recorded {
         if marks.end > 0 {
             return;
         }
-        let known = Marks::of(&self.history, &self.faults);
+        let known = Marks::infer(&self.history, &self.faults);
         let probes = self.probes.iter().map(|probe| probe.done);
         let samples = self.samples.iter().map(|sample| sample.time);
         let last = probes.chain(samples).fold(known.end, u64::max);

@@ -10,9 +10,12 @@ use checker::{History, Phase};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
+#[doc(hidden)]
+pub use crate::compat::records_stretch::*;
+
 /// An interval of a run. Times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stretch {
+pub struct RunInterval {
     pub from: u64,
     pub to: u64,
     /// The numbers of the first and the last fault in the interval, if it has any.
@@ -20,14 +23,14 @@ pub struct Stretch {
     pub faults: Option<(u32, u32)>,
 }
 
-impl Stretch {
+impl RunInterval {
     fn has(&self, fault: u32) -> bool {
         self.faults
             .is_some_and(|(first, last)| (first..=last).contains(&fault))
     }
 
     /// Extracts the records of this interval. The verdicts and ledgers remain those of the whole run.
-    pub fn of(&self, whole: &Recorded) -> Recorded {
+    pub fn extract(&self, whole: &Recorded) -> Recorded {
         let (from, to) = (self.from, self.to);
         let records = whole.faults.iter().filter(|record| self.has(record.fault));
         let probes = whole.probes.iter();

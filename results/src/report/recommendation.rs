@@ -41,7 +41,7 @@ pub(super) fn no_setting(targets: &str) -> String {
 /// Returns the warning that precedes a recommendation if runs found consistency violations.
 pub(super) fn violations(runs: usize) -> Option<String> {
     (runs > 0).then(|| {
-        let runs = crate::amounts::several(runs, "run");
+        let runs = crate::amounts::pluralize(runs, "run");
         format!("{runs} proved a violation: investigate that first.")
     })
 }

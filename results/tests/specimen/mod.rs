@@ -15,7 +15,7 @@ use checker::history::Header;
 use checker::history::faults::{FaultRecord, Step};
 use checker::{Event, Op, Phase, ProcessId, Reason, Ret, Value, Verdict};
 use results::observe::{Connection, Probe, Sample, ServerStatus};
-use results::{LedgerFigures, Marks, Recorded, Run};
+use results::{LedgerMetrics, Marks, Recorded, Run};
 use std::collections::BTreeMap;
 
 pub const MS: u64 = 1_000_000;
@@ -153,7 +153,7 @@ pub fn recorded() -> Recorded {
                     .with("lost", 0),
             ),
         ]),
-        ledgers: vec![LedgerFigures {
+        ledgers: vec![LedgerMetrics {
             name: "ledger".into(),
             acknowledged: 20_412,
             lost: 0,

@@ -3,7 +3,7 @@
 use checker::explain::{Anomaly, cycles, explain_all};
 use checker::history::NemesisEvent;
 use checker::{
-    Budget, Checker, Event, History, Key, Mop, Op, Phase, ProcessId, Reason, Ret, Seen, Value,
+    Budget, Checker, Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret, Value,
     Verdict, check_all, checkers_for,
 };
 use serde_json::{Value as Json, json};
@@ -247,7 +247,7 @@ impl Script {
         }
     }
 
-    fn txn(&mut self, ms: u64, process: u64, steps: &[(Mop, Seen)]) -> u64 {
+    fn txn(&mut self, ms: u64, process: u64, steps: &[(Mop, MopResult)]) -> u64 {
         let ops = steps.iter().map(|(op, _)| op.clone()).collect();
         let seen = steps.iter().map(|(_, seen)| seen.clone()).collect();
         let op = Op::Txn { ops };
@@ -398,11 +398,11 @@ fn cas(key: i64, from: i64, to: i64) -> Op {
     }
 }
 
-fn append(key: &str, value: i64) -> (Mop, Seen) {
+fn append(key: &str, value: i64) -> (Mop, MopResult) {
     let key = key.into();
-    (Mop::Append { key, value }, Seen::Done)
+    (Mop::Append { key, value }, MopResult::Done)
 }
 
-fn list(key: &str, items: &[i64]) -> (Mop, Seen) {
-    (Mop::Read { key: key.into() }, Seen::List(items.into()))
+fn list(key: &str, items: &[i64]) -> (Mop, MopResult) {
+    (Mop::Read { key: key.into() }, MopResult::List(items.into()))
 }

@@ -12,12 +12,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use strata::archive::layout::Shard;
-use strata::archive::restore::{AT_ONCE, Wanted, Which, restore_folder};
+use strata::archive::restore::{
+    ClusterSelector, MAX_CONCURRENT_FETCHES, RestoreTarget, restore_dir,
+};
 use strata::archive::writer::ArchiveOutcome;
 use strata::archive::{
-    ArchiveError, ArchiveWork, Claim, FIRST_SHARD, Objects, Order, Writer, place,
+    ArchiveError, ArchiveRequest, ArchiveWork, Claim, FIRST_SHARD, Objects, Writer, place,
 };
-use strata::checkpoint::Keep;
+use strata::checkpoint::RetentionPolicy;
 use strata::offline::Point;
 use strata::parallel::in_parallel;
 use strata::types::{ClusterId, Lineage, ServerId};
@@ -93,7 +95,13 @@ impl Archive {
             server: ServerId(1),
             term: 1,
         };
-        let mut writer = Writer::new(objects, FIRST_SHARD, Keep::default(), None, Duration::ZERO);
+        let mut writer = Writer::new(
+            objects,
+            FIRST_SHARD,
+            RetentionPolicy::default(),
+            None,
+            Duration::ZERO,
+        );
         let mut engine = Engine::filled(self.mib, self.value_bytes);
         let mut archive = |engine: &mut Engine, what: &str| {
             let mut meta = engine.meta();
@@ -104,7 +112,7 @@ impl Archive {
                 missing: None,
             };
             let began = Instant::now();
-            let done = writer.carry_out(Order { claim, work }, strata::server::now_ms());
+            let done = writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
             let seconds = began.elapsed().as_secs_f64();
             let ArchiveOutcome::Checkpointed { bytes, .. } = done.outcome else {
                 return Err(unexpected("archive", format!("{:?}", done.outcome)));
@@ -131,9 +139,9 @@ fn record_rate(report: &mut Report, what: &str, bytes: u64, seconds: f64) -> f64
 /// Downloads the same objects as a restore, but only writes them to disk.
 fn download(objects: &dyn Objects, dir: &Path) -> Result<()> {
     std::fs::create_dir_all(dir)?;
-    let checkpoints = Shard::of(ClusterId(1), FIRST_SHARD).checkpoints();
+    let checkpoints = Shard::new(ClusterId(1), FIRST_SHARD).checkpoints();
     let listed = objects.list(&checkpoints)?;
-    in_parallel(&listed, AT_ONCE, |object| {
+    in_parallel(&listed, MAX_CONCURRENT_FETCHES, |object| {
         let bytes = objects.read(&format!("{checkpoints}/{}", object.name))?;
         let write = || {
             let mut file = std::fs::File::create(dir.join(&object.name))?;
@@ -146,11 +154,11 @@ fn download(objects: &dyn Objects, dir: &Path) -> Result<()> {
 }
 
 fn restore(objects: &dyn Objects, dir: &Path) -> Result<()> {
-    let wanted = Wanted {
-        cluster: Which::Only,
+    let wanted = RestoreTarget {
+        cluster: ClusterSelector::Only,
         point: Point::Latest,
         voters: None,
     };
-    restore_folder(objects, &wanted, dir)?;
+    restore_dir(objects, &wanted, dir)?;
     Ok(())
 }

@@ -78,7 +78,7 @@ impl Client {
                 let body = format!(r#"{{"op":"get","key":"{key}"}}"#);
                 let (status, response) = connection.exchange("POST", "/v1/kv", &body).await?;
                 let response = String::from_utf8_lossy(&response);
-                match serde_json::from_str::<strata::api::Answer>(&response) {
+                match serde_json::from_str::<strata::api::ApiResponse>(&response) {
                     Ok(response) if status == 200 => Ok(response.value),
                     _ => Err(unexpected(&response)),
                 }

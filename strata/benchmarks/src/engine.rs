@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use strata::api::KvOp;
 use strata::checkpoint::chain::{Mode, Plan};
-use strata::checkpoint::{Captured, Checkpoints, FileRef, Keep, Policy};
+use strata::checkpoint::{Captured, Checkpoints, FileRef, Policy, RetentionPolicy};
 use strata::disk::RealDisk;
 use strata::machine::{Command, Machine};
 use strata::raft;
@@ -103,7 +103,7 @@ const KEY_BYTES: u64 = 16;
 /// Opens an empty checkpoint directory.
 pub fn checkpoints(dir: &Path, mode: Mode) -> Result<Checkpoints> {
     let disk = Arc::new(RealDisk::open(dir)?);
-    let keep = Keep::default();
+    let keep = RetentionPolicy::default();
     Ok(Checkpoints::open(disk, 1, Policy { mode, keep })?)
 }
 
@@ -111,7 +111,7 @@ pub fn meta(index: Index, members: impl IntoIterator<Item = ServerId>) -> Snapsh
     SnapshotMeta {
         index,
         term: 1,
-        members: Membership::of(members),
+        members: Membership::from_voters(members),
     }
 }
 

@@ -54,7 +54,7 @@ impl Replay {
         let mut report = Report::new("replay", facts);
         let disk = Arc::new(RealDisk::open(&scratch.dir("replay")?)?);
         let open = |threads| -> Result<Recovered> {
-            let segments = Segments::of(32 << 20);
+            let segments = Segments::with_size(32 << 20);
             let opened = store::open(disk.clone(), segments, 1, Policy::default(), threads)?;
             Ok(opened.load()?)
         };

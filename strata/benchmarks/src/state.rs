@@ -84,8 +84,8 @@ impl State {
             machine.apply(number + 1, &command);
         }
         let disk = RealDisk::open(dir).with_context(|| dir.display().to_string())?;
-        let voters = Membership::of((1..=servers).map(ServerId));
-        offline::found(Arc::new(disk), machine, voters)
+        let voters = Membership::from_voters((1..=servers).map(ServerId));
+        offline::create_from_state(Arc::new(disk), machine, voters)
             .context("cannot create the data directory")?;
         Ok(())
     }

@@ -5,7 +5,7 @@ mod servers;
 #[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
-use cluster::archive::place::Place;
+use cluster::archive::place::Location;
 use hdfs::Hdfs;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -241,7 +241,7 @@ fn lose_with_hdfs(rounds: usize) {
         &mut strata(&["archive", "keep", &url, "a", "--cluster", "newest"]),
     );
     run(0, &mut strata(&["archive", "release", &url, "a"]));
-    let objects = Place::parse(&url, &|_| Some("strata".into()))
+    let objects = Location::parse(&url, &|_| Some("strata".into()))
         .unwrap()
         .open(false)
         .unwrap();

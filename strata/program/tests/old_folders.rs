@@ -5,7 +5,7 @@ mod servers;
 
 use cluster::api::KvOp;
 use cluster::checkpoint::chain::Mode;
-use cluster::checkpoint::{Keep, Policy};
+use cluster::checkpoint::{Policy, RetentionPolicy};
 use cluster::disk::RealDisk;
 use cluster::log::Segments;
 use cluster::machine::{Applied, Command};
@@ -51,11 +51,11 @@ fn open(directory: &Path, server: u64) -> Recovered {
     let disk = Arc::new(RealDisk::open_exclusive(directory).unwrap());
     let segments = Segments {
         archive: true,
-        ..Segments::of(1 << 20)
+        ..Segments::with_size(1 << 20)
     };
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
     let opened = store::open_as(ServerId(server), disk, segments, 0, policy, 2).unwrap();
     opened.load().unwrap()
@@ -115,7 +115,7 @@ fn assert_opens(name: &str) {
 
     // The archive reaches back to before the last checkpoints.
     let past = dir.path().join("past");
-    let restored = offline::restore_folder(&directory, &past, Point::Index(54), 1).unwrap();
+    let restored = offline::restore_dir(&directory, &past, Point::Index(54), 1).unwrap();
     assert_eq!((restored.checkpoint, restored.replayed), (53, 1));
     let machine = open(&past, 9).loaded.machine;
     assert!(machine.get("k11").is_some());

@@ -4,7 +4,7 @@
 //! that a transaction was applied partially.
 
 use super::invariants::Violation;
-use strata::api::{Answer, ApiError, Condition, KvOp, Scan, Step, Transaction};
+use strata::api::{ApiError, ApiResponse, Condition, KvOp, Scan, Step, Transaction};
 use strata::machine::Machine;
 
 const ACCOUNTS: u64 = 4;
@@ -81,7 +81,7 @@ impl Accounts {
         }
     }
 
-    pub fn answered(&mut self, request: Request, result: &Result<Answer, ApiError>) {
+    pub fn answered(&mut self, request: Request, result: &Result<ApiResponse, ApiError>) {
         match (request, result) {
             (Request::Transfer, Ok(_)) => self.acknowledged += 1,
             (Request::Transfer, Err(error)) => self.refused += i64::from(error.definite),

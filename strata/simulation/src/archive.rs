@@ -15,11 +15,13 @@ use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use strata::archive::joined::Joining;
-use strata::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore};
+use strata::archive::joined::MergeSettings;
+use strata::archive::restore::{
+    ClusterSelector, RestoreTarget, RestoredCluster, accepting_loss, restore,
+};
 use strata::archive::writer::{self, Lane};
-use strata::archive::{MemoryObjects, Order, Writer};
-use strata::checkpoint::{Keep, Policy};
+use strata::archive::{ArchiveRequest, MemoryObjects, Writer};
+use strata::checkpoint::{Policy, RetentionPolicy};
 use strata::disk::SimDisk;
 use strata::log::Segments;
 use strata::machine::Machine;
@@ -32,7 +34,7 @@ use strata::types::{Index, ServerId, ShardId};
 /// While faults are active, one archive job in this many is interrupted.
 const FAIL_ONE_IN: u64 = 12;
 /// Merges log objects early, and one request at a time, so that a seed always fails at the same request.
-const JOINING: Joining = Joining {
+const JOINING: MergeSettings = MergeSettings {
     pieces: 4,
     per_folder: 2,
     at_once: 1,
@@ -90,9 +92,15 @@ impl Archive {
         let writer = || {
             let objects = Arc::new(self.objects.clone());
             let shard = shard.0.into();
-            Writer::new(objects, shard, Keep::default(), None, Duration::ZERO)
-                .with_bounds(self.layout.bounds())
-                .with_joining(JOINING)
+            Writer::new(
+                objects,
+                shard,
+                RetentionPolicy::default(),
+                None,
+                Duration::ZERO,
+            )
+            .with_bounds(self.layout.bounds())
+            .with_merge_settings(JOINING)
         };
         let writers = self.writers.entry((id, shard));
         &mut writers.or_insert_with(|| [writer(), writer()])[usize::from(lane == Lane::Log)]
@@ -111,8 +119,8 @@ impl Archive {
         voters: Option<BTreeSet<ServerId>>,
     ) -> Result<(SimDisk, RestoredCluster), String> {
         let (objects, disk) = (self.objects.copy(), SimDisk::new());
-        let wanted = Wanted {
-            cluster: Which::Newest,
+        let wanted = RestoreTarget {
+            cluster: ClusterSelector::Newest,
             point: Point::Latest,
             voters,
         };
@@ -127,7 +135,7 @@ impl Archive {
         let (disk, restored) = self.restore(None)?;
         let disk = Arc::new(disk);
         let (policy, layout) = (Policy::default(), &self.layout);
-        let segments = Segments::of(1 << 20);
+        let segments = Segments::with_size(1 << 20);
         let opened = store::open_shards_as(ServerId(1), layout, disk, segments, 1, policy, 1);
         let recovered = opened
             .and_then(store::Opened::load_shards)
@@ -157,7 +165,7 @@ impl Archive {
 
 impl World {
     /// Schedules an archive job after a delay. It is dropped if the server restarts in the meantime.
-    pub(super) fn order(&mut self, id: ServerId, shard: ShardId, order: Order) {
+    pub(super) fn order(&mut self, id: ServerId, shard: ShardId, order: ArchiveRequest) {
         let delay = match order.work.lane() {
             Lane::Log => 5 + self.archive.random(60),
             Lane::Checkpoints => 20 + self.archive.random(400),
@@ -170,22 +178,22 @@ impl World {
         &mut self,
         id: ServerId,
         shard: ShardId,
-        order: Order,
+        order: ArchiveRequest,
     ) -> Result<(), Violation> {
         let (now_ms, healed) = (self.now_ms, self.network.healed);
         let archive = &mut self.archive;
         if healed || now_ms >= archive.unreachable_until {
-            archive.objects.cut_off(false);
+            archive.objects.set_unreachable(false);
             if !healed && archive.random(FAIL_ONE_IN) == 0 {
                 let changes = archive.random(6);
-                archive.objects.cut_off_after(changes);
+                archive.objects.set_unreachable_after(changes);
                 archive.unreachable_until = now_ms + 50 + archive.random(4_000);
                 self.report.coverage.count("archive-cut-off");
             }
         }
         let archive = &mut self.archive;
         let lane = order.work.lane();
-        let report = archive.writer(id, shard, lane).carry_out(order, now_ms);
+        let report = archive.writer(id, shard, lane).execute(order, now_ms);
         let broken = matches!(report.outcome, writer::ArchiveOutcome::Failed(_));
         if broken || archive.random(8) == 0 {
             self.check_archive()?;
@@ -216,7 +224,7 @@ impl World {
 
     /// Records the archive progress that a leader reports.
     pub(super) fn note_archive(&mut self, id: ServerId, shard: ShardId) {
-        let Some(replica) = self.hosts[&id].replicas.get(shard.place()) else {
+        let Some(replica) = self.hosts[&id].replicas.get(shard.index()) else {
             return;
         };
         let status = replica.status().archive;

@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strata::bugs::{self, Bug, PlantedBug};
 
+#[doc(hidden)]
+pub use crate::compat::campaign::*;
+
 /// The combined results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
@@ -22,7 +25,7 @@ pub struct Summary {
 
 /// Runs `count` seeds starting at `first`, calling `one` for each. Stops early when `interrupted` is set, or at the
 /// first violation if `stop` is true. `progress` is called with the number of finished seeds and of violations.
-pub fn play(
+pub fn run_seeds(
     first: u64,
     count: u64,
     threads: usize,
@@ -115,10 +118,10 @@ fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
     for trial in 0..trials {
         let began = Instant::now();
         let first = trial * 1_000_000;
-        let one = |seed| run(seed, &Options::of(seed));
+        let one = |seed| run(seed, &Options::from_seed(seed));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         // All seeds below the first failing one have been run, regardless of thread scheduling.
-        let summary = play(first, limit, threads, true, interrupted, &|_, _| {}, &one);
+        let summary = run_seeds(first, limit, threads, true, interrupted, &|_, _| {}, &one);
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));
         if let Some((seeds, violation)) = &found

@@ -13,7 +13,7 @@ use checker::{
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
-use strata::api::{Answer, ApiError, ClientId, KvOp, Request, Session};
+use strata::api::{ApiError, ApiResponse, ClientId, KvOp, Request, Session};
 use strata::machine::Machine;
 use strata::replica::Ticket;
 use strata::types::ServerId;
@@ -155,7 +155,7 @@ impl Load for Clients {
         Some((server, ticket, request))
     }
 
-    fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, now_ms: u64) {
+    fn answered(&mut self, ticket: Ticket, result: Result<ApiResponse, ApiError>, now_ms: u64) {
         let Some(waiting) = self.waiting.remove(&ticket) else {
             return;
         };

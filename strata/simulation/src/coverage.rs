@@ -193,7 +193,7 @@ impl Coverage {
         }
     }
 
-    pub fn of(&self, path: &str) -> u64 {
+    pub fn hits(&self, path: &str) -> u64 {
         self.0.get(path).copied().unwrap_or(0)
     }
 
@@ -201,7 +201,7 @@ impl Coverage {
     pub fn all(&self) -> impl Iterator<Item = (&'static str, u64, &'static str)> + '_ {
         PATHS
             .iter()
-            .map(|(path, meaning)| (*path, self.of(path), *meaning))
+            .map(|(path, meaning)| (*path, self.hits(path), *meaning))
     }
 }
 

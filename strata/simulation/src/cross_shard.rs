@@ -3,7 +3,7 @@
 
 use super::invariants::Violation;
 use std::collections::BTreeMap;
-use strata::api::{Answer, ApiError, KvOp};
+use strata::api::{ApiError, ApiResponse, KvOp};
 use strata::machine::{Machine, Message};
 use strata::replica::Ticket;
 use strata::types::ShardId;
@@ -60,7 +60,7 @@ impl CrossShardTransfers {
         (ticket, ShardId(from as u16), transfer)
     }
 
-    pub fn answered(&mut self, ticket: Ticket, result: &Result<Answer, ApiError>) {
+    pub fn answered(&mut self, ticket: Ticket, result: &Result<ApiResponse, ApiError>) {
         match self.opening.remove(&ticket) {
             None => self.moved += u64::from(result.is_ok()),
             Some(shard) => {
@@ -68,7 +68,7 @@ impl CrossShardTransfers {
                     Ok(_) => true,
                     Err(error) => error.code == "cas-mismatch",
                 };
-                self.open[shard.place()] |= there;
+                self.open[shard.index()] |= there;
             }
         }
     }
@@ -84,7 +84,7 @@ impl CrossShardTransfers {
             .zip(machines)
             .map(|(shard, sender)| {
                 let channels = sender.outbox().map(|(to, first, last)| {
-                    let taken = machines[to.place()].taken_from(ShardId(shard));
+                    let taken = machines[to.index()].taken_from(ShardId(shard));
                     let from = first.max(taken + 1);
                     let count = (last + 1).saturating_sub(from) as usize;
                     let messages = sender.messages(to, from, count).into_iter();

@@ -5,9 +5,9 @@ use super::invariants::Violation;
 use super::world::World;
 use rand::Rng;
 use strata::api::{ApiError, Request};
-use strata::archive::Order;
+use strata::archive::ArchiveRequest;
 use strata::raft::Message;
-use strata::replica::{Input, Standing};
+use strata::replica::{Input, SenderInfo};
 use strata::types::{ServerId, ShardId};
 
 /// While faults are active, one snapshot job in this many crashes the server.
@@ -24,14 +24,14 @@ pub struct Process {
 
 /// Something that is delivered to a process.
 pub enum Arrival {
-    /// A Raft message, with its sender and the sender's lineage and cluster id ([`Standing`]) when it was sent.
-    Message(Process, ShardId, Standing, Message),
+    /// A Raft message, with its sender and the sender's lineage and cluster id ([`SenderInfo`]) when it was sent.
+    Message(Process, ShardId, SenderInfo, Message),
     /// A storage completion or a client request.
     Input(ShardId, Input),
     /// The snapshot thread has finished a job.
     SnapshotJob,
     /// An archive job is due.
-    Archive(ShardId, Order),
+    Archive(ShardId, ArchiveRequest),
 }
 
 pub enum Event {

@@ -81,7 +81,7 @@ impl World {
         for host in self.hosts.values() {
             host.count_resent(&mut self.report.coverage);
         }
-        let members = self.membership().unwrap_or_default().everyone();
+        let members = self.membership().unwrap_or_default().all_servers();
         let mut states = Vec::new();
         for shard in 0..usize::from(self.options.shards) {
             let machines: Vec<_> = self
@@ -131,7 +131,7 @@ impl World {
         };
         (0..usize::from(self.options.shards)).all(|shard| {
             let applied: BTreeSet<Option<u64>> = members
-                .everyone()
+                .all_servers()
                 .iter()
                 .map(|id| {
                     let replica = self.hosts.get(id)?.replicas.get(shard)?;

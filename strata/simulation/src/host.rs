@@ -9,18 +9,18 @@ use super::swarm::Swarm;
 use rand::SeedableRng;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use strata::api::{Answer, ApiError};
-use strata::archive::Order;
+use strata::api::{ApiError, ApiResponse};
+use strata::archive::ArchiveRequest;
 use strata::bugs::{Bug, planted};
 use strata::checkpoint::chain::Mode;
-use strata::checkpoint::lazy::Rest;
+use strata::checkpoint::lazy::BackgroundLoader;
 use strata::checkpoint::{CheckpointError, Checkpoints, Policy};
 use strata::disk::{CrashRng, SimDisk};
 use strata::log::{DeltaLog, LogError, Segments};
 use strata::raft::{self, Message};
 use strata::replica::{Ack, Config, Effect, Input, Reads, Replica, Ticket, Trigger};
 use strata::shards::Layout;
-use strata::shards::folder::FolderError;
+use strata::shards::folder::ShardDirError;
 use strata::store::{self, StoreError, images, owner::OwnerError};
 use strata::transfer::Captures;
 use strata::types::{ClusterId, ServerId, ShardId};
@@ -47,7 +47,7 @@ pub struct Host {
     pub durable: Vec<EntryId>,
     checkpoints: Vec<Checkpoints>,
     /// The parts of the replicas' states that are not loaded yet.
-    rests: Vec<Rest>,
+    rests: Vec<BackgroundLoader>,
     captures: Vec<Captures>,
     /// The job queue of the snapshot thread, which writes checkpoints and installs snapshots. The first job is in
     /// progress.
@@ -72,10 +72,10 @@ pub struct StepEffects {
     pub send: Vec<(ServerId, Message)>,
     /// Inputs from storage or from another shard, each with its delay in milliseconds and its target shard.
     pub later: Vec<(u64, ShardId, Input)>,
-    pub answers: Vec<(Ticket, Result<Answer, ApiError>)>,
+    pub answers: Vec<(Ticket, Result<ApiResponse, ApiError>)>,
     /// The duration in milliseconds of a job that the snapshot thread has started.
     pub snapshot_job: Option<u64>,
-    pub archive: Vec<(ShardId, Order)>,
+    pub archive: Vec<(ShardId, ArchiveRequest)>,
     /// Requests a global snapshot with a higher number than this one.
     pub snapshot_after: Option<u64>,
     pub coverage: Coverage,
@@ -87,7 +87,7 @@ pub enum HostError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Impossible(#[from] raft::Impossible),
+    Impossible(#[from] raft::InvariantViolation),
 }
 
 impl HostError {
@@ -99,7 +99,7 @@ impl HostError {
                 StoreError::Log(LogError::Io { .. })
                     | StoreError::Checkpoint(CheckpointError::Io { .. })
                     | StoreError::Owner(OwnerError::Io(_))
-                    | StoreError::Shards(FolderError::Io(_))
+                    | StoreError::Shards(ShardDirError::Io(_))
             )
         )
     }
@@ -160,7 +160,7 @@ impl Host {
         };
         Self {
             config,
-            segments: Segments::of(options.segment_bytes),
+            segments: Segments::with_size(options.segment_bytes),
             disk: SimDisk::new(),
             layout: Layout::even(options.shards.into()).expect("a valid number of shards"),
             replicas: Vec::new(),
@@ -311,17 +311,17 @@ impl Host {
             self.durable.clone_from(&self.written);
         }
         // Each step also loads a little more of the state in the background.
-        self.rests.retain(Rest::load_next);
-        let follows = images::in_files(&mut self.checkpoints[shard.place()], &input);
-        let replica = &mut self.replicas[shard.place()];
-        let was_sound = replica.broken().is_none();
+        self.rests.retain(BackgroundLoader::load_next);
+        let follows = images::in_files(&mut self.checkpoints[shard.index()], &input);
+        let replica = &mut self.replicas[shard.index()];
+        let was_sound = replica.corruption().is_none();
         let mut effects = replica.step(input)?;
         if let Some(follows) = follows {
             effects.extend(replica.step(follows)?);
         }
         effects.extend(replica.checkpoint_if_due());
         let mut outcome = StepEffects::default();
-        if was_sound && replica.broken().is_some() {
+        if was_sound && replica.corruption().is_some() {
             outcome.coverage.count("state-lost");
         }
         for effect in effects {
@@ -336,7 +336,7 @@ impl Host {
         effect: Effect,
         outcome: &mut StepEffects,
     ) -> Result<(), StoreError> {
-        let captures = &mut self.captures[shard.place()];
+        let captures = &mut self.captures[shard.index()];
         let log = self.log.as_mut().expect("a running host has a log");
         match effect {
             Effect::Named(cluster) => {
@@ -363,7 +363,7 @@ impl Host {
                 log.append_to(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;
                 let last = batch.entries.last().map(|entry| (entry.index, entry.term));
                 if let Some((index, term)) = last.or(batch.mark) {
-                    self.written[shard.place()] = EntryId { term, index };
+                    self.written[shard.index()] = EntryId { term, index };
                 }
                 let sequence = batch.sequence;
                 outcome.later.push((2, shard, Input::Stored { sequence }));
@@ -394,7 +394,7 @@ impl Host {
                 outcome.later.extend(response);
             }
             Effect::WriteCheckpoint { .. } | Effect::Stage(_) | Effect::Install { .. } => {
-                let machine = self.replicas[shard.place()].machine();
+                let machine = self.replicas[shard.index()].machine();
                 if matches!(effect, Effect::WriteCheckpoint { .. })
                     && machine.bytes_in_memory() < machine.counters().bytes / 2
                 {
@@ -440,7 +440,7 @@ impl Host {
         let Some((shard, effect)) = self.snapshot_jobs.pop_front() else {
             return Ok(None);
         };
-        let checkpoints = &mut self.checkpoints[shard.place()];
+        let checkpoints = &mut self.checkpoints[shard.index()];
         let is_delta = checkpoints.staged_base().is_some_and(|base| base > 0);
         let paths: &[&str] = match &effect {
             Effect::WriteCheckpoint { plan, .. } => match plan.level {

@@ -24,6 +24,8 @@ mod accounts;
 mod archive;
 pub mod campaign;
 mod clients;
+#[doc(hidden)]
+mod compat;
 mod coverage;
 mod cross_shard;
 mod events;

@@ -1,7 +1,7 @@
 //! The interface between the simulation and its clients.
 
 use super::invariants::Violation;
-use strata::api::{Answer, ApiError, Request};
+use strata::api::{ApiError, ApiResponse, Request};
 use strata::machine::Machine;
 use strata::replica::Ticket;
 use strata::types::ServerId;
@@ -25,7 +25,7 @@ pub trait Load {
     ) -> Option<(ServerId, Ticket, Request)>;
 
     /// Called when a request gets a response, or when its server refuses the connection.
-    fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, now_ms: u64);
+    fn answered(&mut self, ticket: Ticket, result: Result<ApiResponse, ApiError>, now_ms: u64);
 
     /// Called when a server has exited. Its pending requests will never get a response.
     fn server_gone(&mut self, server: ServerId, now_ms: u64);

@@ -11,7 +11,7 @@ use super::world::World;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use strata::api::{Answer, ApiError, KvOp, Request};
+use strata::api::{ApiError, ApiResponse, KvOp, Request};
 use strata::machine::Machine;
 use strata::raft::Change;
 use strata::replica::{Admin, Ticket};
@@ -48,7 +48,7 @@ const PROCEDURES: [Procedure; 6] = [
 /// A client that writes a new key each time, without waiting for responses.
 struct Writes {
     last: Ticket,
-    acknowledged: Rc<RefCell<BTreeMap<Ticket, Answer>>>,
+    acknowledged: Rc<RefCell<BTreeMap<Ticket, ApiResponse>>>,
 }
 
 fn key(ticket: Ticket) -> String {
@@ -88,7 +88,7 @@ impl Load for Writes {
         ))
     }
 
-    fn answered(&mut self, ticket: Ticket, result: Result<Answer, ApiError>, _now_ms: u64) {
+    fn answered(&mut self, ticket: Ticket, result: Result<ApiResponse, ApiError>, _now_ms: u64) {
         // Higher tickets belong to admin requests.
         let response = result.ok().filter(|_| ticket <= self.last);
         self.acknowledged
@@ -145,7 +145,7 @@ impl World {
     /// Checks what a restore would recover if all servers were lost now.
     fn check_restore(
         &mut self,
-        acknowledged: &RefCell<BTreeMap<Ticket, Answer>>,
+        acknowledged: &RefCell<BTreeMap<Ticket, ApiResponse>>,
     ) -> Result<(), Violation> {
         self.check_archive()?;
         let back = self.archive.restored().map_err(Violation)?;

@@ -34,9 +34,9 @@ pub fn try_all(
         disk.fork(),
     )?;
     let failed = |error: io::Error| Violation(format!("{server} left no log: {error}"));
-    let last = disk.list(log::FOLDER).map_err(failed)?.pop();
+    let last = disk.list(log::DIR).map_err(failed)?.pop();
     let last = last.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;
-    let last = format!("{}/{last}", log::FOLDER);
+    let last = format!("{}/{last}", log::DIR);
     let copy = disk.fork();
     copy.remove(&last).map_err(failed)?;
     refused("without the last segment of the log", server, copy)?;

@@ -54,7 +54,7 @@ impl Options {
     }
 
     /// Derives the options from a seed.
-    pub fn of(seed: u64) -> Self {
+    pub fn from_seed(seed: u64) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed ^ 0x5eed_0f0f_0717_1045);
         let mut draw = |below: u64| rng.next_u64() % below;
         let options = Self {

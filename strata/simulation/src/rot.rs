@@ -36,7 +36,7 @@ impl Host {
             || self
                 .replicas
                 .iter()
-                .any(|replica| replica.broken().is_some())
+                .any(|replica| replica.corruption().is_some())
     }
 }
 

@@ -11,7 +11,7 @@ use rand::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use strata::api::{KvOp, Request};
 use strata::raft::Message;
-use strata::replica::{Input, Standing};
+use strata::replica::{Input, SenderInfo};
 use strata::types::{ServerId, ShardId};
 
 /// Maximum number of writes in a burst: enough for a deposed leader's log to outgrow its successor's next snapshot.
@@ -164,7 +164,7 @@ impl World {
         from: ServerId,
         to: ServerId,
         shard: ShardId,
-        standing: Standing,
+        standing: SenderInfo,
         message: &Message,
     ) {
         if !self.swarm.snapshot_replay || !self.is_swarming() {

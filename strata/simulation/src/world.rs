@@ -227,7 +227,7 @@ impl World {
         let archived = matches!(input, Input::Archived(_));
         let ticked = matches!(input, Input::Tick { .. });
         if let Input::Request { ticket, request } = &input {
-            self.invariants[shard.place()].requested(*ticket, request);
+            self.invariants[shard.index()].requested(*ticket, request);
         }
         let host = self.hosts.get_mut(&id).expect("the server exists");
         let outcome = match host.step(shard, input) {
@@ -260,7 +260,7 @@ impl World {
         for (ticket, result) in outcome.answers {
             self.hash_into_trace(&[4, ticket, u64::from(result.is_ok())]);
             let served = result.as_ref().ok().map(|response| response.index);
-            self.invariants[shard.place()].check_response(id, ticket, served)?;
+            self.invariants[shard.index()].check_response(id, ticket, served)?;
             match ticket {
                 cross_shard::TICKETS..cross_shard::ADMIN_TICKETS => {
                     self.cross_shard.answered(ticket, &result)
@@ -269,8 +269,8 @@ impl World {
             }
         }
         if ticked && self.foreign_server != Some(id) {
-            let raft = self.hosts[&id].replicas[shard.place()].raft();
-            self.invariants[shard.place()].check_lease(raft)?;
+            let raft = self.hosts[&id].replicas[shard.index()].raft();
+            self.invariants[shard.index()].check_lease(raft)?;
         }
         self.check(id)
     }
@@ -310,9 +310,9 @@ impl World {
         if !self.hosts.contains_key(&to) {
             return Ok(());
         }
-        let standing = self.hosts[&from].replicas[shard.place()].standing();
+        let standing = self.hosts[&from].replicas[shard.index()].sender_info();
         if self.foreign_server != Some(from) {
-            self.invariants[shard.place()].sent(from, to, &message);
+            self.invariants[shard.index()].sent(from, to, &message);
         }
         self.replay_snapshot(from, to, shard, standing, &message);
         let delays = self.network.send(self.now_ms, &mut self.rng);
@@ -368,7 +368,7 @@ impl World {
     pub fn leading(&self, shard: ShardId) -> Option<&Replica> {
         self.hosts
             .values()
-            .filter_map(|host| host.replicas.get(shard.place()))
+            .filter_map(|host| host.replicas.get(shard.index()))
             .filter(|replica| replica.raft().role() == Role::Leader)
             .max_by_key(|replica| replica.raft().term())
     }

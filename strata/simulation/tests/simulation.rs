@@ -4,7 +4,7 @@ use simulation::{Coverage, Options, run};
 use std::time::{Duration, Instant};
 
 fn assert_holds(seed: u64) -> Coverage {
-    let report = run(seed, &Options::of(seed));
+    let report = run(seed, &Options::from_seed(seed));
     assert_eq!(
         report.violation, None,
         "reproduce with `shakedown sim --seed {seed}` or `STRATA_SIM_SEED={seed} cargo test -p simulation`"
@@ -46,11 +46,11 @@ fn a_cluster_is_lost_and_restored_ten_times() {
             archive: true,
             losses: 10,
             faulty_ms: 2_000,
-            ..Options::of(seed)
+            ..Options::from_seed(seed)
         };
         let report = run(seed, &options);
         assert_eq!(report.violation, None, "seed {seed}");
-        assert_eq!(report.coverage.of("all-lost"), 10);
+        assert_eq!(report.coverage.hits("all-lost"), 10);
     }
 }
 
@@ -77,8 +77,11 @@ fn new_seeds_hold() {
 #[test]
 fn the_same_seed_gives_the_same_trace() {
     for seed in [1, 3, 42] {
-        let (one, two) = (run(seed, &Options::of(seed)), run(seed, &Options::of(seed)));
+        let (one, two) = (
+            run(seed, &Options::from_seed(seed)),
+            run(seed, &Options::from_seed(seed)),
+        );
         assert_eq!(one, two);
-        assert_ne!(one.trace, run(seed + 1, &Options::of(seed)).trace);
+        assert_ne!(one.trace, run(seed + 1, &Options::from_seed(seed)).trace);
     }
 }

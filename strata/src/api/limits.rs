@@ -3,6 +3,9 @@
 use super::{Condition, KvOp, Step, Transaction};
 use std::fmt::Display;
 
+#[doc(hidden)]
+pub use crate::compat::api_limits::*;
+
 /// Maximum bytes of a request body. Two maximal unescaped values fit, but a heavily escaped one may not.
 pub const MAX_BODY: usize = 2 << 20;
 /// Maximum bytes of a key, so that several fit in a checkpoint block and the block index stays small.
@@ -21,7 +24,7 @@ pub const DEFAULT_SCAN: u64 = 100;
 pub const MAX_READ: usize = 64 << 10;
 /// Maximum bytes of keys and values in a scan, or of values in a read-only transaction. A scan stops at this limit but
 /// returns at least one entry.
-pub const MAX_ANSWER: usize = 2 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 2 << 20;
 /// Maximum number of requests waiting for the replica.
 pub const MAX_WAITING: u64 = 20_000;
 

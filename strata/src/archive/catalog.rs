@@ -3,8 +3,8 @@
 use super::entries::Entries;
 use super::layout::Shard;
 use super::manifest::Manifests;
-use super::restore::{Wanted, Which};
-use super::writer::pieces;
+use super::restore::{ClusterSelector, RestoreTarget};
+use super::writer::list_chunks;
 use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result};
 use crate::offline::Point;
 use crate::types::ClusterId;
@@ -41,7 +41,7 @@ impl Catalog {
             let Ok(cluster) = u64::from_str_radix(&directory, 16).map(ClusterId) else {
                 continue;
             };
-            let shard = Shard::of(cluster, FIRST_SHARD);
+            let shard = Shard::new(cluster, FIRST_SHARD);
             let Manifests { valid, damaged, .. } = match Manifests::read(objects, &shard) {
                 Ok(manifests) => manifests,
                 Err(error) => {
@@ -53,9 +53,9 @@ impl Catalog {
                 found.clusters.push((cluster, manifest));
                 continue;
             }
-            let last = pieces(objects, &shard)?
+            let last = list_chunks(objects, &shard)?
                 .pop()
-                .map(|piece| shard.piece(piece));
+                .map(|piece| shard.chunk(piece));
             let why = match damaged.into_iter().next() {
                 Some(why) => why,
                 None if last.is_some() => "it has a log and no manifest".into(),
@@ -79,23 +79,23 @@ impl Catalog {
     }
 
     /// Suggests the previous cluster if the newest one was itself restored and has not archived a usable state yet.
-    pub(super) fn or_earlier(&self, wanted: &Wanted, error: ArchiveError) -> ArchiveError {
+    pub(super) fn or_earlier(&self, wanted: &RestoreTarget, error: ArchiveError) -> ArchiveError {
         match (error, &self.clusters[..]) {
             (ArchiveError::Refused(what), [.., (earlier, _), (newest, manifest)])
-                if wanted.cluster == Which::Newest
+                if wanted.cluster == ClusterSelector::Newest
                     && manifest.lineage.is_restored()
                     && !matches!(wanted.point, Point::Index(_)) =>
             {
                 let what = format!("cluster {newest}: {what}");
-                wanted.incomplete(what, Which::Named(*earlier), wanted.point)
+                wanted.incomplete(what, ClusterSelector::Named(*earlier), wanted.point)
             }
             (error, _) => error,
         }
     }
 
-    pub(super) fn choose(&self, wanted: &Wanted) -> Result<&(ClusterId, Manifest)> {
+    pub(super) fn choose(&self, wanted: &RestoreTarget) -> Result<&(ClusterId, Manifest)> {
         for (cluster, why) in &self.not_reached {
-            if !matches!(wanted.cluster, Which::Named(other) if other != *cluster) {
+            if !matches!(wanted.cluster, ClusterSelector::Named(other) if other != *cluster) {
                 return Err(ArchiveError::failed(&format!("cluster {cluster}"), why));
             }
         }
@@ -107,17 +107,17 @@ impl Catalog {
         let names = names.join(", ");
         let mut unreadable = self.unreadable.iter();
         let (chosen, instead) = match wanted.cluster {
-            Which::Named(name) => (
+            ClusterSelector::Named(name) => (
                 self.clusters.iter().find(|(cluster, _)| *cluster == name),
                 unreadable.find(|one| one.cluster == name),
             ),
-            Which::Only if self.clusters.len() > 1 => {
+            ClusterSelector::Only if self.clusters.len() > 1 => {
                 return Err(ArchiveError::Refused(format!(
                     "there are several clusters (most recently archived last): {names}; choose one \
                      with --cluster ID or --cluster newest"
                 )));
             }
-            Which::Only | Which::Newest => {
+            ClusterSelector::Only | ClusterSelector::Newest => {
                 let newest = self.clusters.last();
                 let then = newest.map_or(0, |(_, manifest)| manifest.time_ms);
                 (
@@ -130,7 +130,7 @@ impl Catalog {
             (Some(chosen), None) => Ok(chosen),
             (Some((name, _)), Some(later)) => {
                 let what = format!("{later}; it may be the newest");
-                Err(wanted.incomplete(what, Which::Named(*name), wanted.point))
+                Err(wanted.incomplete(what, ClusterSelector::Named(*name), wanted.point))
             }
             (None, Some(unreadable)) => Err(ArchiveError::Refused(unreadable.to_string())),
             (None, None) if names.is_empty() => Err(ArchiveError::Refused(NONE.into())),

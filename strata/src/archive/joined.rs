@@ -9,13 +9,16 @@
 //! removed. Chunks after the newest checkpoint are not merged, because a new leader only looks at unmerged ones.
 
 use super::entries::{Entries, VERSION, seal, unseal};
-use super::layout::{self, LogObject, LogPiece, Shard};
-use super::restore::AT_ONCE;
+use super::layout::{self, LogChunk, LogObject, Shard};
+use super::restore::MAX_CONCURRENT_FETCHES;
 use super::upload::PART_BYTES;
 use super::{ArchiveError, Objects, Result};
 use crate::parallel::in_parallel;
 use crate::types::Index;
 use bytes::{Buf, BufMut, Bytes};
+
+#[doc(hidden)]
+pub use crate::compat::archive_joined::*;
 
 const MAGIC: &[u8; 8] = b"STRATJOI";
 const HEADER: usize = 12;
@@ -26,7 +29,7 @@ const MAX_MERGED_CHUNKS: usize = 1 << 15;
 
 /// Settings for merging log chunks.
 #[derive(Clone, Copy, Debug)]
-pub struct Joining {
+pub struct MergeSettings {
     /// Number of chunks merged into one object, unless they are large. The same number of newest chunks stays unmerged.
     pub pieces: usize,
     /// Maximum number of merged objects in one directory.
@@ -35,26 +38,26 @@ pub struct Joining {
     pub at_once: usize,
 }
 
-impl Default for Joining {
+impl Default for MergeSettings {
     fn default() -> Self {
         Self {
             pieces: 256,
             per_folder: 1_000,
-            at_once: AT_ONCE,
+            at_once: MAX_CONCURRENT_FETCHES,
         }
     }
 }
 
 impl LogObject {
     /// Decodes the chunks in this object, in order.
-    pub fn decode(&self, bytes: &[u8]) -> Result<Vec<(LogPiece, Entries)>> {
+    pub fn decode(&self, bytes: &[u8]) -> Result<Vec<(LogChunk, Entries)>> {
         let corrupt = |what| ArchiveError::corrupt(&self.name, what);
         let piece = |term, snapshot, bytes| {
             let read = Entries::decode(&self.name, bytes)?;
             let ends = read.entries.first().zip(read.entries.last());
             let (first, last) = ends.ok_or_else(|| corrupt("it has no entries"))?;
             Ok::<_, ArchiveError>((
-                LogPiece {
+                LogChunk {
                     first: first.index,
                     last: last.index,
                     term,
@@ -87,8 +90,8 @@ impl LogObject {
     }
 }
 
-fn span(a: LogPiece, b: LogPiece) -> LogPiece {
-    LogPiece {
+fn span(a: LogChunk, b: LogChunk) -> LogChunk {
+    LogChunk {
         first: a.first,
         last: a.last.max(b.last),
         term: a.term.max(b.term),
@@ -96,7 +99,7 @@ fn span(a: LogPiece, b: LogPiece) -> LogPiece {
     }
 }
 
-fn encode(pieces: &[(LogPiece, Entries)]) -> Bytes {
+fn encode(pieces: &[(LogChunk, Entries)]) -> Bytes {
     let mut out = MAGIC.to_vec();
     out.put_u32_le(VERSION);
     for (piece, entries) in pieces {
@@ -125,13 +128,13 @@ pub(super) fn list(objects: &dyn Objects, directory: &str) -> Result<Vec<LogObje
         .collect())
 }
 
-impl Joining {
+impl MergeSettings {
     /// Merges the older chunks that end at or before `tip`. `pieces` is sorted and includes each chunk's size.
     pub(super) fn join(
         self,
         objects: &dyn Objects,
         shard: &Shard,
-        pieces: &[(LogPiece, u64)],
+        pieces: &[(LogChunk, u64)],
         tip: Index,
     ) -> Result<()> {
         let aged = pieces
@@ -177,7 +180,7 @@ impl Joining {
                 encode(run),
             )?;
             in_parallel(run, self.at_once, |(piece, _)| {
-                objects.remove(&shard.piece(*piece))
+                objects.remove(&shard.chunk(*piece))
             })?;
         }
         Ok(())

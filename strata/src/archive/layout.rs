@@ -15,16 +15,16 @@
 
 use crate::types::{ClusterId, Index, Term};
 
+#[doc(hidden)]
+pub use crate::compat::archive_layout::*;
+
 /// The directory of a shard in the archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard(String);
 
-#[deprecated(note = "renamed to LogPiece")]
-pub type Piece = LogPiece;
-
 /// A log chunk, as described by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LogPiece {
+pub struct LogChunk {
     pub first: Index,
     pub last: Index,
     /// The term of the leader that archived it.
@@ -37,7 +37,7 @@ pub struct LogPiece {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogObject {
     /// The range of entries. For a merged object, the term and snapshot are the highest of its chunks.
-    pub span: LogPiece,
+    pub span: LogChunk,
     /// The latest time of any chunk in a merged object, or `None` for a single chunk.
     pub latest_ms: Option<u64>,
     /// The object's full name, including its directory.
@@ -45,7 +45,7 @@ pub struct LogObject {
 }
 
 impl LogObject {
-    pub fn joined(directory: &str, span: LogPiece, latest_ms: u64) -> Self {
+    pub fn joined(directory: &str, span: LogChunk, latest_ms: u64) -> Self {
         Self {
             span,
             latest_ms: Some(latest_ms),
@@ -57,14 +57,14 @@ impl LogObject {
         let (span, latest_ms) = name.rsplit_once('.')?;
         Some(Self::joined(
             directory,
-            LogPiece::parse(span)?,
+            LogChunk::parse(span)?,
             latest_ms.parse().ok()?,
         ))
     }
 }
 
 impl Shard {
-    pub fn of(cluster: ClusterId, shard: u32) -> Self {
+    pub fn new(cluster: ClusterId, shard: u32) -> Self {
         Self(format!("{cluster}/shard-{shard:04}"))
     }
 
@@ -92,15 +92,15 @@ impl Shard {
         format!("{}/joined", self.0)
     }
 
-    pub fn object(&self, piece: LogPiece) -> LogObject {
+    pub fn object(&self, piece: LogChunk) -> LogObject {
         LogObject {
             span: piece,
             latest_ms: None,
-            name: self.piece(piece),
+            name: self.chunk(piece),
         }
     }
 
-    pub fn piece(&self, piece: LogPiece) -> String {
+    pub fn chunk(&self, piece: LogChunk) -> String {
         let name = format!("{}/{}", self.log(), piece.stem());
         match piece.snapshot {
             0 => name,
@@ -121,7 +121,7 @@ pub fn term_of_part(name: &str) -> Option<Term> {
     name.rsplit('.').nth(1)?.parse().ok()
 }
 
-impl LogPiece {
+impl LogChunk {
     /// Returns the first part of the chunk's name.
     fn stem(&self) -> String {
         format!("{:020}-{:020}.{:010}", self.first, self.last, self.term)
@@ -151,10 +151,10 @@ pub fn number(name: &str) -> Option<u64> {
 }
 
 /// Returns the chunks that continue from a state at `tip`, in order, up to the first gap. Redundant chunks are omitted.
-pub fn run(tip: Index, mut pieces: Vec<LogPiece>) -> Vec<LogPiece> {
+pub fn run(tip: Index, mut pieces: Vec<LogChunk>) -> Vec<LogChunk> {
     // Among chunks with the same first entry, the longest sorts last and replaces the others.
     pieces.sort();
-    let mut run: Vec<LogPiece> = Vec::new();
+    let mut run: Vec<LogChunk> = Vec::new();
     let mut end = tip;
     for piece in pieces {
         if piece.last <= end {
@@ -176,8 +176,8 @@ pub fn run(tip: Index, mut pieces: Vec<LogPiece>) -> Vec<LogPiece> {
 mod tests {
     use super::*;
 
-    fn piece(first: Index, last: Index) -> LogPiece {
-        LogPiece {
+    fn piece(first: Index, last: Index) -> LogChunk {
+        LogChunk {
             first,
             last,
             term: 3,
@@ -187,27 +187,27 @@ mod tests {
 
     #[test]
     fn object_names_round_trip() {
-        let shard = Shard::of(ClusterId(0xab), 7);
-        let name = shard.piece(piece(5, 9));
+        let shard = Shard::new(ClusterId(0xab), 7);
+        let name = shard.chunk(piece(5, 9));
         assert_eq!(
             name,
             "00000000000000ab/shard-0007/log/00000000000000000005-00000000000000000009.0000000003"
         );
         assert_eq!(
-            LogPiece::parse(name.rsplit('/').next().unwrap()),
+            LogChunk::parse(name.rsplit('/').next().unwrap()),
             Some(piece(5, 9))
         );
-        let cut = LogPiece {
+        let cut = LogChunk {
             snapshot: 17,
             ..piece(5, 9)
         };
-        let name = shard.piece(cut);
-        assert_eq!(LogPiece::parse(name.rsplit('/').next().unwrap()), Some(cut));
+        let name = shard.chunk(cut);
+        assert_eq!(LogChunk::parse(name.rsplit('/').next().unwrap()), Some(cut));
         let part = shard.part("checkpoint/F-0-9-abc.ckp", 4, 2);
         assert!(part.ends_with("/checkpoint/F-0-9-abc.0000000004.00002"));
         assert_eq!(term_of_part(&part), Some(4));
         assert_eq!(number("000000000017"), Some(17));
-        assert_eq!(LogPiece::parse("notes.txt"), None);
+        assert_eq!(LogChunk::parse("notes.txt"), None);
     }
 
     #[test]

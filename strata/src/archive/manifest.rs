@@ -5,7 +5,7 @@
 
 use super::layout::{self, Shard};
 use super::{ArchiveError, Objects, Result};
-use crate::checkpoint::{self, FileRef, Keep, Lineage};
+use crate::checkpoint::{self, FileRef, Lineage, RetentionPolicy};
 use crate::disk::line;
 use crate::types::{Index, ServerId, Term};
 use bytes::Bytes;
@@ -141,7 +141,7 @@ impl Manifest {
     }
 
     /// Drops the files and gaps that no retained restore point needs.
-    pub fn retain(&mut self, keep: Keep) {
+    pub fn retain(&mut self, keep: RetentionPolicy) {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
         let kept: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();

@@ -44,14 +44,15 @@ pub mod writer;
 
 pub use manifest::Manifest;
 pub use objects::{MemoryObjects, Objects};
-pub use writer::{ArchiveReport, ArchiveWork, Claim, Order, Writer};
-#[allow(deprecated)]
-pub use writer::{Report, Work};
+pub use writer::{ArchiveReport, ArchiveRequest, ArchiveWork, Claim, Writer};
 
-use crate::checkpoint::{CheckpointError, Keep};
+use crate::checkpoint::{CheckpointError, RetentionPolicy};
 use crate::log::LogError;
 use crate::store::StoreError;
 use std::time::Duration;
+
+#[doc(hidden)]
+pub use crate::compat::archive::*;
 
 /// The first shard, and the only one in most clusters. Its manifests record whether there are others.
 pub const FIRST_SHARD: u32 = 0;
@@ -69,7 +70,7 @@ pub enum ArchiveError {
     #[error("{what}. What is left can be restored with {}, or with --accept-loss", left.flags())]
     Incomplete {
         what: String,
-        left: Box<restore::Wanted>,
+        left: Box<restore::RestoreTarget>,
     },
     /// The request cannot be fulfilled. The message says what to do.
     #[error("{0}")]
@@ -96,7 +97,7 @@ pub struct Settings {
     pub rate: u64,
     /// Maximum bytes of log retained for an unreachable archive.
     pub backlog_bytes: u64,
-    pub keep: Keep,
+    pub keep: RetentionPolicy,
 }
 
 impl ArchiveError {

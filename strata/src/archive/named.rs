@@ -6,7 +6,7 @@
 
 use super::objects::Listed;
 use super::plan::{self, Plan};
-use super::restore::{AT_ONCE, Wanted, Which};
+use super::restore::{ClusterSelector, MAX_CONCURRENT_FETCHES, RestoreTarget};
 use super::{ArchiveError, Manifest, Objects, Result};
 use crate::disk::line;
 use crate::offline::Point;
@@ -15,6 +15,9 @@ use crate::types::Index;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::hash::{BuildHasher, RandomState};
+
+#[doc(hidden)]
+pub use crate::compat::archive_named::*;
 
 const FOLDER: &str = "kept";
 const VERSION: u32 = 1;
@@ -65,10 +68,10 @@ fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
 }
 
 /// Saves a state under an unused name. Also returns the damaged objects that were skipped.
-pub fn keep(
+pub fn save(
     objects: &dyn Objects,
     name: &str,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     time_ms: u64,
 ) -> Result<(NamedPoint, Vec<String>)> {
     let folder = folder(name)?;
@@ -109,9 +112,11 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
             .chain
             .iter()
             .flat_map(|file| (0..file.parts.len()).map(move |part| (file, part)));
-        in_parallel(&parts.collect::<Vec<_>>(), AT_ONCE, |&(file, part)| {
-            to.put(&file.part(shard, part), file.read(from, shard, part)?)
-        })?;
+        in_parallel(
+            &parts.collect::<Vec<_>>(),
+            MAX_CONCURRENT_FETCHES,
+            |&(file, part)| to.put(&file.part(shard, part), file.read(from, shard, part)?),
+        )?;
         let mut log = source.log.clone();
         if plan.snapshot > 0 {
             // The chunk after a snapshot is needed too, because it records the snapshot's cut.
@@ -132,7 +137,7 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
                     .filter(|object| !source.log.contains(object)),
             );
         }
-        in_parallel(&log, AT_ONCE, |object| {
+        in_parallel(&log, MAX_CONCURRENT_FETCHES, |object| {
             to.put(&object.name, stock.fetch(from, object)?.1)
         })?;
         let manifest = Manifest {
@@ -153,7 +158,7 @@ pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
 
 /// Removes a directory top down, so that a point is removed before the objects that it needs.
 fn remove_all(objects: &dyn Objects, folder: &str) -> Result<()> {
-    in_parallel(&objects.list(folder)?, AT_ONCE, |one| {
+    in_parallel(&objects.list(folder)?, MAX_CONCURRENT_FETCHES, |one| {
         objects.remove(&format!("{folder}/{}", one.name))
     })?;
     for inner in objects.folders(folder)? {
@@ -189,13 +194,13 @@ impl NamedPoint {
     }
 
     /// Returns the restore target within that archive. Fails if its objects only reach an earlier state.
-    pub fn wanted(&self, objects: &dyn Objects) -> Result<Wanted> {
+    pub fn restore_target(&self, objects: &dyn Objects) -> Result<RestoreTarget> {
         let point = match self.snapshot {
             0 => Point::Index(self.index),
             number => Point::Time(number),
         };
-        let wanted = Wanted {
-            cluster: Which::Only,
+        let wanted = RestoreTarget {
+            cluster: ClusterSelector::Only,
             point,
             voters: None,
         };

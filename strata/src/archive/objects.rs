@@ -51,13 +51,13 @@ struct Stored {
 
 impl MemoryObjects {
     /// Makes the storage unreachable, or reachable again.
-    pub fn cut_off(&self, yes: bool) {
+    pub fn set_unreachable(&self, yes: bool) {
         let mut state = self.0.lock();
         (state.unreachable, state.changes_left) = (yes, None);
     }
 
     /// Makes the storage unreachable after this many more changes.
-    pub fn cut_off_after(&self, changes: u64) {
+    pub fn set_unreachable_after(&self, changes: u64) {
         self.0.lock().changes_left = Some(changes);
     }
 

@@ -7,9 +7,12 @@ use super::{ArchiveError, Objects, Result};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::archive_place::*;
+
 /// The location of an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Location {
     Folder(PathBuf),
     S3(Bucket),
     WebHdfs(Address),
@@ -17,7 +20,7 @@ pub enum Place {
 
 const FORMS: &str = "a directory, file:///FOLDER, s3://BUCKET/FOLDER or webhdfs://HOST:PORT/FOLDER";
 
-impl Place {
+impl Location {
     /// Parses a URL and reads the related settings from `environment`. Missing settings fail here, before any request
     /// is sent.
     pub fn parse(url: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<Self> {
@@ -25,7 +28,7 @@ impl Place {
         let Some((scheme, rest)) = url.split_once("://") else {
             return match url {
                 "" => Err(refused(format!("expected {FORMS}"))),
-                folder => Ok(Place::Folder(folder.into())),
+                folder => Ok(Location::Folder(folder.into())),
             };
         };
         if rest.contains(['?', '#']) {
@@ -40,17 +43,17 @@ impl Place {
         }
         match scheme {
             "file" if authority.is_empty() && !path.is_empty() => {
-                Ok(Place::Folder(format!("/{path}").into()))
+                Ok(Location::Folder(format!("/{path}").into()))
             }
             "s3" => Bucket::of(authority, &path, environment)
-                .map(Place::S3)
+                .map(Location::S3)
                 .map_err(refused),
             "webhdfs" | "swebhdfs" if !authority.split(',').any(str::is_empty) => {
                 let http = if scheme == "webhdfs" { "http" } else { "https" };
                 let mut bases = authority
                     .split(',')
                     .map(|node| format!("{http}://{node}/webhdfs/v1"));
-                Ok(Place::WebHdfs(Address {
+                Ok(Location::WebHdfs(Address {
                     base: bases.next().unwrap_or_default(),
                     others: bases.collect(),
                     folder: path,
@@ -64,30 +67,30 @@ impl Place {
     /// Opens the storage without sending a request. If `make` is set, a missing local directory is created.
     pub fn open(&self, make: bool) -> Result<Arc<dyn Objects>> {
         Ok(match self {
-            Place::Folder(folder) => Arc::new(Remote::folder(folder, make)?),
-            Place::S3(bucket) => Arc::new(Remote::bucket(bucket)?),
-            Place::WebHdfs(address) => Arc::new(WebHdfs::new(address.clone())?),
+            Location::Folder(folder) => Arc::new(Remote::folder(folder, make)?),
+            Location::S3(bucket) => Arc::new(Remote::bucket(bucket)?),
+            Location::WebHdfs(address) => Arc::new(WebHdfs::new(address.clone())?),
         })
     }
 }
 
 /// Opens the storage at a URL, using this process's environment.
 pub fn open(url: &str, make: bool) -> Result<Arc<dyn Objects>> {
-    Place::parse(url, &|name| std::env::var(name).ok())?.open(make)
+    Location::parse(url, &|name| std::env::var(name).ok())?.open(make)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(url: &str, environment: &[(&str, &str)]) -> std::result::Result<Place, String> {
+    fn parse(url: &str, environment: &[(&str, &str)]) -> std::result::Result<Location, String> {
         let value = |name: &str| {
             let mut known = environment.iter();
             known
                 .find(|(known, _)| *known == name)
                 .map(|(_, value)| (*value).to_owned())
         };
-        Place::parse(url, &value).map_err(|error| error.to_string())
+        Location::parse(url, &value).map_err(|error| error.to_string())
     }
 
     const KEYS: [(&str, &str); 2] = [
@@ -97,10 +100,10 @@ mod tests {
 
     #[test]
     fn a_url_names_a_directory_a_bucket_or_hdfs() {
-        let folder = |path: &str| Ok(Place::Folder(path.into()));
+        let folder = |path: &str| Ok(Location::Folder(path.into()));
         assert_eq!(parse("backup/a", &[]), folder("backup/a"));
         assert_eq!(parse("file:///var/backup", &[]), folder("/var/backup"));
-        let Ok(Place::S3(bucket)) = parse("s3://cellar/strata/a/", &KEYS) else {
+        let Ok(Location::S3(bucket)) = parse("s3://cellar/strata/a/", &KEYS) else {
             panic!("no bucket");
         };
         assert_eq!((&*bucket.name, &*bucket.folder), ("cellar", "strata/a"));
@@ -109,7 +112,7 @@ mod tests {
                 "webhdfs://namenode:9870,standby:9870/a/b",
                 &[("HADOOP_USER_NAME", "strata")]
             ),
-            Ok(Place::WebHdfs(Address {
+            Ok(Location::WebHdfs(Address {
                 base: "http://namenode:9870/webhdfs/v1".into(),
                 others: vec!["http://standby:9870/webhdfs/v1".into()],
                 folder: "a/b".into(),

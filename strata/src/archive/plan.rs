@@ -6,8 +6,8 @@
 use super::catalog::Catalog;
 use super::layout::LogObject;
 use super::manifest::Archived;
-use super::restore::{AT_ONCE, Wanted};
-use super::stock::{Stock, newest_snapshot, stocks};
+use super::restore::{MAX_CONCURRENT_FETCHES, RestoreTarget};
+use super::stock::{Inventory, inventories, newest_snapshot};
 use super::{ArchiveError, Objects, Result};
 use crate::offline::Point;
 use crate::parallel::in_parallel;
@@ -31,7 +31,7 @@ pub struct Plan {
 
 /// The objects that hold one shard's state.
 pub struct Source {
-    pub stock: Stock,
+    pub stock: Inventory,
     /// The checkpoint chain, starting with the full file.
     pub chain: Vec<Archived>,
     /// The log after the checkpoint.
@@ -43,7 +43,7 @@ pub struct Source {
 /// Calls `fetch` with a plan, and with a new plan whenever it hits a damaged object. Also returns what was skipped.
 pub fn follow<T>(
     objects: &dyn Objects,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     mut fetch: impl FnMut(&Plan) -> Result<T>,
 ) -> Result<(T, Vec<String>)> {
     let catalog = Catalog::read(objects)?;
@@ -54,11 +54,11 @@ pub fn follow<T>(
     let mut damaged: BTreeMap<String, String> = BTreeMap::new();
     loop {
         // List the objects again on each attempt, because a running cluster adds and removes some.
-        let mut stocks = stocks(objects, *cluster, first).map_err(or_earlier)?;
+        let mut stocks = inventories(objects, *cluster, first).map_err(or_earlier)?;
         let mut left_out: Vec<String> = damaged.values().cloned().collect();
         let mut ends = Vec::new();
         for stock in &mut stocks {
-            stock.look_back(objects)?;
+            stock.list_merged(objects)?;
             ends.push(stock.end());
             stock.leave_out(|name| damaged.contains_key(name));
             left_out.append(&mut stock.damaged);
@@ -103,7 +103,7 @@ pub fn follow<T>(
 }
 
 /// Describes the gap after `reached` in a log that extended to `end`.
-fn missing(stock: &Stock, reached: Index, end: Index) -> String {
+fn missing(stock: &Inventory, reached: Index, end: Index) -> String {
     let last = stock
         .gaps_after(reached)
         .first()
@@ -112,7 +112,12 @@ fn missing(stock: &Stock, reached: Index, end: Index) -> String {
 }
 
 /// Returns the last entry to restore for a single shard whose log extended to `end`.
-fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> Result<Index> {
+fn index(
+    objects: &dyn Objects,
+    wanted: &RestoreTarget,
+    stock: &Inventory,
+    end: Index,
+) -> Result<Index> {
     let index = match wanted.point {
         Point::Latest => end,
         Point::Index(index) => index,
@@ -146,7 +151,7 @@ fn index(objects: &dyn Objects, wanted: &Wanted, stock: &Stock, end: Index) -> R
 
 /// Returns the last entry archived by the given time, or 0 if there is no restorable one. Clocks can go backwards, so
 /// the search stops at the first chunk or checkpoint in log order that is too late.
-fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index> {
+fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<Index> {
     let files = &stock.manifest.files;
     let early = files
         .iter()
@@ -173,9 +178,11 @@ fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index>
     while done < candidates.len() {
         let batch = candidates[done..]
             .iter()
-            .take((1 + done / EARLY_CHUNKS_PER_EXTRA_READ).min(AT_ONCE));
+            .take((1 + done / EARLY_CHUNKS_PER_EXTRA_READ).min(MAX_CONCURRENT_FETCHES));
         let batch: Vec<usize> = batch.copied().collect();
-        let read = in_parallel(&batch, AT_ONCE, |at| stock.fetch(objects, &log[*at]))?;
+        let read = in_parallel(&batch, MAX_CONCURRENT_FETCHES, |at| {
+            stock.fetch(objects, &log[*at])
+        })?;
         for (at, (pieces, _)) in batch.into_iter().zip(read) {
             let late = pieces
                 .iter()
@@ -207,8 +214,8 @@ fn index_at(objects: &dyn Objects, stock: &Stock, time_ms: u64) -> Result<Index>
 /// Returns the global snapshot to restore and each shard's last entry in it. `ends` gives the end of each shard's log.
 fn snapshot(
     objects: &dyn Objects,
-    wanted: &Wanted,
-    stocks: &mut [Stock],
+    wanted: &RestoreTarget,
+    stocks: &mut [Inventory],
     ends: &[Index],
 ) -> Result<(u64, Vec<Index>)> {
     let refused = |what| ArchiveError::Refused(format!("it has several shards, and {what}"));
@@ -249,7 +256,7 @@ fn snapshot(
 /// snapshot.
 fn seek_snapshot(
     objects: &dyn Objects,
-    stocks: &mut [Stock],
+    stocks: &mut [Inventory],
     until: u64,
 ) -> Result<Option<(u64, Vec<Index>)>> {
     let mut read = BTreeSet::new();
@@ -281,7 +288,7 @@ fn seek_snapshot(
 
 impl Source {
     /// Selects the objects for an index that is known to be reachable.
-    fn select((stock, index): (Stock, Index)) -> Self {
+    fn select((stock, index): (Inventory, Index)) -> Self {
         let mut end = stock.checkpoint_for(index).unwrap_or_default();
         let chain = stock.manifest.checkpoints().chain_to(end);
         let files = stock

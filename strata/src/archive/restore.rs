@@ -12,7 +12,7 @@
 
 pub use super::catalog::clusters;
 use super::plan::{self, Plan, Source};
-pub use super::stock::{Stock, newest_snapshot, stocks};
+pub use super::stock::{Inventory, inventories, newest_snapshot};
 use super::{ArchiveError, Objects, Result};
 use crate::checkpoint::file::replace_header;
 use crate::checkpoint::{self, io_error};
@@ -29,12 +29,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+#[doc(hidden)]
+pub use crate::compat::archive_restore::*;
+
 /// Number of objects fetched concurrently. Latency is high and each request is cheap.
-pub const AT_ONCE: usize = 8;
+pub const MAX_CONCURRENT_FETCHES: usize = 8;
 
 /// Selects a cluster in an archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Which {
+pub enum ClusterSelector {
     /// The only cluster. Fails if there are several.
     Only,
     /// The most recently archived cluster.
@@ -44,17 +47,22 @@ pub enum Which {
 
 /// The target of a restore.
 #[derive(Clone, Debug)]
-pub struct Wanted {
-    pub cluster: Which,
+pub struct RestoreTarget {
+    pub cluster: ClusterSelector,
     pub point: Point,
     /// The voters of the restored cluster, or `None` to keep the original ones.
     pub voters: Option<BTreeSet<ServerId>>,
 }
 
-impl Wanted {
+impl RestoreTarget {
     /// Returns the error for a target that cannot be restored because of `what`, with `cluster` and `point` as the
     /// alternative.
-    pub(super) fn incomplete(&self, what: String, cluster: Which, point: Point) -> ArchiveError {
+    pub(super) fn incomplete(
+        &self,
+        what: String,
+        cluster: ClusterSelector,
+        point: Point,
+    ) -> ArchiveError {
         let mut left = Box::new(self.clone());
         (left.cluster, left.point) = (cluster, point);
         ArchiveError::Incomplete { what, left }
@@ -68,15 +76,12 @@ impl Wanted {
             Point::Time(time_ms) => format!("--to @{time_ms}"),
         };
         match self.cluster {
-            Which::Only => to,
-            Which::Newest => format!("--cluster newest {to}"),
-            Which::Named(name) => format!("--cluster {name} {to}"),
+            ClusterSelector::Only => to,
+            ClusterSelector::Newest => format!("--cluster newest {to}"),
+            ClusterSelector::Named(name) => format!("--cluster {name} {to}"),
         }
     }
 }
-
-#[deprecated(note = "renamed to RestoredCluster")]
-pub type Restored = RestoredCluster;
 
 /// A summary of a completed restore.
 #[derive(Clone, Debug, PartialEq)]
@@ -98,9 +103,9 @@ pub struct RestoredCluster {
 }
 
 /// Restores into a directory, which is created if necessary and must hold no data.
-pub fn restore_folder(
+pub fn restore_dir(
     objects: &dyn Objects,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     out: &Path,
 ) -> Result<RestoredCluster> {
     let about = |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
@@ -117,7 +122,7 @@ pub fn restore_folder(
 /// Restores onto a disk that holds no data.
 pub fn restore(
     objects: &dyn Objects,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     into: Arc<dyn Disk>,
 ) -> Result<RestoredCluster> {
     restore_onto(objects, wanted, || Ok(into.clone()))
@@ -126,7 +131,7 @@ pub fn restore(
 /// Restores onto the disk that `open` returns. It is called only once there is a state to restore.
 fn restore_onto(
     objects: &dyn Objects,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     open: impl Fn() -> Result<Arc<dyn Disk>>,
 ) -> Result<RestoredCluster> {
     let (restored, left_out) = plan::follow(objects, wanted, |plan| {
@@ -143,9 +148,9 @@ fn restore_onto(
 
 /// Calls `restore`, falling back to the remaining state whenever data is missing. Each loss is reported to `lost`.
 pub fn accepting_loss<T>(
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
     mut lost: impl FnMut(String),
-    restore: impl Fn(&Wanted) -> Result<T>,
+    restore: impl Fn(&RestoreTarget) -> Result<T>,
 ) -> Result<T> {
     let mut wanted = wanted.clone();
     loop {
@@ -164,7 +169,7 @@ impl Plan {
     fn fetch(
         &self,
         objects: &dyn Objects,
-        wanted: &Wanted,
+        wanted: &RestoreTarget,
         into: Arc<dyn Disk>,
     ) -> Result<RestoredCluster> {
         let log = |shard, source, log: &mut DeltaLog| {
@@ -193,7 +198,7 @@ impl Source {
     fn fetch_log(
         &self,
         objects: &dyn Objects,
-        wanted: &Wanted,
+        wanted: &RestoreTarget,
         cluster: ClusterId,
         shard: ShardId,
         log: &mut DeltaLog,
@@ -207,8 +212,10 @@ impl Source {
         let mut end = (tip.index, tip.term);
         let mut members = tip.members;
         let mut bytes = 0;
-        for some in self.log.chunks(AT_ONCE) {
-            let read = in_parallel(some, AT_ONCE, |object| self.stock.fetch(objects, object))?;
+        for some in self.log.chunks(MAX_CONCURRENT_FETCHES) {
+            let read = in_parallel(some, MAX_CONCURRENT_FETCHES, |object| {
+                self.stock.fetch(objects, object)
+            })?;
             bytes += read
                 .iter()
                 .map(|(_, bytes)| bytes.len() as u64)
@@ -259,8 +266,8 @@ impl Source {
 
     /// Writes the checkpoint files and then the manifest, which completes the directory. Returns the files' total size.
     fn fetch_files(&self, objects: &dyn Objects, into: &dyn Disk, lineage: Lineage) -> Result<u64> {
-        into.create_folder(checkpoint::FOLDER)
-            .map_err(io_error(checkpoint::FOLDER))?;
+        into.create_folder(checkpoint::DIR)
+            .map_err(io_error(checkpoint::DIR))?;
         let mut files = Vec::new();
         let mut jobs = Vec::new();
         for archived in &self.chain {
@@ -278,7 +285,7 @@ impl Source {
             }
             files.push((file, AtomicUsize::new(archived.parts.len())));
         }
-        in_parallel(&jobs, AT_ONCE, |&(at, part, offset)| {
+        in_parallel(&jobs, MAX_CONCURRENT_FETCHES, |&(at, part, offset)| {
             let (file, left) = &files[at];
             let mut bytes = Vec::from(self.chain[at].read(objects, &self.stock.shard, part)?);
             if part == 0 {
@@ -294,8 +301,8 @@ impl Source {
             });
             Ok::<_, ArchiveError>(written.map_err(io_error(&file.name))?)
         })?;
-        into.sync_folder(checkpoint::FOLDER)
-            .map_err(io_error(checkpoint::FOLDER))?;
+        into.sync_folder(checkpoint::DIR)
+            .map_err(io_error(checkpoint::DIR))?;
         let mut manifest = checkpoint::Manifest::read(into)?;
         manifest.lineage = lineage;
         manifest.files = files.into_iter().map(|(file, _)| file).collect();
@@ -325,10 +332,10 @@ fn read_members(entry: &Entry) -> Result<Membership> {
 /// are dropped: the cluster gets a new ID, and its servers use their configured addresses.
 fn settle(members: Membership, voters: Option<&BTreeSet<ServerId>>) -> Membership {
     match voters {
-        Some(voters) => Membership::of(voters.iter().copied()),
+        Some(voters) => Membership::from_voters(voters.iter().copied()),
         None => Membership {
             learners: &members.learners - &members.voters,
-            ..Membership::of(members.voters)
+            ..Membership::from_voters(members.voters)
         },
     }
 }

@@ -3,8 +3,8 @@
 //!
 //! Objects of a later leader and objects with unrecognized names are left alone.
 
-use super::joined::{self, Joining};
-use super::layout::{self, LogPiece, Shard};
+use super::joined::{self, MergeSettings};
+use super::layout::{self, LogChunk, Shard};
 use super::objects::Listed;
 use super::{Manifest, Objects, Result};
 use crate::parallel::in_parallel;
@@ -20,7 +20,7 @@ pub fn sweep(
     shard: &Shard,
     manifest: &Manifest,
     parts: &[Listed],
-    joining: Joining,
+    joining: MergeSettings,
 ) -> Result<()> {
     let files = manifest.files.iter();
     let needed: BTreeSet<String> = files
@@ -38,10 +38,10 @@ pub fn sweep(
     }
     let oldest = manifest.oldest();
     let pieces = objects.list(&shard.log())?.into_iter();
-    let pieces = pieces.filter_map(|one| Some((LogPiece::parse(&one.name)?, one.bytes)));
+    let pieces = pieces.filter_map(|one| Some((LogChunk::parse(&one.name)?, one.bytes)));
     let (past, pieces): (Vec<_>, Vec<_>) = pieces.partition(|(piece, _)| piece.last <= oldest);
     in_parallel(&past, joining.at_once, |(piece, _)| {
-        objects.remove(&shard.piece(*piece))
+        objects.remove(&shard.chunk(*piece))
     })?;
     for directory in joined::folders(objects, shard)? {
         let all = joined::list(objects, &directory)?.into_iter();

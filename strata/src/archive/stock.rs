@@ -1,22 +1,25 @@
 //! An inventory of a shard's archived objects, based on their names, and the states that they can restore.
 
 use super::entries::Entries;
-use super::layout::{LogObject, LogPiece, Shard};
+use super::layout::{LogChunk, LogObject, Shard};
 use super::manifest::Manifests;
-use super::restore::AT_ONCE;
-use super::writer::pieces;
+use super::restore::MAX_CONCURRENT_FETCHES;
+use super::writer::list_chunks;
 use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result, joined};
 use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::archive_stock::*;
+
 /// The inventory of one shard's archived objects.
-pub struct Stock {
+pub struct Inventory {
     pub shard: Shard,
     pub manifest: Manifest,
     /// The unmerged chunks, which are the newer part of the log.
-    pub pieces: Vec<LogPiece>,
-    /// The merged objects, which are the older part. Filled in by [`Stock::look_back`].
+    pub pieces: Vec<LogChunk>,
+    /// The merged objects, which are the older part. Filled in by [`Inventory::list_merged`].
     pub joined: Vec<LogObject>,
     /// The errors of any manifests newer than `manifest`.
     pub damaged: Vec<String>,
@@ -25,16 +28,20 @@ pub struct Stock {
 }
 
 /// Returns the inventory of each shard of a cluster. `first` is one of its manifests.
-pub fn stocks(objects: &dyn Objects, cluster: ClusterId, first: &Manifest) -> Result<Vec<Stock>> {
+pub fn inventories(
+    objects: &dyn Objects,
+    cluster: ClusterId,
+    first: &Manifest,
+) -> Result<Vec<Inventory>> {
     let shards = 0..=first.bounds.len() as u32;
     shards
-        .map(|number| Stock::read(objects, cluster, number))
+        .map(|number| Inventory::read(objects, cluster, number))
         .collect()
 }
 
 /// Returns the newest global snapshot up to `until_ms` that all shards can restore, with each shard's last entry in it.
-pub fn newest_snapshot(stocks: &[Stock], until_ms: u64) -> Option<(u64, Vec<Index>)> {
-    let spans: Vec<_> = stocks.iter().map(Stock::spans).collect();
+pub fn newest_snapshot(stocks: &[Inventory], until_ms: u64) -> Option<(u64, Vec<Index>)> {
+    let spans: Vec<_> = stocks.iter().map(Inventory::spans).collect();
     let mut known = stocks.first()?.cuts.range(..=until_ms).rev();
     known.find_map(|(number, _)| {
         let cuts = stocks.iter().zip(&spans).map(|(stock, spans)| {
@@ -47,9 +54,9 @@ pub fn newest_snapshot(stocks: &[Stock], until_ms: u64) -> Option<(u64, Vec<Inde
 
 /// Returns the newest restorable index or, with several shards, the newest restorable global snapshot.
 pub fn durable(objects: &dyn Objects, cluster: ClusterId) -> Result<u64> {
-    let mut stocks = vec![Stock::read(objects, cluster, FIRST_SHARD)?];
+    let mut stocks = vec![Inventory::read(objects, cluster, FIRST_SHARD)?];
     for number in 1..=stocks[0].manifest.bounds.len() as u32 {
-        stocks.push(Stock::read(objects, cluster, number)?);
+        stocks.push(Inventory::read(objects, cluster, number)?);
     }
     Ok(match &stocks[..] {
         [only] => only.reach(only.manifest.tip()),
@@ -64,17 +71,17 @@ fn reach(spans: &[(Index, Index)], from: Index) -> Index {
     span.map_or(from, |(_, last)| *last)
 }
 
-impl Stock {
+impl Inventory {
     pub fn read(objects: &dyn Objects, cluster: ClusterId, number: u32) -> Result<Self> {
-        let shard = Shard::of(cluster, number);
+        let shard = Shard::new(cluster, number);
         let Manifests { valid, damaged, .. } = Manifests::read(objects, &shard)?;
         let manifest = valid.ok_or_else(|| {
             let none = || format!("shard {number} was not archived yet");
             ArchiveError::Refused(damaged.first().cloned().unwrap_or_else(none))
         })?;
-        let pieces = pieces(objects, &shard)?;
+        let pieces = list_chunks(objects, &shard)?;
         Ok(Self {
-            cuts: pieces.iter().filter_map(LogPiece::cut).collect(),
+            cuts: pieces.iter().filter_map(LogChunk::cut).collect(),
             shard,
             manifest,
             pieces,
@@ -85,9 +92,9 @@ impl Stock {
 
     /// Lists the merged objects. This happens after listing the chunks, so that a concurrently merged chunk is not
     /// missed.
-    pub fn look_back(&mut self, objects: &dyn Objects) -> Result<()> {
+    pub fn list_merged(&mut self, objects: &dyn Objects) -> Result<()> {
         let folders = joined::folders(objects, &self.shard)?;
-        let listed = in_parallel(&folders, AT_ONCE, |directory| {
+        let listed = in_parallel(&folders, MAX_CONCURRENT_FETCHES, |directory| {
             joined::list(objects, directory)
         })?;
         self.joined = listed.into_iter().flatten().collect();
@@ -99,7 +106,7 @@ impl Stock {
     pub(super) fn leave_out(&mut self, is_damaged: impl Fn(&str) -> bool) {
         self.manifest.forget(&self.shard, &is_damaged);
         self.pieces
-            .retain(|piece| !is_damaged(&self.shard.piece(*piece)));
+            .retain(|piece| !is_damaged(&self.shard.chunk(*piece)));
         self.joined.retain(|object| !is_damaged(&object.name));
     }
 
@@ -116,7 +123,7 @@ impl Stock {
         &self,
         objects: &dyn Objects,
         object: &LogObject,
-    ) -> Result<(Vec<(LogPiece, Entries)>, bytes::Bytes)> {
+    ) -> Result<(Vec<(LogChunk, Entries)>, bytes::Bytes)> {
         let bytes = objects.read(&object.name)?;
         let pieces = object.decode(&bytes)?;
         if pieces

@@ -2,7 +2,7 @@
 //! `harness/tests` covers real S3 servers, and `strata/program/tests` a real HDFS.
 
 use super::objects::{Listed, MemoryObjects};
-use super::place::Place;
+use super::place::Location;
 use super::{ArchiveError, Objects};
 use axum::body::Bytes;
 use axum::extract::State;
@@ -48,7 +48,7 @@ fn conforms(objects: &dyn Objects) {
 }
 
 fn open(url: &str) -> Arc<dyn Objects> {
-    let place = Place::parse(url, &|_| None).unwrap();
+    let place = Location::parse(url, &|_| None).unwrap();
     place.open(true).unwrap()
 }
 
@@ -60,7 +60,7 @@ fn memory_and_local_directories_conform() {
     conforms(open(folder.to_str().unwrap()).as_ref());
     // Opening for reading does not create the directory.
     let none = dir.path().join("none");
-    let place = Place::parse(none.to_str().unwrap(), &|_| None).unwrap();
+    let place = Location::parse(none.to_str().unwrap(), &|_| None).unwrap();
     assert!(place.open(false).is_err() && !none.exists());
 }
 
@@ -205,7 +205,7 @@ fn s3_retries_after_a_conflict_and_needs_no_bulk_delete() {
         "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("test".into()),
         _ => None,
     };
-    let objects = Place::parse("s3://cellar/a", &environment)
+    let objects = Location::parse("s3://cellar/a", &environment)
         .unwrap()
         .open(true)
         .unwrap();

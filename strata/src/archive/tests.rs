@@ -3,12 +3,12 @@
 mod damage;
 mod history;
 
-use super::restore::{RestoredCluster, Wanted, Which, restore};
+use super::restore::{ClusterSelector, RestoreTarget, RestoredCluster, restore};
 use super::writer::Lane;
 use super::{MemoryObjects, Writer};
 use crate::api::{ArchiveStatus, KvOp, Request};
 use crate::checkpoint::chain::Mode;
-use crate::checkpoint::{Keep, Policy};
+use crate::checkpoint::{Policy, RetentionPolicy};
 use crate::disk::SimDisk;
 use crate::log::Segments;
 use crate::machine::Machine;
@@ -42,9 +42,9 @@ fn archiving(cluster: u64) -> Config {
 }
 
 fn writer(objects: &MemoryObjects) -> Writer {
-    let keep = Keep {
+    let keep = RetentionPolicy {
         last: 2,
-        ..Keep::default()
+        ..RetentionPolicy::default()
     };
     Writer::new(Arc::new(objects.clone()), 0, keep, None, Duration::ZERO)
 }
@@ -78,7 +78,7 @@ impl Leader {
             for effect in run_step(&mut self.replica, input) {
                 if let Effect::Archive(order) = effect {
                     let lane = usize::from(order.work.lane() == Lane::Log);
-                    let report = self.writers[lane].carry_out(*order, self.now_ms);
+                    let report = self.writers[lane].execute(*order, self.now_ms);
                     inputs.push(Input::Archived(report));
                 }
             }
@@ -112,9 +112,9 @@ impl Leader {
     }
 }
 
-fn latest() -> Wanted {
-    Wanted {
-        cluster: Which::Only,
+fn latest() -> RestoreTarget {
+    RestoreTarget {
+        cluster: ClusterSelector::Only,
         point: Point::Latest,
         voters: None,
     }
@@ -123,15 +123,15 @@ fn latest() -> Wanted {
 /// Restores from the archive and starts a replica on the result. Also returns the restore's summary.
 fn restore_replica(
     objects: &dyn super::Objects,
-    wanted: &Wanted,
+    wanted: &RestoreTarget,
 ) -> Result<(Replica, RestoredCluster), String> {
     let disk = Arc::new(SimDisk::new());
     let restored = restore(objects, wanted, disk.clone()).map_err(|error| error.to_string())?;
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
-    let segments = Segments::of(1 << 20);
+    let segments = Segments::with_size(1 << 20);
     // Use a higher boot number than any of the lost servers.
     let opened = store::open_as(ServerId(1), disk, segments, 1_000, policy, 1);
     let recovered = opened
@@ -186,8 +186,8 @@ fn an_archive_is_restored_as_a_new_cluster() {
     next.advance(EVERY_MS + 10);
     let error = restore_replica(&objects, &latest()).err().unwrap();
     assert!(error.contains("there are several clusters"), "{error}");
-    let newest = Wanted {
-        cluster: Which::Newest,
+    let newest = RestoreTarget {
+        cluster: ClusterSelector::Newest,
         ..latest()
     };
     let (again, _) = restore_replica(&objects, &newest).unwrap();
@@ -207,7 +207,7 @@ fn any_index_since_the_oldest_restore_point_can_be_reached_and_other_servers_nam
     }
     leader.advance(EVERY_MS + 10);
     for &(index, _, round) in &written[45..] {
-        let wanted = Wanted {
+        let wanted = RestoreTarget {
             point: Point::Index(index),
             voters: Some([1, 2, 3, 4, 5].map(ServerId).into()),
             ..latest()
@@ -219,7 +219,7 @@ fn any_index_since_the_oldest_restore_point_can_be_reached_and_other_servers_nam
     }
     let at = |time_ms| {
         let point = Point::Time(time_ms);
-        restore_replica(&objects, &Wanted { point, ..latest() })
+        restore_replica(&objects, &RestoreTarget { point, ..latest() })
     };
     let (_, time_ms, round) = written[55];
     let (replica, _) = at(time_ms + 2 * EVERY_MS).unwrap();
@@ -248,7 +248,7 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
     leader.advance(EVERY_MS + 10);
     let before = leader.status().index;
 
-    objects.cut_off(true);
+    objects.set_unreachable(true);
     for round in 0..100 {
         leader.put("key", &format!("{round}{}", "x".repeat(200)));
         // Complete each checkpoint immediately, so that the log can be compacted.
@@ -271,7 +271,7 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
     assert!(away.lag_ms >= 1_900 && away.lag_entries >= 100, "{away:?}");
     assert!(away.error.is_some() && leader.replica.raft().first_index() > before + 1);
 
-    objects.cut_off(false);
+    objects.set_unreachable(false);
     leader.advance(10_000);
     let status = leader.status();
     assert_eq!(
@@ -282,7 +282,7 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
     let (replica, _) = restore_replica(&objects, &latest()).unwrap();
     assert_eq!(value(&replica, "key"), value(&leader.replica, "key"));
     assert_eq!(value(&replica, "early").as_deref(), Some("kept"));
-    let wanted = Wanted {
+    let wanted = RestoreTarget {
         point: Point::Index(before + 50),
         ..latest()
     };
@@ -299,13 +299,13 @@ fn everything_reported_as_archived_is_restorable_after_any_interruption() {
     for changes in 0..40 {
         let objects = MemoryObjects::default();
         let mut leader = Leader::new(&objects);
-        objects.cut_off_after(changes);
+        objects.set_unreachable_after(changes);
         for round in 0..40 {
             leader.put(&format!("key{}", round % 5), &format!("value{round}"));
             leader.advance(60);
         }
         let claimed = leader.status().index;
-        objects.cut_off(false);
+        objects.set_unreachable(false);
         let (_, restored) = restore_replica(&objects, &latest()).unwrap();
         assert!(
             restored.index >= claimed,
@@ -357,7 +357,7 @@ fn the_earlier_of_two_leaders_stops_archiving() {
     earlier.put("key", "first");
     earlier.advance(EVERY_MS + 10);
     let name = earlier.replica.cluster().unwrap();
-    let shard = super::layout::Shard::of(name, 0);
+    let shard = super::layout::Shard::new(name, 0);
     let mut manifest = super::Manifest::newest(&objects, &shard).unwrap().unwrap();
     manifest.number += 1;
     manifest.term += 1;

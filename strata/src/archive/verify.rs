@@ -3,17 +3,20 @@
 use super::catalog::{Catalog, NONE};
 use super::layout::LogObject;
 use super::named::{self, NamedPoint};
-use super::restore::AT_ONCE;
-use super::stock::Stock;
+use super::restore::MAX_CONCURRENT_FETCHES;
+use super::stock::Inventory;
 use super::{ArchiveError, Objects, Result};
 use crate::offline::Finding;
 use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeSet;
 
+#[doc(hidden)]
+pub use crate::compat::archive_verify::*;
+
 /// The result of verifying an archive.
 #[derive(Debug, Default)]
-pub struct Verified {
+pub struct VerifyReport {
     /// The result for each item, whether it is intact or corrupt.
     pub findings: Vec<Finding>,
     /// The items that could not be fetched, with the error. Their condition is unknown.
@@ -22,24 +25,24 @@ pub struct Verified {
 
 /// Returns the result for each item. Fails if anything could not be fetched.
 pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
-    let Verified {
+    let VerifyReport {
         findings,
         mut not_reached,
-    } = Verified::of(objects)?;
+    } = VerifyReport::from_archive(objects)?;
     not_reached
         .pop()
         .map_or(Ok(findings), |(_, error)| Err(error))
 }
 
-impl Verified {
+impl VerifyReport {
     /// Verifies an archive. Fails only if the location cannot be listed or holds no archive.
-    pub fn of(objects: &dyn Objects) -> Result<Self> {
+    pub fn from_archive(objects: &dyn Objects) -> Result<Self> {
         let mut verified = Self::default();
         verified.clusters(objects, None)?;
         for name in named::names(objects)? {
             let read = NamedPoint::read(objects, &name).and_then(|point| {
                 verified.clusters(&point.archive(objects), Some(&name))?;
-                point.wanted(objects)
+                point.restore_target(objects)
             });
             if let Err(error) = read {
                 verified.note(&name, 0, Err(error));
@@ -90,8 +93,8 @@ impl Verified {
                     format!("{}, shard {shard}", name(cluster))
                 };
                 let stock = || {
-                    let mut stock = Stock::read(objects, cluster, shard)?;
-                    stock.look_back(objects).map(|()| stock)
+                    let mut stock = Inventory::read(objects, cluster, shard)?;
+                    stock.list_merged(objects).map(|()| stock)
                 };
                 let read = self.files(objects, &label, &stock);
                 if let Err(error) =
@@ -110,9 +113,9 @@ impl Verified {
         &mut self,
         objects: &dyn Objects,
         label: &str,
-        list: &dyn Fn() -> Result<Stock>,
+        list: &dyn Fn() -> Result<Inventory>,
     ) -> Result<()> {
-        let Stock {
+        let Inventory {
             shard,
             manifest,
             damaged,
@@ -121,7 +124,7 @@ impl Verified {
         for why in damaged {
             self.broken(&format!("{label}: manifest"), why);
         }
-        let read = in_parallel(&manifest.files, AT_ONCE, |file| {
+        let read = in_parallel(&manifest.files, MAX_CONCURRENT_FETCHES, |file| {
             let read = (0..file.parts.len())
                 .try_for_each(|part| file.read(objects, &shard, part).map(drop));
             Ok::<_, ArchiveError>(read)
@@ -155,14 +158,16 @@ impl Verified {
         &mut self,
         objects: &dyn Objects,
         label: &str,
-        list: &dyn Fn() -> Result<Stock>,
+        list: &dyn Fn() -> Result<Inventory>,
         is_named: bool,
     ) -> Result<()> {
         let (what, stock) = (format!("{label}: log"), list()?);
         let log = stock.log();
-        let read = in_parallel(&log, AT_ONCE, |object| match stock.fetch(objects, object) {
-            Err(error @ ArchiveError::Failed { .. }) => Err(error),
-            read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
+        let read = in_parallel(&log, MAX_CONCURRENT_FETCHES, |object| {
+            match stock.fetch(objects, object) {
+                Err(error @ ArchiveError::Failed { .. }) => Err(error),
+                read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
+            }
         })?;
         let now = list()?;
         let (needed, before, mut bytes) = (now.log(), self.findings.len(), 0);
@@ -200,7 +205,7 @@ impl Verified {
 }
 
 /// Returns whether a leader skipped these entries and a checkpoint closed the gap.
-fn was_never_archived(stock: &Stock, log: &[LogObject], (first, last): (Index, Index)) -> bool {
+fn was_never_archived(stock: &Inventory, log: &[LogObject], (first, last): (Index, Index)) -> bool {
     let mut noted = stock.manifest.missing.clone();
     noted.sort_unstable();
     let unexplained = noted.iter().fold(first, |next, (from, to)| {

@@ -1,32 +1,26 @@
 //! Executes the archive work that a leader requests.
 //!
-//! Each [`Order`] names the leader's term and produces one report. The log and the checkpoints use separate lanes, each
-//! with its own [`Writer`], so that a large checkpoint does not delay the log.
+//! Each [`ArchiveRequest`] names the leader's term and produces one report. The log and the checkpoints use separate
+//! lanes, each with its own [`Writer`], so that a large checkpoint does not delay the log.
 
 use super::entries::Entries;
-use super::joined::Joining;
-use super::layout::{self, LogPiece, Shard};
+use super::joined::MergeSettings;
+use super::layout::{self, LogChunk, Shard};
 use super::manifest::{Archived, Manifests};
 use super::objects::Listed;
 use super::running::{self, Servers};
 use super::upload::{Upload, with_retries};
 use super::{ArchiveError, FIRST_SHARD, Manifest, Objects, Result, restore, retention};
 use crate::checkpoint::chain::{self, Mode};
-use crate::checkpoint::{Captured, FileRef, Keep, Pace, file};
+use crate::checkpoint::{Captured, FileRef, RateLimit, RetentionPolicy, file};
 use crate::machine::Capture;
 use crate::types::{ClusterId, Entry, Index, Lineage, ServerId, SnapshotMeta, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[deprecated(note = "renamed to ArchiveWork")]
-pub type Work = ArchiveWork;
-
-#[deprecated(note = "renamed to ArchiveReport")]
-pub type Report = ArchiveReport;
-
-#[deprecated(note = "renamed to ArchiveOutcome")]
-pub type Outcome = ArchiveOutcome;
+#[doc(hidden)]
+pub use crate::compat::archive_writer::*;
 
 /// The identity under which something is archived: a leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +32,7 @@ pub struct Claim {
 }
 
 #[derive(Debug)]
-pub struct Order {
+pub struct ArchiveRequest {
     pub claim: Claim,
     pub work: ArchiveWork,
 }
@@ -66,7 +60,7 @@ pub enum Lane {
     Checkpoints,
 }
 
-/// The result of an [`Order`].
+/// The result of an [`ArchiveRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArchiveReport {
     /// The term of the order.
@@ -118,10 +112,10 @@ pub struct Writer {
     shard: u32,
     /// The shard bounds of the cluster.
     bounds: Vec<String>,
-    keep: Keep,
-    joining: Joining,
+    keep: RetentionPolicy,
+    joining: MergeSettings,
     servers: Servers,
-    pace: Option<Pace>,
+    pace: Option<RateLimit>,
     retry_timeout: Duration,
     /// The cached newest manifest, and the term in which this leader read or wrote it.
     known: Option<(Term, Manifest)>,
@@ -133,8 +127,8 @@ impl Writer {
     pub fn new(
         objects: Arc<dyn Objects>,
         shard: u32,
-        keep: Keep,
-        pace: Option<Pace>,
+        keep: RetentionPolicy,
+        pace: Option<RateLimit>,
         retry_timeout: Duration,
     ) -> Self {
         Self {
@@ -142,7 +136,7 @@ impl Writer {
             shard,
             bounds: Vec::new(),
             keep,
-            joining: Joining::default(),
+            joining: MergeSettings::default(),
             servers: Servers::new(),
             pace,
             retry_timeout,
@@ -163,15 +157,15 @@ impl Writer {
         self
     }
 
-    pub fn with_joining(mut self, joining: Joining) -> Self {
+    pub fn with_merge_settings(mut self, joining: MergeSettings) -> Self {
         self.joining = joining;
         self
     }
 
-    pub fn carry_out(&mut self, order: Order, time_ms: u64) -> ArchiveReport {
-        let Order { claim, work } = order;
+    pub fn execute(&mut self, order: ArchiveRequest, time_ms: u64) -> ArchiveReport {
+        let ArchiveRequest { claim, work } = order;
         let lane = work.lane();
-        let shard = Shard::of(claim.cluster, self.shard);
+        let shard = Shard::new(claim.cluster, self.shard);
         let outcome = match work {
             ArchiveWork::Open => self.open(&claim, &shard),
             ArchiveWork::Log { entries, snapshot } => {
@@ -221,7 +215,7 @@ impl Writer {
             let meta = &newest.file.meta;
             position.tip = meta.index;
             position.end = (meta.index, meta.term);
-            let pieces = pieces(objects, shard)?;
+            let pieces = list_chunks(objects, shard)?;
             let logged = pieces
                 .iter()
                 .map(|piece| piece.last)
@@ -232,7 +226,7 @@ impl Writer {
             }
             // Skip damaged chunks at the end, so that their entries are archived again.
             for piece in layout::run(meta.index, pieces).into_iter().rev() {
-                let name = shard.piece(piece);
+                let name = shard.chunk(piece);
                 let read = Entries::decode(&name, &objects.read(&name)?);
                 if let Some(last) = read.ok().and_then(|mut read| read.entries.pop()) {
                     position.end = (last.index, last.term);
@@ -285,7 +279,7 @@ impl Writer {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Err(ArchiveError::Refused("no entries to archive".into()));
         };
-        let piece = LogPiece {
+        let piece = LogChunk {
             first: first.index,
             last: last.index,
             term: claim.term,
@@ -297,7 +291,7 @@ impl Writer {
             entries,
         }
         .encode();
-        self.put(&shard.piece(piece), bytes.clone())?;
+        self.put(&shard.chunk(piece), bytes.clone())?;
         Ok(ArchiveOutcome::Logged {
             first: piece.first,
             last: piece.last,
@@ -385,7 +379,7 @@ impl Writer {
         pruned.retain(self.keep);
         if !self.bounds.is_empty() && self.snapshot_cut < pruned.oldest() {
             let objects = self.objects.as_ref();
-            self.snapshot_cut = match restore::stocks(objects, claim.cluster, next) {
+            self.snapshot_cut = match restore::inventories(objects, claim.cluster, next) {
                 Ok(stocks) => restore::newest_snapshot(&stocks, u64::MAX)
                     .and_then(|(_, cuts)| cuts.get(self.shard as usize).copied())
                     .unwrap_or_default(),
@@ -423,7 +417,7 @@ impl Writer {
         let mut upload = Upload::new(&put);
         let pages = captured.pages(plan.base);
         let written = file::write_to(&mut upload, &name, &header, pages, self.pace.as_ref());
-        if let Some(what) = captured.broken() {
+        if let Some(what) = captured.corruption() {
             return Err(ArchiveError::failed(&name, what));
         }
         let written = written?;
@@ -475,8 +469,8 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
 }
 
 /// Lists all unmerged log chunks.
-pub fn pieces(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogPiece>> {
+pub fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
     let listed = objects.list(&shard.log())?;
-    let pieces = listed.iter().filter_map(|one| LogPiece::parse(&one.name));
+    let pieces = listed.iter().filter_map(|one| LogChunk::parse(&one.name));
     Ok(pieces.collect())
 }

@@ -8,13 +8,16 @@
 //!
 //! This bounds a chain at [`MAX_CHAIN`] = 16 files, and write amplification at 5. A change is written at most once per
 //! level, and once more in the full file, whose cost is amortized over the increments. Increments of at least
-//! 1/[`LEAST_SHARE`] of the state outweigh it before they reach L3, which gives the factor of 5. Smaller increments are
-//! deferred until they are smaller than the log that they free. They can reach higher levels, though ever more rarely
-//! (L3 after 216 of them, L5 after 2,016, L8 after 16,632). But at least half of the bytes that they represent are log
-//! bytes, which are written only once, so the factor stays at 5.
+//! 1/[`MIN_INCREMENT_DIVISOR`] of the state outweigh it before they reach L3, which gives the factor of 5. Smaller
+//! increments are deferred until they are smaller than the log that they free. They can reach higher levels, though
+//! ever more rarely (L3 after 216 of them, L5 after 2,016, L8 after 16,632). But at least half of the bytes that they
+//! represent are log bytes, which are written only once, so the factor stays at 5.
 
 use super::FileRef;
 use crate::types::Index;
+
+#[doc(hidden)]
+pub use crate::compat::checkpoint_chain::*;
 
 /// Number of levels with their own slots in a chain: L0, L1, and all older increments together.
 pub const LEVELS: u8 = 3;
@@ -28,7 +31,7 @@ pub const MAX_CHAIN: usize = 1 + LEVELS as usize * (FAN_IN - 1);
 /// The lowest level of the increments that are older than L1.
 const OLDER: u8 = LEVELS - 1;
 /// An increment is always worth writing if it is at least the size of the state divided by this number.
-pub const LEAST_SHARE: u64 = 216;
+pub const MIN_INCREMENT_DIVISOR: u64 = 216;
 
 /// The checkpoint strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,7 +77,8 @@ pub fn plan(mode: Mode, chain: &[FileRef], state_bytes: u64, changed_bytes: u64)
     if mode == Mode::Incremental {
         let has_room = chain.len() < MAX_CHAIN;
         // A full file is amortized if the increments are as large as a whole chain of minimum-size increments.
-        let amortized = increments.saturating_mul(LEAST_SHARE) >= state_bytes * MAX_CHAIN as u64;
+        let amortized =
+            increments.saturating_mul(MIN_INCREMENT_DIVISOR) >= state_bytes * MAX_CHAIN as u64;
         return if has_room {
             on_top(chain, 0)
         } else if amortized {
@@ -120,7 +124,7 @@ fn newest_of(files: &[FileRef], level: u8) -> usize {
 
 /// Returns whether enough has changed to justify a checkpoint, regardless of how much log it frees.
 pub fn worth_it(state_bytes: u64, changed_bytes: u64) -> bool {
-    changed_bytes.saturating_mul(LEAST_SHARE) >= state_bytes
+    changed_bytes.saturating_mul(MIN_INCREMENT_DIVISOR) >= state_bytes
 }
 
 #[cfg(test)]
@@ -155,13 +159,16 @@ mod tests {
 
     #[test]
     fn chain_and_write_amplification_stay_within_their_bounds() {
-        for share in [1, 2, 3, 7, 20, 50, 100, 150, LEAST_SHARE] {
+        for share in [1, 2, 3, 7, 20, 50, 100, 150, MIN_INCREMENT_DIVISOR] {
             let (longest, _, amplification) = play(Mode::Levels, share * 1_000, 1_000, 3_000);
             assert!(longest <= MAX_CHAIN, "{share}: {longest} files");
             assert!(amplification <= 5.0, "{share}: {amplification}");
             assert!(play(Mode::Incremental, share * 1_000, 1_000, 3_000).0 <= MAX_CHAIN);
         }
-        assert!(!worth_it(LEAST_SHARE * 1_000, 999) && worth_it(LEAST_SHARE * 1_000, 1_000));
+        assert!(
+            !worth_it(MIN_INCREMENT_DIVISOR * 1_000, 999)
+                && worth_it(MIN_INCREMENT_DIVISOR * 1_000, 1_000)
+        );
     }
 
     #[test]

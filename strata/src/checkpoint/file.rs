@@ -13,10 +13,10 @@
 
 use super::blocks::{Block, Blocks};
 use super::pace::Throttle;
-use super::{CheckpointError, Lineage, Pace, Root, corrupt, io_error, refused};
+use super::{CheckpointError, Lineage, RateLimit, StateChecksum, corrupt, io_error, refused};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, DiskFile, found};
-use crate::pages::{Chosen, Key, Leaf, Lsn, Page};
+use crate::pages::{Key, Leaf, Lsn, Page, PageSelection};
 use crate::types::{Index, SnapshotMeta};
 use crate::version;
 use bytes::{Buf, BufMut};
@@ -52,7 +52,7 @@ pub struct FileHeader {
     pub base: Index,
     pub target: SnapshotMeta,
     /// Checksum of the state at the target index.
-    pub root: Root,
+    pub root: StateChecksum,
 }
 
 /// The size of a written file.
@@ -70,8 +70,8 @@ pub fn write(
     disk: &dyn Disk,
     name: &str,
     header: &FileHeader,
-    pages: Chosen<'_>,
-    pace: Option<&Pace>,
+    pages: PageSelection<'_>,
+    pace: Option<&RateLimit>,
 ) -> Result<Written, CheckpointError> {
     let mut file = disk.create(name).map_err(io_error(name))?;
     let written = write_to(file.as_mut(), name, header, pages, pace);
@@ -86,8 +86,8 @@ pub fn write_to(
     file: &mut dyn DiskFile,
     name: &str,
     header: &FileHeader,
-    pages: Chosen<'_>,
-    pace: Option<&Pace>,
+    pages: PageSelection<'_>,
+    pace: Option<&RateLimit>,
 ) -> Result<Written, CheckpointError> {
     let json = serde_json::to_vec(header).expect("a header is plain data");
     let head = head(VERSION, &json);
@@ -97,7 +97,7 @@ pub fn write_to(
         file,
         name,
         header,
-        throttle: pace.map(Pace::begin),
+        throttle: pace.map(RateLimit::begin),
         block_bytes: (size / MIN_BLOCKS).clamp(SMALL_BLOCK, BLOCK_BYTES),
         block: vec![0; 8],
         low: None,
@@ -224,7 +224,7 @@ impl Writer<'_> {
         if self.header.base == 0 && (self.pages == 0 || self.reached.is_some()) {
             return self.refuse("a full file that ends before the last key".into());
         }
-        if self.header.base == 0 && Root(self.sum) != self.header.root {
+        if self.header.base == 0 && StateChecksum(self.sum) != self.header.root {
             return self.refuse("a full file whose pages do not match its root".into());
         }
         let mut footer = Vec::with_capacity(FOOTER);
@@ -252,11 +252,11 @@ impl Writer<'_> {
 pub fn read_back(
     disk: &dyn Disk,
     name: &str,
-    pages: Chosen<'_>,
-    pace: Option<&Pace>,
+    pages: PageSelection<'_>,
+    pace: Option<&RateLimit>,
 ) -> Result<(), CheckpointError> {
     let reader = Reader::open(disk, name)?;
-    let mut throttle = pace.map(Pace::begin);
+    let mut throttle = pace.map(RateLimit::begin);
     let mut read = reader.blocks.iter().flat_map(|block| {
         if let Some(throttle) = &mut throttle {
             throttle.rest(block.offset);

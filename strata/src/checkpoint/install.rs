@@ -3,16 +3,16 @@
 use super::chain::{self, Plan};
 use super::spool::Spool;
 use super::staging::{self, Staging};
-use super::{Checkpoints, FileRef, Lineage, Loaded, Result, Root, lazy, machine_of};
+use super::{Checkpoints, FileRef, Lineage, Loaded, Result, StateChecksum, lazy, machine_of};
 use crate::machine::{Capture, Machine};
-use crate::pages::{Broken, Chosen, Pages};
-use crate::raft::ImagePiece;
+use crate::pages::{Corruption, PageSelection, Pages};
+use crate::raft::SnapshotChunk;
 use crate::types::{Index, SnapshotMeta};
 
 impl Checkpoints {
     /// Stages a chunk of a leader's snapshot. Returns the key up to which the snapshot has arrived, or `None` once it
     /// is complete.
-    pub fn stage(&mut self, chunk: ImagePiece) -> Result<Option<Vec<u8>>> {
+    pub fn stage(&mut self, chunk: SnapshotChunk) -> Result<Option<Vec<u8>>> {
         let staging = match self.staging.take() {
             Some(staging) if staging.base == chunk.base => staging,
             _ => {
@@ -33,7 +33,7 @@ impl Checkpoints {
     pub fn install(
         &mut self,
         meta: &SnapshotMeta,
-        root: Root,
+        root: StateChecksum,
         live: Option<Capture>,
         time_ms: u64,
     ) -> Result<Machine> {
@@ -45,7 +45,7 @@ impl Checkpoints {
         &mut self,
         lineage: Lineage,
         meta: &SnapshotMeta,
-        root: Root,
+        root: StateChecksum,
         live: Option<Capture>,
         time_ms: u64,
     ) -> Result<Machine> {
@@ -65,7 +65,7 @@ impl Checkpoints {
         let pages = staging.finish(meta.index, root, live)?;
         if self.newest().index < meta.index {
             let chain = self.manifest.chain();
-            let changed_bytes = Chosen::Since(&pages, base).bytes(u64::MAX);
+            let changed_bytes = PageSelection::Since(&pages, base).bytes(u64::MAX);
             let plan = if needs_full_file || base == 0 || self.newest().index != base {
                 Plan::FULL
             } else {
@@ -77,9 +77,9 @@ impl Checkpoints {
                 )
             };
             let file = FileRef::planned(plan, meta.clone(), root, time_ms);
-            let changed = Chosen::Since(&pages, plan.base);
+            let changed = PageSelection::Since(&pages, plan.base);
             let file = self.put(file, lineage, Some(pages.size()), changed, None)?;
-            ensure_intact(pages.broken())?;
+            ensure_intact(pages.corruption())?;
             self.commit(file, lineage, 1)?;
             if let Some(memory) = self.memory {
                 return self.reopen(memory);
@@ -90,7 +90,7 @@ impl Checkpoints {
             // Load everything: no checkpoint holds this state, and the spool file is about to be removed.
             Some(_) => {
                 let all = pages.all();
-                ensure_intact(pages.broken())?;
+                ensure_intact(pages.corruption())?;
                 Pages::build(all).map_err(|error| staging::corrupt(error.to_string()))?
             }
         };
@@ -103,13 +103,13 @@ impl Checkpoints {
         if let Some(rest) = &rest {
             while rest.load_next() {}
         }
-        ensure_intact(machine.broken())?;
+        ensure_intact(machine.corruption())?;
         self.serve_cold(memory, rest.as_ref());
         Ok(machine)
     }
 }
 
-fn ensure_intact(broken: Option<&Broken>) -> Result<()> {
+fn ensure_intact(broken: Option<&Corruption>) -> Result<()> {
     match broken {
         None => Ok(()),
         Some(broken) => Err(staging::corrupt(&*broken.what)),

@@ -1,33 +1,37 @@
 //! Lazy loading: a state that is usable before it is loaded, or that stays partly on disk.
 //!
 //! The blocks of a chain's full file divide the key space into at most [`MAX_PARTS`] parts. A part is read on first
-//! access, together with the increments' changes to it. [`Rest`] reads the remaining parts in the background, and the
-//! whole state is then verified against the checksum in the newest file. Corrupt data must never be served, so code
-//! that uses such a state must check [`crate::machine::Machine::broken`] before sending any response.
+//! access, together with the increments' changes to it. [`BackgroundLoader`] reads the remaining parts in the
+//! background, and the whole state is then verified against the checksum in the newest file. Corrupt data must never be
+//! served, so code that uses such a state must check [`crate::machine::Machine::corruption`] before sending any
+//! response.
 //!
 //! Only files that were verified by reading them back are loaded lazily. Any other chain is loaded completely first.
 
 use super::file::Reader;
 use super::last_read::{LastRead, Read};
 use super::restore::{follows, has_root, open_named};
-use super::{Block, Blocks, CheckpointError, FileRef, Lineage, Root, corrupt, machine_of};
+use super::{Block, Blocks, CheckpointError, FileRef, Lineage, StateChecksum, corrupt, machine_of};
 use crate::bugs::{Bug, planted};
 use crate::disk::Disk;
 use crate::machine::Machine;
 use crate::pages::overlay::{covers, overlay};
-use crate::pages::{Absent, Broken, Key, Leaf, Page, PageSource, Pages, Part};
+use crate::pages::{Absent, Corruption, Key, Leaf, Page, PageSource, Pages, Part};
 use parking_lot::Mutex;
 use std::fmt;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+#[doc(hidden)]
+pub use crate::compat::checkpoint_lazy::*;
+
 /// Maximum number of parts. More would slow down a restart, and fewer, larger ones would slow down the first access to
 /// each.
 const MAX_PARTS: usize = 1 << 14;
 
 /// Loads the parts of a state that have not been accessed yet.
-pub struct Rest {
+pub struct BackgroundLoader {
     parts: Mutex<std::vec::IntoIter<Part>>,
     chain: Arc<Chain>,
     /// Size of the whole state. `absent` is the part that is not in memory.
@@ -47,7 +51,7 @@ pub struct Chain {
     unread: AtomicUsize,
     prioritized: Mutex<Vec<Part>>,
     /// The first corruption found. Shared with the chains that succeed this one.
-    broken: Arc<OnceLock<Broken>>,
+    broken: Arc<OnceLock<Corruption>>,
     keeps_all: bool,
 }
 
@@ -76,9 +80,9 @@ struct Source {
 }
 
 /// A usable state, and the loader for the rest of it.
-pub struct Later {
+pub struct LazyState {
     pub machine: Machine,
-    pub rest: Rest,
+    pub rest: BackgroundLoader,
 }
 
 /// Lazily opens the state at the end of a chain (oldest first), keeping up to `memory` bytes loaded. Returns `None` if
@@ -88,7 +92,7 @@ pub fn open(
     lineage: Lineage,
     chain: &[FileRef],
     memory: Option<u64>,
-) -> Result<Option<Later>, CheckpointError> {
+) -> Result<Option<LazyState>, CheckpointError> {
     let Some((pages, rest)) = prepare(disk, lineage, chain, memory)? else {
         return Ok(None);
     };
@@ -97,7 +101,7 @@ pub fn open(
     if let Some(broken) = rest.chain.broken.get() {
         return Err(corrupt(&tip.name, 0, &*broken.what));
     }
-    machine.map(|machine| Some(Later { machine, rest }))
+    machine.map(|machine| Some(LazyState { machine, rest }))
 }
 
 /// Opens the state at the end of a chain, treating unreadable ranges as empty.
@@ -115,7 +119,7 @@ fn prepare(
     lineage: Lineage,
     chain: &[FileRef],
     memory: Option<u64>,
-) -> Result<Option<(Pages, Rest)>, CheckpointError> {
+) -> Result<Option<(Pages, BackgroundLoader)>, CheckpointError> {
     let (Some(tip), Some(size)) = (chain.last(), proved(chain)) else {
         return Ok(None);
     };
@@ -131,9 +135,9 @@ fn prepare(
         ..Verification::default()
     };
     let chain = Arc::new(Chain::new(files, tip, verification, memory.is_none()));
-    let (pages, parts) = Pages::of_parts(lows, chain.clone(), tip.meta.index, size, tip.root.0);
+    let (pages, parts) = Pages::from_parts(lows, chain.clone(), tip.meta.index, size, tip.root.0);
     let absent = pages.absent().clone();
-    let rest = Rest {
+    let rest = BackgroundLoader {
         parts: Mutex::new(parts.into_iter()),
         chain,
         bytes: size.bytes,
@@ -156,7 +160,7 @@ fn proved(chain: &[FileRef]) -> Option<crate::pages::Size> {
     chain.last().filter(|_| all)?.proved
 }
 
-impl Rest {
+impl BackgroundLoader {
     /// Loads the next part, unless it is already loaded. Returns false if there are no more parts to start.
     pub fn load_next(&self) -> bool {
         let prioritized = self.chain.prioritized.lock().pop();
@@ -243,9 +247,9 @@ impl Chain {
             if self.keeps_all {
                 *self.files.lock() = None;
             }
-            if let Err(what) = has_root(&self.tip, Root(verification.sum)) {
+            if let Err(what) = has_root(&self.tip, StateChecksum(verification.sum)) {
                 let what = format!("{}: {what}", self.tip.name);
-                let _ = self.broken.set(Broken { what, range: None });
+                let _ = self.broken.set(Corruption { what, range: None });
             }
         }
         // Decrement last, so that a thread that sees everything loaded also sees the result of the verification.
@@ -377,7 +381,7 @@ impl PageSource for Chain {
         let files = files.expect("there are files until every part was loaded once");
         let mut pages = files.read(low, high).unwrap_or_else(|error| {
             // Keep the first corruption that was found.
-            let _ = self.broken.set(Broken {
+            let _ = self.broken.set(Corruption {
                 what: error.to_string(),
                 range: files.corrupt_range(low, high),
             });
@@ -393,7 +397,7 @@ impl PageSource for Chain {
         pages
     }
 
-    fn broken(&self) -> Option<&Broken> {
+    fn broken(&self) -> Option<&Corruption> {
         self.broken.get()
     }
 

@@ -18,7 +18,7 @@ fn verified_checkpoints(disk: &SimDisk) -> Checkpoints {
     checkpoints
 }
 
-fn later(checkpoints: &Checkpoints) -> (Machine, lazy::Rest) {
+fn later(checkpoints: &Checkpoints) -> (Machine, lazy::BackgroundLoader) {
     let loaded = checkpoints.load_later(1, None).unwrap();
     (loaded.machine, loaded.rest.expect("all files are verified"))
 }
@@ -51,7 +51,7 @@ fn a_state_is_correct_while_it_is_being_loaded() {
     );
     assert_eq!(changed, expected);
     while rest.load_next() {}
-    assert!(rest.is_loaded() && changed.broken().is_none());
+    assert!(rest.is_loaded() && changed.corruption().is_none());
     assert_eq!(changed, expected);
 }
 
@@ -105,7 +105,7 @@ fn a_log_is_applied_without_loading_what_it_touches() {
     // Parts with deferred changes are loaded first.
     for _ in 0..replayed.counters().pages {
         rest.load_next();
-        replayed.take_in(2);
+        replayed.apply_deferred(2);
     }
     assert!(!replayed.has_waiting());
     assert_eq!(
@@ -114,7 +114,7 @@ fn a_log_is_applied_without_loading_what_it_touches() {
     );
     assert_eq!(replayed, expected);
     while rest.load_next() {}
-    assert_eq!(replayed.broken(), None);
+    assert_eq!(replayed.corruption(), None);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn evicted_pages_are_reloaded_unchanged() {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let disk = SimDisk::new();
         let mut checkpoints = open(&disk);
-        checkpoints.prove(true);
+        checkpoints.set_verify_writes(true);
         checkpoints.serve_cold(0, None);
         let (mut cold, mut expected) = (machine(400), machine(400));
         let mut min_in_memory = u64::MAX;
@@ -146,12 +146,12 @@ fn evicted_pages_are_reloaded_unchanged() {
             put(&mut expected, at);
             let key = format!("k{:03}", rng.random_range(0..400));
             assert_eq!(cold.get(&key), expected.get(&key), "{key}, seed {seed}");
-            cold.keep_within(0, 3);
+            cold.evict_to(0, 3);
             min_in_memory = min_in_memory.min(cold.bytes_in_memory());
             if rng.random_ratio(1, 40) {
                 write(&mut checkpoints, &mut cold).unwrap();
                 let (files, index) = checkpoints.cold_files().expect("all were read back");
-                cold.is_in(files, index);
+                cold.set_backing_files(files, index);
             }
         }
         assert!(
@@ -167,7 +167,7 @@ fn evicted_pages_are_reloaded_unchanged() {
         let bytes = loaded.machine.bytes_in_memory();
         assert!(rest.is_loaded() && bytes < loaded.machine.counters().bytes / 3);
         assert_eq!(loaded.machine, machine(at));
-        assert_eq!(loaded.machine.broken(), None);
+        assert_eq!(loaded.machine.corruption(), None);
     }
 }
 
@@ -175,7 +175,7 @@ fn evicted_pages_are_reloaded_unchanged() {
 fn old_checkpoint_files_are_released_even_if_all_pages_fit() {
     let disk = SimDisk::new();
     let mut checkpoints = verified_checkpoints(&disk);
-    checkpoints.prove(true);
+    checkpoints.set_verify_writes(true);
     let loaded = checkpoints.load_later(1, Some(u64::MAX)).unwrap();
     let (mut machine, rest) = (loaded.machine, loaded.rest.unwrap());
     checkpoints.serve_cold(u64::MAX, Some(&rest));
@@ -185,9 +185,9 @@ fn old_checkpoint_files_are_released_even_if_all_pages_fit() {
     put(&mut machine, 410);
     write(&mut checkpoints, &mut machine).unwrap();
     let (files, index) = checkpoints.cold_files().expect("all were read back");
-    machine.is_in(files, index);
+    machine.set_backing_files(files, index);
     assert!(old.upgrade().is_some());
-    machine.keep_within(u64::MAX, 1_000);
+    machine.evict_to(u64::MAX, 1_000);
     assert!(old.upgrade().is_none());
     assert_eq!(machine.bytes_in_memory(), machine.counters().bytes);
 }
@@ -213,9 +213,9 @@ fn a_corrupt_part_makes_the_state_unusable() {
     file.read_at(full.bytes / 2, &mut byte).unwrap();
     file.write_at(full.bytes / 2, &[byte[0] ^ 1]).unwrap();
     let (machine, rest) = later(&checkpoints);
-    assert_eq!(machine.broken(), None);
+    assert_eq!(machine.corruption(), None);
     while rest.load_next() {}
-    let what = &machine.broken().unwrap().what;
+    let what = &machine.corruption().unwrap().what;
     assert!(
         what.contains(&full.name) && what.contains("checksum"),
         "{what}"

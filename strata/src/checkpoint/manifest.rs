@@ -5,7 +5,7 @@
 
 use super::chain::Plan;
 use super::file::FileHeader;
-use super::{CheckpointError, FOLDER, Lineage, Root, corrupt, io_error};
+use super::{CheckpointError, DIR, Lineage, StateChecksum, corrupt, io_error};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, found, line};
 use crate::log;
@@ -45,7 +45,7 @@ pub struct FileRef {
     /// Index of the state on which it is overlaid, or 0 for a full file.
     pub base: Index,
     pub meta: SnapshotMeta,
-    pub root: Root,
+    pub root: StateChecksum,
     pub bytes: u64,
     pub pages: u64,
     /// The Unix time in milliseconds at which it was written.
@@ -57,7 +57,7 @@ pub struct FileRef {
 
 impl FileRef {
     /// Describes a file that is about to be written. Its name is unique even across diverged histories.
-    pub fn planned(plan: Plan, meta: SnapshotMeta, root: Root, time_ms: u64) -> Self {
+    pub fn planned(plan: Plan, meta: SnapshotMeta, root: StateChecksum, time_ms: u64) -> Self {
         let Plan { level, base } = plan;
         let kind = match base {
             0 => "F".to_owned(),
@@ -65,7 +65,7 @@ impl FileRef {
         };
         let (index, begin) = (meta.index, &root.to_string()[..8]);
         Self {
-            name: format!("{FOLDER}/{kind}-{base:012}-{index:012}-{begin}.ckp"),
+            name: format!("{DIR}/{kind}-{base:012}-{index:012}-{begin}.ckp"),
             level,
             base,
             meta,
@@ -105,14 +105,14 @@ impl FileRef {
         };
         Self {
             bytes,
-            ..Self::planned(Plan { level, base }, meta, Root(0), index * 1_000)
+            ..Self::planned(Plan { level, base }, meta, StateChecksum(0), index * 1_000)
         }
     }
 }
 
 /// The retention policy for restore points. The newest is always kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Keep {
+pub struct RetentionPolicy {
     /// Number of most recent restore points to keep.
     pub last: usize,
     /// Number of recent hours (and, for `daily`, days) whose newest restore point is kept. Only those with a restore
@@ -121,7 +121,7 @@ pub struct Keep {
     pub daily: usize,
 }
 
-impl Default for Keep {
+impl Default for RetentionPolicy {
     fn default() -> Self {
         Self {
             last: 1,
@@ -161,7 +161,7 @@ impl Manifest {
     }
 
     /// Drops the files that no retained restore point needs. This is decided by reachability, never by age alone.
-    pub fn retain(&mut self, keep: Keep) {
+    pub fn retain(&mut self, keep: RetentionPolicy) {
         let mut points: Vec<&FileRef> = self.files.iter().rev().take(keep.last.max(1)).collect();
         for (span_ms, count) in [(3_600_000, keep.hourly), (86_400_000, keep.daily)] {
             let mut spans = Vec::new();
@@ -246,7 +246,7 @@ impl Manifest {
 pub fn leftover(disk: &dyn Disk) -> Result<Option<String>, CheckpointError> {
     let beside = |file: &String| [owner::NAME, log::REACH].contains(&file.as_str());
     let list = |directory| found(disk.list(directory)).map_err(io_error(directory));
-    for directory in [FOLDER, log::FOLDER, log::ARCHIVE] {
+    for directory in [DIR, log::DIR, log::ARCHIVE] {
         if let Some(file) = list(directory)?.unwrap_or_default().first() {
             return Ok(Some(format!("{directory}/{file}")));
         }
@@ -285,12 +285,12 @@ mod tests {
             (0, 50, 60),
         ];
         let mut newest = manifest(&files);
-        newest.retain(Keep::default());
+        newest.retain(RetentionPolicy::default());
         assert_eq!(targets(&newest), [50, 60]);
         let mut four = manifest(&files);
-        four.retain(Keep {
+        four.retain(RetentionPolicy {
             last: 4,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         });
         assert_eq!(
             targets(&four),
@@ -298,9 +298,9 @@ mod tests {
             "30 needs 20, which needs 10"
         );
         let mut three = manifest(&files);
-        three.retain(Keep {
+        three.retain(RetentionPolicy {
             last: 3,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         });
         assert_eq!(targets(&three), [10, 40, 50, 60]);
     }
@@ -316,7 +316,7 @@ mod tests {
             .files
             .push(FileRef::for_tests(chain::FULL, 0, 9_500, 1));
         // Each file's time is its index in seconds, which gives hours 0, 1, 2 and 2.
-        files.retain(Keep {
+        files.retain(RetentionPolicy {
             last: 1,
             hourly: 2,
             daily: 0,

@@ -30,26 +30,26 @@ mod tests;
 
 pub use blocks::{Block, Blocks};
 pub(crate) use manifest::NAME as MANIFEST;
-pub use manifest::{FileRef, Keep, Manifest, leftover};
-pub use pace::{LastWrite, Pace};
+pub use manifest::{FileRef, Manifest, RetentionPolicy, leftover};
+pub use pace::{LastWrite, RateLimit};
 pub use restore::Loaded;
 
 use crate::bugs::{Bug, planted};
 use crate::disk::Disk;
-use crate::machine::{Capture, ImageError, Machine};
-use crate::pages::{Chosen, Page, PageSource, Pages, Size};
+use crate::machine::{Capture, Machine, StateError};
+use crate::pages::{Page, PageSelection, PageSource, Pages, Size};
 use crate::types::{Index, SnapshotMeta};
-pub use crate::types::{Lineage, Root};
+pub use crate::types::{Lineage, StateChecksum};
 use chain::{Mode, Plan};
 use staging::Staging;
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-pub const FOLDER: &str = "checkpoint";
+#[doc(hidden)]
+pub use crate::compat::checkpoint::*;
 
-#[deprecated(note = "renamed to raft::ImagePiece")]
-pub type Piece = crate::raft::ImagePiece;
+pub const DIR: &str = "checkpoint";
 
 #[derive(Debug, thiserror::Error)]
 pub enum CheckpointError {
@@ -62,7 +62,7 @@ pub enum CheckpointError {
         what: String,
     },
     #[error("{file}: {source}")]
-    Image { file: String, source: ImageError },
+    Image { file: String, source: StateError },
     /// The manifest is missing, so it is unknown which files make up the state.
     #[error(
         "MANIFEST: missing, though there is {found}; nothing was changed. Restore it from a copy, or start with an \
@@ -80,7 +80,7 @@ type Result<T> = std::result::Result<T, CheckpointError>;
 #[derive(Clone, Debug)]
 pub struct Captured {
     pub applied: Index,
-    pub root: Root,
+    pub root: StateChecksum,
     pub source: Source,
 }
 
@@ -97,18 +97,18 @@ impl Captured {
     pub fn state(capture: Capture) -> Self {
         Self {
             applied: capture.applied,
-            root: Root(capture.pages.sum()),
+            root: StateChecksum(capture.pages.sum()),
             source: Source::State(Box::new(capture)),
         }
     }
 
-    pub(crate) fn pages(&self, base: Index) -> Chosen<'_> {
+    pub(crate) fn pages(&self, base: Index) -> PageSelection<'_> {
         match &self.source {
             Source::State(capture) => {
                 let late = u64::from(base > 0 && planted(Bug::DeltaMissesFirstIndex));
-                Chosen::Since(&capture.pages, base + late)
+                PageSelection::Since(&capture.pages, base + late)
             }
-            Source::Changed(pages) => Chosen::Picked(pages),
+            Source::Changed(pages) => PageSelection::Picked(pages),
         }
     }
 
@@ -121,9 +121,12 @@ impl Captured {
     }
 
     /// Describes the part of the state that could not be loaded, if any.
-    pub fn broken(&self) -> Option<&str> {
+    pub fn corruption(&self) -> Option<&str> {
         match &self.source {
-            Source::State(capture) => capture.pages.broken().map(|broken| broken.what.as_str()),
+            Source::State(capture) => capture
+                .pages
+                .corruption()
+                .map(|broken| broken.what.as_str()),
             Source::Changed(_) => None,
         }
     }
@@ -133,7 +136,7 @@ impl Captured {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Policy {
     pub mode: Mode,
-    pub keep: Keep,
+    pub keep: RetentionPolicy,
 }
 
 /// The checkpoints of one data directory.
@@ -167,7 +170,7 @@ impl Checkpoints {
     ) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for disk in disks {
-            disk.create_folder(FOLDER).map_err(io_error(FOLDER))?;
+            disk.create_folder(DIR).map_err(io_error(DIR))?;
             let manifest = Manifest::read_or_begin(disk.as_ref())?;
             all.push((disk, manifest));
         }
@@ -187,7 +190,7 @@ impl Checkpoints {
 
     /// Prepares an unused directory for a new lineage.
     pub fn begin(disk: Arc<dyn Disk>, lineage: Lineage, policy: Policy) -> Result<Self> {
-        disk.create_folder(FOLDER).map_err(io_error(FOLDER))?;
+        disk.create_folder(DIR).map_err(io_error(DIR))?;
         let mut manifest = Manifest::read(disk.as_ref())?;
         manifest.lineage = lineage;
         Ok(Self::with_manifest(disk, manifest, policy))
@@ -207,13 +210,13 @@ impl Checkpoints {
 
     /// Sets whether files are verified by reading them back. A state can be loaded lazily only if all its files were
     /// verified.
-    pub fn prove(&mut self, yes: bool) {
+    pub fn set_verify_writes(&mut self, yes: bool) {
         self.verifies = yes;
     }
 
     /// Limits the state in memory to `memory` bytes, with evicted pages served from the newest checkpoint. `rest` is
     /// the state's background loader, if any.
-    pub fn serve_cold(&mut self, memory: u64, rest: Option<&lazy::Rest>) {
+    pub fn serve_cold(&mut self, memory: u64, rest: Option<&lazy::BackgroundLoader>) {
         self.memory = Some(memory);
         self.open = rest.map(|rest| rest.chain().clone());
     }
@@ -257,7 +260,7 @@ impl Checkpoints {
         let began = Instant::now();
         let (disk, lineage) = (self.disk.as_ref(), manifest.lineage);
         match lazy::open(disk, lineage, &manifest.chain(), memory)? {
-            Some(lazy::Later { machine, rest }) => Ok(Loaded {
+            Some(lazy::LazyState { machine, rest }) => Ok(Loaded {
                 machine,
                 full: began.elapsed(),
                 bytes_read: rest.bytes_read(),
@@ -287,7 +290,7 @@ impl Checkpoints {
         captured: &Captured,
         plan: Plan,
         time_ms: u64,
-        pace: Option<&Pace>,
+        pace: Option<&RateLimit>,
     ) -> Result<Option<FileRef>> {
         if self.newest().index >= meta.index {
             return Ok(None);
@@ -303,7 +306,7 @@ impl Checkpoints {
             captured.pages(plan.base),
             pace,
         );
-        if let Some(what) = captured.broken() {
+        if let Some(what) = captured.corruption() {
             return Err(refused(&name, what));
         }
         let file = written?;
@@ -317,8 +320,8 @@ impl Checkpoints {
         mut file: FileRef,
         lineage: Lineage,
         size: Option<Size>,
-        pages: Chosen<'_>,
-        pace: Option<&Pace>,
+        pages: PageSelection<'_>,
+        pace: Option<&RateLimit>,
     ) -> Result<FileRef> {
         if file.base > 0 && self.manifest.chain_to(file.base).is_empty() {
             let what = format!(
@@ -335,7 +338,7 @@ impl Checkpoints {
         if file.proved.is_some() {
             file::read_back(disk, &file.name, pages, pace)?;
         }
-        disk.sync_folder(FOLDER).map_err(io_error(FOLDER))?;
+        disk.sync_folder(DIR).map_err(io_error(DIR))?;
         Ok(file)
     }
 
@@ -362,9 +365,9 @@ impl Checkpoints {
     /// Removes the checkpoint files that the manifest does not list. Call this only if the manifest is known to be
     /// current: either this server wrote it, or its chain was loaded and the log continues from it.
     pub fn remove_unreferenced(&self) -> Result<()> {
-        let files = self.disk.list(FOLDER).map_err(io_error(FOLDER))?;
+        let files = self.disk.list(DIR).map_err(io_error(DIR))?;
         let ours = files.iter().filter(|file| file.ends_with(".ckp"));
-        for file in ours.map(|file| format!("{FOLDER}/{file}")) {
+        for file in ours.map(|file| format!("{DIR}/{file}")) {
             if !self.manifest.files.iter().any(|kept| kept.name == file) {
                 self.disk.remove(&file).map_err(io_error(&file))?;
             }

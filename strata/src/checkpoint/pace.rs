@@ -27,7 +27,7 @@ const QUIET_SHARE: f64 = 8.0;
 
 /// A checkpoint rate limit. Clones share the flag that suspends it.
 #[derive(Clone, Debug)]
-pub struct Pace {
+pub struct RateLimit {
     bytes_per_s: u64,
     others: Option<LastWrite>,
     is_urgent: Arc<AtomicBool>,
@@ -70,7 +70,7 @@ fn is_quiet(written_ms: u64, now_ms: u64) -> bool {
 
 /// The throttling state for one file.
 pub(super) struct Throttle<'a> {
-    pace: &'a Pace,
+    pace: &'a RateLimit,
     /// The time and byte count at which the current rate window started.
     from: (Instant, u64),
     /// Whether the disk is quiet in this window.
@@ -80,7 +80,7 @@ pub(super) struct Throttle<'a> {
     cpus: CpuMonitor,
 }
 
-impl Pace {
+impl RateLimit {
     pub fn new(bytes_per_s: u64) -> Self {
         Self {
             bytes_per_s: bytes_per_s.max(1),
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn an_urgent_write_is_not_throttled() {
-        let pace = Pace::new(1_000);
+        let pace = RateLimit::new(1_000);
         let mut throttle = pace.begin();
         pace.clone().hurry(true);
         throttle.rest(1 << 40);
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_quiet_disk_gets_a_higher_rate() {
-        let pace = Pace::new(1_000).beside(LastWrite::default());
+        let pace = RateLimit::new(1_000).beside(LastWrite::default());
         let (mut throttle, began) = (pace.begin(), Instant::now());
         // Bytes written before the disk became quiet do not count.
         throttle.rest(1 << 40);

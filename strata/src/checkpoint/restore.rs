@@ -5,8 +5,8 @@
 //! missing or foreign page is detected here and never served.
 
 use super::file::Reader;
-use super::lazy::Rest;
-use super::{Block, CheckpointError, FileRef, Lineage, Root, corrupt, machine_of};
+use super::lazy::BackgroundLoader;
+use super::{Block, CheckpointError, FileRef, Lineage, StateChecksum, corrupt, machine_of};
 use crate::disk::Disk;
 use crate::machine::Machine;
 use crate::pages::overlay::{covers, overlay};
@@ -22,7 +22,7 @@ const MAX_PAGES_PER_VISIBLE_PAGE: usize = 2;
 pub struct Loaded {
     pub machine: Machine,
     /// The loader for the parts that are not loaded yet.
-    pub rest: Option<Rest>,
+    pub rest: Option<BackgroundLoader>,
     /// Set if the checkpoint is corrupt, in which case `machine` is empty.
     pub broken: Option<String>,
     pub full: Duration,
@@ -56,14 +56,14 @@ pub fn load(
         resolved = overlay(resolved, pages);
     }
     let pages = Pages::build(resolved).map_err(|error| corrupt(&tip.name, 0, error.to_string()))?;
-    has_root(tip, Root(pages.sum())).map_err(|what| corrupt(&tip.name, 0, what))?;
+    has_root(tip, StateChecksum(pages.sum())).map_err(|what| corrupt(&tip.name, 0, what))?;
     loaded.machine = machine_of(&tip.name, pages, tip.meta.index)?;
     loaded.full = began.elapsed() - loaded.deltas;
     Ok(loaded)
 }
 
 /// Checks that the checksum of a loaded chain matches the one in its newest file.
-pub(super) fn has_root(tip: &FileRef, found: Root) -> Result<(), String> {
+pub(super) fn has_root(tip: &FileRef, found: StateChecksum) -> Result<(), String> {
     let named = tip.root;
     let what = || format!("the chain gives a state of root {found}, not {named}");
     (found == named).then_some(()).ok_or_else(what)

@@ -3,10 +3,10 @@
 
 use super::file::decode_pages;
 use super::staging::{Held, Layer, Run, corrupt};
-use super::{CheckpointError, FOLDER, io_error};
+use super::{CheckpointError, DIR, io_error};
 use crate::disk::{Disk, DiskFile};
 use crate::pages::overlay::{covers, overlay};
-use crate::pages::{Broken, Key, Leaf, Page, PageSource, Pages, Part, Size};
+use crate::pages::{Corruption, Key, Leaf, Page, PageSource, Pages, Part, Size};
 use crate::types::Index;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -27,7 +27,7 @@ pub struct Spool {
 
 impl Spool {
     pub fn create(disk: &dyn Disk) -> Result<Self, CheckpointError> {
-        let name = format!("{FOLDER}/{FILE}");
+        let name = format!("{DIR}/{FILE}");
         let file = disk.create(&name).map_err(io_error(&name))?;
         Ok(Self { name, file, len: 0 })
     }
@@ -58,7 +58,7 @@ pub struct Merged {
     layers: Vec<Layer>,
     spool: Spool,
     live: Option<Pages>,
-    broken: OnceLock<Broken>,
+    broken: OnceLock<Corruption>,
 }
 
 impl Merged {
@@ -87,7 +87,7 @@ impl Merged {
             size.bytes += share;
             parts.push((low.clone(), share));
         }
-        let (pages, _) = Pages::of_parts(parts, Arc::new(self), target, size, sum);
+        let (pages, _) = Pages::from_parts(parts, Arc::new(self), target, size, sum);
         Ok(pages)
     }
 
@@ -175,12 +175,12 @@ impl PageSource for Merged {
     fn load(&self, low: &Key, high: Option<&Key>) -> Vec<Page> {
         self.read(low, high).unwrap_or_else(|error| {
             let what = error.to_string();
-            let _ = self.broken.set(Broken { what, range: None });
+            let _ = self.broken.set(Corruption { what, range: None });
             vec![Page::new(low.clone(), high.cloned(), Leaf::empty(0))]
         })
     }
 
-    fn broken(&self) -> Option<&Broken> {
+    fn broken(&self) -> Option<&Corruption> {
         self.broken.get()
     }
 

@@ -3,7 +3,7 @@
 use super::tests::{machine, meta, open, put, write};
 use super::*;
 use crate::disk::SimDisk;
-use crate::raft::ImagePiece;
+use crate::raft::SnapshotChunk;
 use crate::transfer;
 
 /// Stages a limited number of the chunks that a follower needs. Returns the key at which they end.
@@ -16,7 +16,7 @@ fn send(
 ) -> Option<Vec<u8>> {
     let mut reached = None;
     for read in transfer::tests::pieces(state, base, have, 2_000, pieces) {
-        let chunk = ImagePiece {
+        let chunk = SnapshotChunk {
             meta: meta(state.applied),
             base,
             reached: read.reached,
@@ -32,7 +32,7 @@ fn a_resumed_snapshot_gives_the_leaders_state_within_the_memory_limit() {
     for (base, memory) in [(0, None), (0, Some(0)), (400, None), (400, Some(0))] {
         let disk = SimDisk::new();
         let mut checkpoints = open(&disk);
-        checkpoints.prove(true);
+        checkpoints.set_verify_writes(true);
         if let Some(memory) = memory {
             checkpoints.serve_cold(memory, None);
         }
@@ -46,7 +46,7 @@ fn a_resumed_snapshot_gives_the_leaders_state_within_the_memory_limit() {
         let last = leader.capture();
         let have = [(reached, 430)];
         assert_eq!(send(&mut checkpoints, &last, base, &have, usize::MAX), None);
-        let root = Root(last.pages.sum());
+        let root = StateChecksum(last.pages.sum());
         let live = (base > 0).then(|| follower.capture());
         let got = checkpoints.install(&meta(450), root, live, 0).unwrap();
         let in_memory = got.bytes_in_memory();
@@ -57,7 +57,7 @@ fn a_resumed_snapshot_gives_the_leaders_state_within_the_memory_limit() {
             "{in_memory} of {all}"
         );
         assert_eq!(got, leader);
-        assert_eq!(disk.list(FOLDER).unwrap().len(), 1 + usize::from(base > 0));
+        assert_eq!(disk.list(DIR).unwrap().len(), 1 + usize::from(base > 0));
         assert_eq!(open(&disk).load(1).unwrap().machine, leader);
     }
 }

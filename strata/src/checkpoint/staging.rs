@@ -7,10 +7,10 @@
 use super::file::decode_pages;
 use super::last_read::LastRead;
 use super::spool::{Merged, Spool};
-use super::{CheckpointError, Root};
+use super::{CheckpointError, StateChecksum};
 use crate::pages::overlay::overlay;
 use crate::pages::{Key, Page, Pages};
-use crate::raft::ImagePiece;
+use crate::raft::SnapshotChunk;
 use crate::types::Index;
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl Staging {
         }
     }
 
-    pub fn add(&mut self, chunk: ImagePiece) -> Result<Option<Vec<u8>>, CheckpointError> {
+    pub fn add(&mut self, chunk: SnapshotChunk) -> Result<Option<Vec<u8>>, CheckpointError> {
         let target = chunk.meta.index;
         let data = Arc::new(chunk.data);
         let pages = decode_pages(data.clone(), 0).map_err(corrupt)?;
@@ -91,7 +91,7 @@ impl Staging {
     pub fn finish(
         self,
         target: Index,
-        root: Root,
+        root: StateChecksum,
         live: Option<Pages>,
     ) -> Result<Pages, CheckpointError> {
         let live = live.filter(|_| self.base > 0);
@@ -113,10 +113,10 @@ impl Staging {
                 Pages::build(resolved).map_err(|error| corrupt(error.to_string()))?
             }
         };
-        if Root(pages.sum()) != root {
+        if StateChecksum(pages.sum()) != root {
             return Err(corrupt(format!(
                 "the state at {target} has root {}, the leader's {root}",
-                Root(pages.sum())
+                StateChecksum(pages.sum())
             )));
         }
         Ok(pages)

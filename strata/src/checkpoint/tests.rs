@@ -2,7 +2,7 @@ use super::*;
 use crate::api::KvOp;
 use crate::disk::{CrashRng, SimDisk};
 use crate::machine::{Command, Machine};
-use crate::raft::ImagePiece;
+use crate::raft::SnapshotChunk;
 use rand::SeedableRng;
 
 pub fn put(machine: &mut Machine, at: Index) {
@@ -38,7 +38,7 @@ pub fn meta(index: Index) -> SnapshotMeta {
 
 const POLICY: Policy = Policy {
     mode: Mode::Levels,
-    keep: Keep {
+    keep: RetentionPolicy {
         last: 1,
         hourly: 0,
         daily: 0,
@@ -71,7 +71,7 @@ pub fn write(checkpoints: &mut Checkpoints, machine: &mut Machine) -> Result<()>
 /// Writes a checkpoint of a state with many pages, then one after each of several small changes.
 pub fn history(disk: &SimDisk, committed: &mut Index) -> Result<()> {
     let mut checkpoints = try_open(disk)?;
-    checkpoints.prove(true);
+    checkpoints.set_verify_writes(true);
     let mut machine = machine(400);
     write(&mut checkpoints, &mut machine)?;
     *committed = 400;
@@ -97,7 +97,7 @@ fn a_chain_of_increments_is_the_state() {
         assert_eq!(loaded.machine, machine(409));
         assert_eq!(loaded.machine.keys(), machine(409).keys());
     }
-    assert_eq!(disk.list(FOLDER).unwrap().len(), chain.len());
+    assert_eq!(disk.list(DIR).unwrap().len(), chain.len());
     assert_eq!(again.manifest().boot, 2);
 }
 
@@ -137,14 +137,14 @@ fn a_crash_at_any_step_of_an_install_leaves_the_state_before_or_after() {
         for page in capture.pages.changed_since(400, false) {
             file::put_page(&mut data, &page);
         }
-        let chunk = ImagePiece {
+        let chunk = SnapshotChunk {
             meta: meta(450),
             base: 400,
             reached: None,
             data,
         };
         checkpoints.stage(chunk)?;
-        let root = Root(capture.pages.sum());
+        let root = StateChecksum(capture.pages.sum());
         let got = checkpoints.install(&meta(450), root, Some(follower.capture()), 0)?;
         *installed = true;
         assert_eq!(got, leader);
@@ -186,14 +186,14 @@ fn a_snapshot_that_does_not_match_the_leaders_state_is_rejected() {
     for page in &pages {
         file::put_page(&mut data, page);
     }
-    let chunk = ImagePiece {
+    let chunk = SnapshotChunk {
         meta: meta(450),
         base: 400,
         reached: None,
         data,
     };
     checkpoints.stage(chunk).unwrap();
-    let root = Root(capture.pages.sum());
+    let root = StateChecksum(capture.pages.sum());
     let error = checkpoints
         .install(&meta(450), root, Some(follower.capture()), 0)
         .unwrap_err();
@@ -214,7 +214,7 @@ fn pages_that_cannot_be_the_increment_are_not_written() {
     };
     let all = Captured {
         applied: 401,
-        root: Root(machine.counters().sum),
+        root: StateChecksum(machine.counters().sum),
         source: Source::Changed(machine.capture_changed(0)),
     };
     let error = checkpoints.write(&meta(401), &all, plan, 0).unwrap_err();
@@ -236,10 +236,10 @@ fn any_flipped_bit_of_any_file_is_refused_by_name() {
     history(&disk, &mut 0).unwrap();
     let mut files = vec!["MANIFEST".to_owned()];
     files.extend(
-        disk.list(FOLDER)
+        disk.list(DIR)
             .unwrap()
             .iter()
-            .map(|file| format!("{FOLDER}/{file}")),
+            .map(|file| format!("{DIR}/{file}")),
     );
     assert_eq!(files.len(), 6);
     let (mut refused, mut hidden) = (0, 0);
@@ -335,8 +335,8 @@ fn an_older_file_version_is_read_and_a_newer_one_is_rejected() {
     let disk = SimDisk::new();
     let mut checkpoints = open(&disk);
     write(&mut checkpoints, &mut machine(50)).unwrap();
-    let file = disk.list(FOLDER).unwrap().remove(0);
-    let file = format!("{FOLDER}/{file}");
+    let file = disk.list(DIR).unwrap().remove(0);
+    let file = format!("{DIR}/{file}");
     let rewrite = |version: u32| {
         let opened = disk.open(&file).unwrap();
         let mut bytes = vec![0; opened.length().unwrap() as usize];
@@ -360,7 +360,7 @@ fn all_shards_share_a_boot_number_that_one_manifest_stores() {
     let disk = SimDisk::new();
     let part = |shard| {
         let whole: Arc<dyn Disk> = Arc::new(disk.clone());
-        crate::shards::folder::of_shard(&whole, crate::types::ShardId(shard)).unwrap()
+        crate::shards::folder::open_shard(&whole, crate::types::ShardId(shard)).unwrap()
     };
     let start = || {
         let opened = Checkpoints::open_shards((0..3).map(part).collect(), 5, POLICY).unwrap();

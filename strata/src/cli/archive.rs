@@ -4,8 +4,10 @@ use super::offline::{When, print_findings, which};
 use super::{Failure, INCOMPLETE};
 use crate::archive::catalog::{Catalog, NONE};
 use crate::archive::named::{self, NamedPoint};
-use crate::archive::restore::{Stock, Wanted, Which, newest_snapshot, stocks};
-use crate::archive::verify::Verified;
+use crate::archive::restore::{
+    ClusterSelector, Inventory, RestoreTarget, inventories, newest_snapshot,
+};
+use crate::archive::verify::VerifyReport;
 use crate::archive::{ArchiveError, Objects, place};
 use clap::{Args, Subcommand};
 use std::time::{Duration, UNIX_EPOCH};
@@ -26,7 +28,7 @@ pub enum Archive {
         when: When,
         /// Cluster to use if the archive holds several: its ID, or `newest`
         #[arg(long, value_parser = which)]
-        cluster: Option<Which>,
+        cluster: Option<ClusterSelector>,
     },
     /// Remove a named restore point
     Release {
@@ -73,13 +75,13 @@ pub(super) fn run(args: &Archive) -> Result<(), Failure> {
             cluster,
             ..
         } => {
-            let wanted = Wanted {
-                cluster: cluster.unwrap_or(Which::Only),
+            let wanted = RestoreTarget {
+                cluster: cluster.unwrap_or(ClusterSelector::Only),
                 point: when.point(),
                 voters: None,
             };
             let (point, left_out) =
-                named::keep(objects, name, &wanted, crate::server::now_ms()).map_err(about)?;
+                named::save(objects, name, &wanted, crate::server::now_ms()).map_err(about)?;
             for what in left_out {
                 eprintln!("left out: {what}");
             }
@@ -101,10 +103,10 @@ fn verify(objects: &dyn Objects, url: &str) -> Result<(), Failure> {
         },
         error => format!("{url}: {error}").into(),
     };
-    let Verified {
+    let VerifyReport {
         findings,
         mut not_reached,
-    } = Verified::of(objects).map_err(failure)?;
+    } = VerifyReport::from_archive(objects).map_err(failure)?;
     let verified = print_findings(&findings);
     for (what, error) in &not_reached {
         println!("{:<22}  {what}: {error}", "NOT REACHED");
@@ -136,7 +138,7 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
         text += &format!("{unreadable}\n");
     }
     for (cluster, manifest) in &catalog.clusters {
-        let mut stocks = match stocks(objects, *cluster, manifest) {
+        let mut stocks = match inventories(objects, *cluster, manifest) {
             Err(ArchiveError::Refused(why)) => {
                 text += &format!("cluster {cluster} can't be restored: {why}\n");
                 continue;
@@ -149,7 +151,7 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
             .iter_mut()
             .filter(|stock| is_behind || !stock.damaged.is_empty())
         {
-            stock.look_back(objects)?;
+            stock.list_merged(objects)?;
         }
         text += &format!("cluster {cluster}:");
         if stocks.len() > 1 {
@@ -181,7 +183,7 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
     Ok(text)
 }
 
-fn describe(stock: &Stock, text: &mut String) {
+fn describe(stock: &Inventory, text: &mut String) {
     let manifest = &stock.manifest;
     let end = stock.reach(manifest.tip());
     *text += &format!(

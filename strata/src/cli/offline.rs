@@ -2,7 +2,9 @@
 
 use super::threads;
 use crate::archive::named::NamedPoint;
-use crate::archive::restore::{RestoredCluster, Wanted, Which, accepting_loss, restore_folder};
+use crate::archive::restore::{
+    ClusterSelector, RestoreTarget, RestoredCluster, accepting_loss, restore_dir,
+};
 use crate::archive::running::Running;
 use crate::archive::{self, ArchiveError, Objects};
 use crate::offline::{self, Finding, Point, Restored};
@@ -39,7 +41,7 @@ pub struct Restore {
     accept_loss: bool,
     /// Cluster to restore if the archive holds several: its ID, or `newest` for the one archived last
     #[arg(long, value_parser = which, requires = "from")]
-    cluster: Option<Which>,
+    cluster: Option<ClusterSelector>,
     /// Server IDs of the restored cluster (default: the original members)
     #[arg(long, value_name = "1,2,...", value_delimiter = ',', requires = "from")]
     servers: Vec<u64>,
@@ -77,11 +79,11 @@ fn time(text: &str) -> Result<(Point, String), String> {
     Ok((Point::Time(since.as_millis() as u64), text.to_owned()))
 }
 
-pub(super) fn which(text: &str) -> Result<Which, String> {
+pub(super) fn which(text: &str) -> Result<ClusterSelector, String> {
     match text {
-        "newest" => Ok(Which::Newest),
+        "newest" => Ok(ClusterSelector::Newest),
         name => u64::from_str_radix(name, 16)
-            .map(|name| Which::Named(ClusterId(name)))
+            .map(|name| ClusterSelector::Named(ClusterId(name)))
             .map_err(|_| format!("{text:?}: expected a cluster ID, or newest")),
     }
 }
@@ -132,7 +134,7 @@ pub(super) fn restore(args: &Restore) -> Result<(), String> {
     let Some(data) = &args.data else {
         return restore_archive(args, point);
     };
-    let restored = offline::restore_folder(data, &args.out, point, threads(0))
+    let restored = offline::restore_dir(data, &args.out, point, threads(0))
         .map_err(|error| error.to_string())?;
     print_restored(&restored);
     for (shard, restored) in (1..).zip(&restored.other_shards) {
@@ -160,10 +162,10 @@ fn print_restored(restored: &Restored) {
 fn fetch(
     objects: &dyn Objects,
     args: &Restore,
-    wanted: Wanted,
+    wanted: RestoreTarget,
 ) -> Result<RestoredCluster, ArchiveError> {
-    let from = |objects: &dyn Objects, wanted: &Wanted| {
-        let restore = |wanted: &Wanted| restore_folder(objects, wanted, &args.out);
+    let from = |objects: &dyn Objects, wanted: &RestoreTarget| {
+        let restore = |wanted: &RestoreTarget| restore_dir(objects, wanted, &args.out);
         if args.accept_loss {
             accepting_loss(wanted, |what| eprintln!("lost: {what}"), restore)
         } else {
@@ -173,7 +175,7 @@ fn fetch(
     let running = Running::find(objects)?;
     if let Some(running) = running
         .as_ref()
-        .filter(|running| running.has_predecessor && wanted.cluster == Which::Newest)
+        .filter(|running| running.has_predecessor && wanted.cluster == ClusterSelector::Newest)
     {
         return Err(ArchiveError::Refused(format!(
             "{running}, and would refuse a directory restored from it. {JOIN}; to make a copy of it, pass --cluster {}",
@@ -186,9 +188,9 @@ fn fetch(
             let point = NamedPoint::read(objects, name)?;
             from(
                 &point.archive(objects),
-                &Wanted {
+                &RestoreTarget {
                     voters: wanted.voters,
-                    ..point.wanted(objects)?
+                    ..point.restore_target(objects)?
                 },
             )?
         }
@@ -206,8 +208,8 @@ fn restore_archive(args: &Restore, point: Point) -> Result<(), String> {
     if voters.contains(&ServerId(0)) {
         return Err("--servers 0: ids begin at 1".into());
     }
-    let wanted = Wanted {
-        cluster: args.cluster.unwrap_or(Which::Only),
+    let wanted = RestoreTarget {
+        cluster: args.cluster.unwrap_or(ClusterSelector::Only),
         point,
         voters: Some(voters).filter(|voters| !voters.is_empty()),
     };

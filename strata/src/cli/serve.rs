@@ -3,7 +3,7 @@
 use super::threads;
 use crate::archive;
 use crate::bugs::{self, PlantedBug};
-use crate::checkpoint::Keep;
+use crate::checkpoint::RetentionPolicy;
 use crate::checkpoint::chain::Mode;
 use crate::replica::{Ack, CaptureBy, Reads, Retention, Trigger};
 use crate::server::config::{self, Config, DiskKind};
@@ -255,7 +255,7 @@ impl Serve {
             },
             mode: self.checkpoint_mode,
             capture: self.capture,
-            keep: Keep {
+            keep: RetentionPolicy {
                 last: self.keep_checkpoints as usize,
                 hourly: self.keep_hourly as usize,
                 daily: self.keep_daily as usize,
@@ -270,7 +270,7 @@ impl Serve {
                 checkpoint_every: self.archive_checkpoint_every,
                 rate: self.archive_rate,
                 backlog_bytes: self.archive_backlog,
-                keep: Keep {
+                keep: RetentionPolicy {
                     last: self.archive_keep as usize,
                     hourly: self.archive_keep_hourly as usize,
                     daily: self.archive_keep_daily as usize,

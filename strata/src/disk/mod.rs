@@ -13,9 +13,12 @@ mod within;
 pub use power_loss::PowerLossDisk;
 pub use real::RealDisk;
 pub use sim::{CrashRng, SimDisk};
-pub use within::Within;
+pub use within::Subdirectory;
 
 use std::io;
+
+#[doc(hidden)]
+pub use crate::compat::disk::*;
 
 /// A data directory.
 pub trait Disk: Send + Sync {

@@ -5,24 +5,24 @@ use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 
-pub struct Within<D> {
+pub struct Subdirectory<D> {
     disk: D,
     /// Path of the subdirectory, or empty for the whole disk.
     directory: String,
 }
 
-impl Within<Arc<dyn Disk>> {
+impl Subdirectory<Arc<dyn Disk>> {
     /// Opens a subdirectory, creating it if necessary.
     pub fn open(disk: Arc<dyn Disk>, directory: &str) -> io::Result<Self> {
         disk.create_folder(directory)?;
         disk.sync_folder("")?;
-        Ok(Self::of(disk, directory))
+        Ok(Self::new(disk, directory))
     }
 }
 
-impl<D> Within<D> {
+impl<D> Subdirectory<D> {
     /// Creates the view without touching the disk. If the subdirectory is missing, so are its files.
-    pub fn of(disk: D, directory: &str) -> Self {
+    pub fn new(disk: D, directory: &str) -> Self {
         Self {
             disk,
             directory: directory.to_owned(),
@@ -38,7 +38,7 @@ impl<D> Within<D> {
     }
 }
 
-impl<'d, D: Deref<Target = dyn Disk + 'd> + Send + Sync> Disk for Within<D> {
+impl<'d, D: Deref<Target = dyn Disk + 'd> + Send + Sync> Disk for Subdirectory<D> {
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
         self.disk.list(&self.path(directory))
     }
@@ -76,7 +76,7 @@ mod tests {
     #[test]
     fn files_are_visible_through_the_view_and_the_outer_disk() {
         let outer = SimDisk::new();
-        let inner = Within::open(Arc::new(outer.clone()), "part").unwrap();
+        let inner = Subdirectory::open(Arc::new(outer.clone()), "part").unwrap();
         inner.create("a.tmp").unwrap().write_at(0, b"1").unwrap();
         inner.rename("a.tmp", "a").unwrap();
         inner.create("deep/b").unwrap();

@@ -29,8 +29,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use crate::compat::log::*;
+
 /// The directory that holds the segments.
-pub const FOLDER: &str = "log";
+pub const DIR: &str = "log";
 /// The directory of obsolete segments that are kept for point-in-time restores.
 pub const ARCHIVE: &str = "archive";
 
@@ -46,7 +49,7 @@ pub struct Segments {
 
 impl Segments {
     /// Returns settings that rotate by size only and remove obsolete segments.
-    pub fn of(bytes: u64) -> Self {
+    pub fn with_size(bytes: u64) -> Self {
         Self {
             bytes,
             millis: None,
@@ -146,11 +149,11 @@ impl DeltaLog {
         shards: usize,
         threads: usize,
     ) -> Result<(Self, Vec<Replayed>), LogError> {
-        for directory in [FOLDER, ARCHIVE] {
+        for directory in [DIR, ARCHIVE] {
             disk.create_folder(directory)
                 .map_err(LogError::of(directory))?;
         }
-        let mut replayed = replay::replay_shards(disk.as_ref(), &[FOLDER], shards, threads)?;
+        let mut replayed = replay::replay_shards(disk.as_ref(), &[DIR], shards, threads)?;
         if let Some(lost) = replayed[0].lost.take() {
             return Err(lost);
         }
@@ -218,7 +221,7 @@ impl DeltaLog {
             self.current.since_ms = Some(time_ms);
         }
         self.switch_shard(shard);
-        let shard_index = shard.place();
+        let shard_index = shard.index();
         if let Some((index, term)) = mark {
             self.put(Record::Mark { index, term }, time_ms);
             self.streams[shard_index].last = (index, term);
@@ -240,7 +243,7 @@ impl DeltaLog {
     /// normally saved with later entries, so it lags for the last ones. The log must hold the committed versions of
     /// these entries.
     pub fn note_commit(&mut self, shard: ShardId, index: Index) -> Result<(), LogError> {
-        let stream = &mut self.streams[shard.place()];
+        let stream = &mut self.streams[shard.index()];
         let commit = index.min(stream.last.0);
         if commit <= stream.hard_state.commit {
             return Ok(());
@@ -282,13 +285,13 @@ impl DeltaLog {
 
     /// Declares that a shard no longer needs entries before `first`, or archived entries up to `oldest`.
     pub fn release(&mut self, shard: ShardId, first: Index, oldest: Index) {
-        let stream = &mut self.streams[shard.place()];
+        let stream = &mut self.streams[shard.index()];
         (stream.first, stream.oldest) = (first, oldest);
     }
 
     /// Declares that a checkpoint covers a shard's entries up to `covered`.
     pub fn cover(&mut self, shard: ShardId, covered: Index) {
-        self.streams[shard.place()].covered = covered;
+        self.streams[shard.index()].covered = covered;
     }
 
     /// Removes or archives the segments that no shard needs. In a shared log, entries that one shard retains for its
@@ -333,9 +336,7 @@ impl DeltaLog {
                 .map_err(LogError::of(ARCHIVE))?;
         }
         if changed {
-            self.disk
-                .sync_folder(FOLDER)
-                .map_err(LogError::of(FOLDER))?;
+            self.disk.sync_folder(DIR).map_err(LogError::of(DIR))?;
         }
         Ok(())
     }
@@ -360,7 +361,7 @@ impl DeltaLog {
         let streams = (0..).map(ShardId).zip(&self.streams);
         streams
             .filter(|(shard, stream)| {
-                oldest.ends[shard.place()] >= stream.first.max(stream.covered + 1)
+                oldest.ends[shard.index()] >= stream.first.max(stream.covered + 1)
             })
             .map(|(shard, _)| shard)
             .collect()
@@ -388,7 +389,7 @@ impl DeltaLog {
         self.end_marker.write(DurableEnd {
             segment: self.current.number,
             bytes: self.current.synced,
-            entry: self.streams[self.writing.place()].last.0,
+            entry: self.streams[self.writing.index()].last.0,
         })
     }
 
@@ -455,16 +456,16 @@ fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), Log
         }
     }
     file.sync().map_err(failed)?;
-    disk.sync_folder(FOLDER).map_err(failed)
+    disk.sync_folder(DIR).map_err(failed)
 }
 
 /// Returns whether there are no segments, other than ones whose creation was interrupted by a crash. Every start
 /// creates a segment before removing older ones, so this should only hold for a new directory.
 pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
-    let failed = LogError::of(FOLDER);
-    let files = found(disk.list(FOLDER)).map_err(failed)?;
+    let failed = LogError::of(DIR);
+    let files = found(disk.list(DIR)).map_err(failed)?;
     for file in files.unwrap_or_default() {
-        let opened = disk.open(&format!("{FOLDER}/{file}"));
+        let opened = disk.open(&format!("{DIR}/{file}"));
         if opened.and_then(|file| file.length()).map_err(failed)? >= record::HEADER_LEN as u64 {
             return Ok(false);
         }
@@ -473,7 +474,7 @@ pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
 }
 
 fn name(number: u64) -> String {
-    format!("{FOLDER}/{number:020}.seg")
+    format!("{DIR}/{number:020}.seg")
 }
 
 fn archived_name(number: u64) -> String {

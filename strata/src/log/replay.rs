@@ -3,7 +3,7 @@
 use super::reach::DurableEnd;
 use super::record::{Framed, HEADER_LEN, Header, Record};
 use super::segment::Closed;
-use super::{FOLDER, LogError};
+use super::{DIR, LogError};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, read_all};
 use crate::parallel::in_parallel;
@@ -128,7 +128,7 @@ pub fn replay_shards(
     threads: usize,
 ) -> Result<Vec<Replayed>, LogError> {
     let files = files(disk, folders)?;
-    let reach = DurableEnd::read(disk)?.filter(|_| folders.contains(&FOLDER));
+    let reach = DurableEnd::read(disk)?.filter(|_| folders.contains(&DIR));
     let mut all: Vec<Replayed> = (0..shards).map(|_| Replayed::default()).collect();
     // The last segment that ended in an invalid record, and that record's offset.
     let mut broken: Option<(&str, usize)> = None;
@@ -144,7 +144,7 @@ pub fn replay_shards(
         all[0].unsynced = proved.min(decoded.end())..decoded.end();
         let (number, mut ends) = (file.number, vec![0; shards]);
         for (at, shard, framed) in of_shards(decoded.records) {
-            let Some(replayed) = all.get_mut(shard.place()) else {
+            let Some(replayed) = all.get_mut(shard.index()) else {
                 let what = format!(
                     "it has records of shard {}, but the shard count is {shards}",
                     shard.0
@@ -152,7 +152,7 @@ pub fn replay_shards(
                 return Err(corrupt(&file.name, at as u64, &what));
             };
             if let Record::Entry(entry) = &framed.record {
-                ends[shard.place()] = entry.index.max(ends[shard.place()]);
+                ends[shard.index()] = entry.index.max(ends[shard.index()]);
             }
             replayed.apply(framed).map_err(|what| {
                 let (name, at) = broken.unwrap_or((&file.name, at));

@@ -1,7 +1,7 @@
 //! Log segments: the open segment, and the metadata of completed ones.
 
 use super::record::Header;
-use super::{FOLDER, LogError, name};
+use super::{DIR, LogError, name};
 use crate::disk::{Disk, DiskFile};
 use crate::types::Index;
 use std::collections::VecDeque;
@@ -38,7 +38,7 @@ impl Segment {
         // The header and the directory entry are made durable before anything else is written, so a segment with
         // records but no header is corrupt rather than torn.
         file.sync().map_err(failed)?;
-        disk.sync_folder(FOLDER).map_err(failed)?;
+        disk.sync_folder(DIR).map_err(failed)?;
         let len = header.len() as u64;
         Ok(Self {
             number,

@@ -9,7 +9,7 @@ const SHARDS: u16 = 3;
 
 fn open(disk: &SimDisk) -> (DeltaLog, Vec<Replayed>) {
     let disk = Arc::new(disk.clone());
-    DeltaLog::open_shards(disk, Segments::of(512), SHARDS.into(), 2).unwrap()
+    DeltaLog::open_shards(disk, Segments::with_size(512), SHARDS.into(), 2).unwrap()
 }
 
 fn append(log: &mut DeltaLog, shard: u16, index: Index) -> Result<(), LogError> {
@@ -22,7 +22,7 @@ fn expect(replayed: &[Replayed], shard: u16, indices: impl Iterator<Item = Index
     let term = Term::from(shard) + 1;
     let entries: Vec<Entry> = indices.map(|index| entry(index, term)).collect();
     assert_eq!(
-        replayed[ShardId(shard).place()].entries,
+        replayed[ShardId(shard).index()].entries,
         entries,
         "shard {shard}"
     );
@@ -95,7 +95,8 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced_of_any_shard() {
         let mut synced = 0;
         let mut run = || -> Result<(), LogError> {
             let shared = Arc::new(disk.clone());
-            let (mut log, _) = DeltaLog::open_shards(shared, Segments::of(400), SHARDS.into(), 1)?;
+            let (mut log, _) =
+                DeltaLog::open_shards(shared, Segments::with_size(400), SHARDS.into(), 1)?;
             for index in 1..=5 {
                 for shard in 0..SHARDS {
                     append(&mut log, shard, index)?;
@@ -119,7 +120,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced_of_any_shard() {
             disk.crash(&mut CrashRng::seed_from_u64(seed));
             let (_, replayed) = open(&disk);
             for shard in 0..SHARDS {
-                let found = replayed[ShardId(shard).place()].entries.len() as u64;
+                let found = replayed[ShardId(shard).index()].entries.len() as u64;
                 assert!(found >= synced, "step {step}, seed {seed}, shard {shard}");
                 expect(&replayed, shard, 1..=found);
             }
@@ -133,7 +134,7 @@ fn a_log_with_more_shards_than_are_expected_is_refused() {
     let (mut log, _) = open(&disk);
     append(&mut log, 2, 1).unwrap();
     log.sync().unwrap();
-    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::of(512), 1).err();
+    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 1).err();
     let error = error.expect("the log has three shards").to_string();
     assert!(
         error.contains("it has records of shard 1, but the shard count is 1"),

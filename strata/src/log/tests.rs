@@ -22,7 +22,7 @@ pub fn state(term: Term) -> Option<HardState> {
 }
 
 fn open(disk: &SimDisk) -> (DeltaLog, Replayed) {
-    DeltaLog::open(Arc::new(disk.clone()), Segments::of(512), 2).unwrap()
+    DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 2).unwrap()
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
     let script = |disk: &SimDisk| -> Index {
         let mut synced = 0;
         let mut run = || -> Result<(), LogError> {
-            let (mut log, _) = DeltaLog::open(Arc::new(disk.clone()), Segments::of(300), 1)?;
+            let (mut log, _) = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(300), 1)?;
             for index in 1..=12 {
                 log.append(None, &[entry(index, 1)], state(1), 0)?;
                 log.sync()?;
@@ -132,7 +132,8 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
 #[test]
 fn a_flipped_bit_in_synced_data_is_an_error_naming_the_file() {
     let whole = SimDisk::new();
-    let (mut log, _) = DeltaLog::open(Arc::new(whole.clone()), Segments::of(1 << 20), 1).unwrap();
+    let (mut log, _) =
+        DeltaLog::open(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1).unwrap();
     for index in 1..=10 {
         log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
         log.sync().unwrap();
@@ -145,7 +146,7 @@ fn a_flipped_bit_in_synced_data_is_an_error_naming_the_file() {
         // This includes the last batch, because the record after it proves that it was synced.
         let offset = rng.next_u64() % last;
         assert!(whole.corrupt(&file, offset));
-        let error = DeltaLog::open(Arc::new(whole.clone()), Segments::of(1 << 20), 1)
+        let error = DeltaLog::open(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1)
             .map(|_| ())
             .unwrap_err();
         assert!(
@@ -194,7 +195,7 @@ fn segments_end_at_an_age_and_are_archived_until_no_restore_point_needs_them() {
     assert_eq!(log.count(), 5);
     log.remove_before(35, 0).unwrap();
     assert_eq!(disk.list(ARCHIVE).unwrap().len(), 3);
-    let past = replay(&disk, &[ARCHIVE, FOLDER], 1).unwrap();
+    let past = replay(&disk, &[ARCHIVE, DIR], 1).unwrap();
     assert_eq!(past.entries.len(), 50);
     assert_eq!((past.times[0], past.times[49]), (10_100, 15_000));
     drop(log);
@@ -230,7 +231,7 @@ fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
     assert_ne!(name(log.current.number), file);
     drop(log);
     rewrite_version(&disk, &file, record::SHARDED_VERSION + 1);
-    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::of(512), 2).err();
+    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 2).err();
     assert_eq!(
         error.map(|error| error.to_string()).unwrap_or_default(),
         format!("{file}: corrupt at byte 0: version 6 is not known; versions 1 to 5 are")
@@ -264,7 +265,8 @@ fn shorten(disk: &SimDisk, file: &str, len: u64) {
 #[test]
 fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     let disk = SimDisk::new();
-    let (mut log, _) = DeltaLog::open(Arc::new(disk.clone()), Segments::of(1 << 20), 1).unwrap();
+    let (mut log, _) =
+        DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(1 << 20), 1).unwrap();
     for index in 1..=3 {
         log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
     }
@@ -275,7 +277,7 @@ fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     for len in [0, record::HEADER_LEN as u64, whole - 60, whole - 1] {
         let cut = disk.fork();
         shorten(&cut, &file, len);
-        let error = DeltaLog::open(Arc::new(cut), Segments::of(512), 1).err();
+        let error = DeltaLog::open(Arc::new(cut), Segments::with_size(512), 1).err();
         let error = error.expect("the end is missing").to_string();
         assert!(error.contains("reached entry 3"), "{len}: {error}");
     }

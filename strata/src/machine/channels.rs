@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 /// Maximum number of messages that one entry takes, so that it does not delay other entries.
-pub const MOST_TAKEN: usize = 256;
+pub const MAX_MESSAGES_PER_ENTRY: usize = 256;
 
 /// A message from one shard to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -347,7 +347,7 @@ mod tests {
             for _ in 0..600 {
                 for from in 0..SHARDS {
                     for to in 0..SHARDS {
-                        bank.offer(from, to, 0, MOST_TAKEN);
+                        bank.offer(from, to, 0, MAX_MESSAGES_PER_ENTRY);
                         bank.acknowledge(from, to);
                     }
                 }
@@ -364,13 +364,13 @@ mod tests {
     fn total(machines: &[Machine]) -> i64 {
         let shards = (0..SHARDS).map(ShardId);
         let held = shards.clone().map(|shard| {
-            let held = machines[shard.place()].get(&account(shard.0));
+            let held = machines[shard.index()].get(&account(shard.0));
             held.map_or(0, |held| held.parse().unwrap())
         });
         let in_flight = shards.map(|from| {
-            let sender = &machines[from.place()];
+            let sender = &machines[from.index()];
             let waiting = sender.outbox().map(|(to, first, _)| {
-                let taken = machines[to.place()].taken_from(from);
+                let taken = machines[to.index()].taken_from(from);
                 assert!(taken + 1 >= first, "removed before it was taken");
                 let messages = sender.messages(to, first.max(taken + 1), usize::MAX);
                 let amounts = messages.iter().map(|Message::Credit { amount, .. }| amount);

@@ -12,19 +12,19 @@ impl Machine {
     }
 
     /// Applies the deferred changes of up to `max_parts` parts that have been loaded.
-    pub fn take_in(&mut self, max_parts: usize) {
-        self.pages.take_in(max_parts);
+    pub fn apply_deferred(&mut self, max_parts: usize) {
+        self.pages.apply_deferred(max_parts);
         self.count_late();
     }
 
-    pub(super) fn take_in_all(&mut self) {
-        self.pages.take_in_all();
+    pub(super) fn apply_all_deferred(&mut self) {
+        self.pages.apply_all_deferred();
         self.count_late();
     }
 
     /// Declares that `files` hold the state as of entry `index`.
-    pub fn is_in(&mut self, files: Arc<dyn PageSource>, index: Index) {
-        self.pages.are_in(files, index);
+    pub fn set_backing_files(&mut self, files: Arc<dyn PageSource>, index: Index) {
+        self.pages.set_source(files, index);
     }
 
     /// Bytes of the pages that are in memory.
@@ -34,8 +34,8 @@ impl Machine {
 
     /// Evicts pages that are on disk and were not used recently, aiming for `bytes` in memory. Examines at most
     /// `max_subtrees`.
-    pub fn keep_within(&mut self, bytes: u64, max_subtrees: usize) {
-        self.pages.keep_within(bytes, max_subtrees);
+    pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
+        self.pages.evict_to(bytes, max_subtrees);
     }
 
     /// Adjusts the totals by a number of user keys and the bytes of their stored keys and values.

@@ -13,24 +13,24 @@ mod session;
 mod stored;
 mod transaction;
 
-pub use channels::{ChannelOp, Cut, MOST_TAKEN, Message};
+pub use channels::{ChannelOp, Cut, MAX_MESSAGES_PER_ENTRY, Message};
 pub use command::{Command, CommandError, Origin};
 pub use entry::{EntryOutcome, ReplayError};
-pub use replay::Told;
+pub use replay::ReplaySummary;
 pub use session::{MAX_CLIENTS, MAX_SESSIONS};
-pub use stored::ImageError;
+pub use stored::StateError;
 
 use crate::api::limits::MAX_STORED;
 use crate::api::{Entry, KvOp, Scan};
 use crate::bugs::{Bug, planted};
-use crate::pages::{Broken, Counters, Page, Pages};
+use crate::pages::{Corruption, Counters, Page, Pages};
 use crate::types::{Index, Membership};
 use session::Origins;
 use std::borrow::Cow;
 use std::ops::ControlFlow;
 
-#[deprecated(note = "renamed to EntryOutcome")]
-pub type Outcome = EntryOutcome;
+#[doc(hidden)]
+pub use crate::compat::machine::*;
 
 /// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -221,8 +221,8 @@ impl Machine {
 
     /// Returns the corruption found in a lazily loaded part of the state, if any. The machine must then be discarded,
     /// along with all results since the previous check.
-    pub fn broken(&self) -> Option<&Broken> {
-        self.pages.broken()
+    pub fn corruption(&self) -> Option<&Corruption> {
+        self.pages.corruption()
     }
 
     /// Returns the result of a command that this state already includes, or `None` if it has not been applied yet. The
@@ -237,7 +237,7 @@ impl Machine {
     }
 
     /// Returns the result that an operation would have now, without applying it.
-    pub fn foresee(&self, index: Index, op: &KvOp) -> Applied {
+    pub fn evaluate(&self, index: Index, op: &KvOp) -> Applied {
         match op {
             KvOp::Cas { key, from, .. } => {
                 let found = self.get(key);
@@ -281,7 +281,7 @@ impl Machine {
             self.write(index, writes);
             return applied;
         }
-        let foreseen = self.foresee(index, op);
+        let foreseen = self.evaluate(index, op);
         match (&foreseen, op) {
             (Applied::Done { .. }, KvOp::Put { key, value } | KvOp::Cas { key, to: value, .. }) => {
                 self.set(index, key, value.as_bytes());

@@ -23,7 +23,7 @@ const MIN_PARALLEL_BATCH: usize = 1 << 11;
 
 /// The effects of replayed entries that the caller must act on.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Told {
+pub struct ReplaySummary {
     /// Whether the membership changed.
     pub members: bool,
     pub channels: Vec<ChannelOp>,
@@ -88,8 +88,12 @@ fn read_ahead(
 
 impl Machine {
     /// Applies consecutive entries on up to `threads` threads. The result is the same as applying them one by one.
-    pub fn replay(&mut self, entries: &[Entry], threads: usize) -> Result<Told, ReplayError> {
-        let mut summary = Told::default();
+    pub fn replay(
+        &mut self,
+        entries: &[Entry],
+        threads: usize,
+    ) -> Result<ReplaySummary, ReplayError> {
+        let mut summary = ReplaySummary::default();
         let mut waiting = Waiting::default();
         for entries in entries.chunks(READ_AHEAD) {
             let read = read_ahead(entries, threads)?;
@@ -270,7 +274,7 @@ mod tests {
             let base = replayed.capture();
             replayed.mark_captured();
             let summary = replayed.replay(late, 1 + seed as usize % 3).unwrap();
-            assert_eq!(summary, Told::default());
+            assert_eq!(summary, ReplaySummary::default());
             assert_eq!(
                 (replayed.keys(), replayed.bytes()),
                 (expected.keys(), expected.bytes())

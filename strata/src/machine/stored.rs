@@ -47,7 +47,7 @@ const REFUSALS: [Refusal; 4] = [
 
 /// The pages are intact but do not hold a valid state of this version.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ImageError {
+pub enum StateError {
     #[error("the state holds no totals")]
     NoTotals,
     #[error("found the state at index {found}, expected index {expected}")]
@@ -290,7 +290,7 @@ impl Machine {
 
     /// Writes the in-memory origins and totals to the pages.
     pub(super) fn settle(&mut self) {
-        self.take_in_all();
+        self.apply_all_deferred();
         for server in std::mem::take(&mut self.origins.changed) {
             if planted(Bug::DedupNotInImage) {
                 continue;
@@ -324,9 +324,9 @@ impl Machine {
     }
 
     /// Creates a machine from pages that hold its state as of entry `applied`.
-    pub fn from_pages(pages: Pages, applied: Index) -> Result<Self, ImageError> {
-        let part = |part| move |source| ImageError::Part { part, source };
-        let totals = pages.get(TOTALS).ok_or(ImageError::NoTotals)?;
+    pub fn from_pages(pages: Pages, applied: Index) -> Result<Self, StateError> {
+        let part = |part| move |source| StateError::Part { part, source };
+        let totals = pages.get(TOTALS).ok_or(StateError::NoTotals)?;
         let mut input = Input(totals);
         let has_forgotten = totals.len() > 4 * size_of::<u64>();
         let mut number = || input.u64().map_err(part("totals"));
@@ -345,7 +345,7 @@ impl Machine {
             totals.sessions.highest_forgotten = number()?;
         }
         if found != applied {
-            return Err(ImageError::Index {
+            return Err(StateError::Index {
                 found,
                 expected: applied,
             });
@@ -383,7 +383,7 @@ impl Machine {
     }
 
     /// Creates a machine from a capture.
-    pub fn from_capture(capture: Capture) -> Result<Self, ImageError> {
+    pub fn from_capture(capture: Capture) -> Result<Self, StateError> {
         Self::from_pages(capture.pages, capture.applied)
     }
 }
@@ -434,7 +434,7 @@ mod tests {
                 },
             );
         }
-        let members = Membership::of([ServerId(1), ServerId(2)]);
+        let members = Membership::from_voters([ServerId(1), ServerId(2)]);
         machine.apply_members(500, &members);
         let mut restored = Machine::from_capture(machine.capture()).unwrap();
         assert_eq!(restored, machine);
@@ -456,7 +456,7 @@ mod tests {
         let wrong = machine.capture();
         assert!(matches!(
             Machine::from_pages(wrong.pages, 7),
-            Err(ImageError::Index { .. })
+            Err(StateError::Index { .. })
         ));
     }
 }

@@ -5,7 +5,7 @@
 //! condition holds and every step succeeds.
 
 use super::{Applied, Machine, Refusal};
-use crate::api::limits::{MAX_ANSWER, MAX_READ, MAX_STORED};
+use crate::api::limits::{MAX_READ, MAX_RESPONSE_BYTES, MAX_STORED};
 use crate::api::{Condition, Step, Transaction};
 use crate::types::Index;
 use std::borrow::Cow;
@@ -46,7 +46,11 @@ impl Machine {
             return (Applied::Unmet { condition }, Writes::new());
         }
         let read_only = transaction.is_read_only();
-        let mut read_budget = if read_only { MAX_ANSWER } else { MAX_READ };
+        let mut read_budget = if read_only {
+            MAX_RESPONSE_BYTES
+        } else {
+            MAX_READ
+        };
         let mut writes = Writes::new();
         let mut given = Vec::with_capacity(transaction.steps.len());
         for (at, step) in transaction.steps.iter().enumerate() {

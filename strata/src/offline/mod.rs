@@ -7,7 +7,7 @@ mod restore;
 mod tests;
 mod verify;
 
-pub use restore::{Point, Restored, found, restore, restore_folder};
+pub use restore::{Point, Restored, create_from_state, restore, restore_dir};
 pub(crate) use restore::{ensure_empty, next_lineage};
 pub use verify::{Finding, verify};
 
@@ -16,13 +16,16 @@ use crate::checkpoint::{CheckpointError, FileRef, Manifest, leftover};
 use crate::disk::{Disk, RealDisk};
 use crate::log::{self, LogError, Replayed, SegmentInfo};
 use crate::shards::Layout;
-use crate::shards::folder::{self, FolderError};
+use crate::shards::folder::{self, ShardDirError};
 use crate::store::StoreError;
 use crate::store::owner::{self, OwnerError};
 use crate::types::{ClusterId, Index, ServerId};
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
+
+#[doc(hidden)]
+pub use crate::compat::offline::*;
 
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
@@ -33,7 +36,7 @@ pub enum OfflineError {
     #[error(transparent)]
     Owner(#[from] OwnerError),
     #[error(transparent)]
-    Shards(#[from] FolderError),
+    Shards(#[from] ShardDirError),
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
@@ -92,7 +95,7 @@ fn manifest(disk: &dyn Disk) -> Result<Manifest, OfflineError> {
 pub fn inspect(disk: &dyn Disk) -> Result<Contents, OfflineError> {
     let layout = folder::read(disk)?;
     let others = layout.all().skip(1);
-    let others = others.map(|shard| inspect_shard(&folder::look_at_shard(disk, shard)));
+    let others = others.map(|shard| inspect_shard(&folder::view_shard(disk, shard)));
     let others = others.collect::<Result<_, _>>()?;
     Ok(Contents {
         layout,
@@ -108,7 +111,7 @@ fn inspect_shard(disk: &dyn Disk) -> Result<Contents, OfflineError> {
         let reader = Reader::open(disk, &file.name)?;
         blocks.push((reader.blocks.len(), reader.pages));
     }
-    let log = segments(disk, log::FOLDER)?;
+    let log = segments(disk, log::DIR)?;
     let newest = manifest.files.last();
     let logged = log.iter().rev().find_map(|segment| segment.cluster);
     Ok(Contents {
@@ -135,7 +138,7 @@ fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError>
 
 /// Replays the whole log, including archived segments.
 fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Replayed>, LogError> {
-    let mut folders = vec![log::ARCHIVE, log::FOLDER];
+    let mut folders = vec![log::ARCHIVE, log::DIR];
     folders.retain(|folder| disk.list(folder).is_ok());
     log::replay_shards(disk, &folders, shards, threads)
 }

@@ -13,7 +13,7 @@ use crate::log::{self, DeltaLog, Replayed};
 use crate::machine::Machine;
 use crate::shards::{Layout, folder};
 use crate::store;
-use crate::types::{HardState, Index, Lineage, Membership, Root, SnapshotMeta, Term};
+use crate::types::{HardState, Index, Lineage, Membership, SnapshotMeta, StateChecksum, Term};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub enum Point {
 pub struct Restored {
     pub index: Index,
     pub term: Term,
-    pub root: Root,
+    pub root: StateChecksum,
     pub checkpoint: Index,
     pub replayed: u64,
     pub keys: u64,
@@ -52,7 +52,7 @@ struct Rebuilt {
 }
 
 /// Restores a state from the data directory `from` into the directory `out`, which is created if necessary.
-pub fn restore_folder(
+pub fn restore_dir(
     from: &Path,
     out: &Path,
     point: Point,
@@ -137,11 +137,11 @@ fn rebuild_all(
     let mut replayed = whole_log(from, layout.shards(), threads)?;
     let lost = match replayed[0].lost.take() {
         Some(lost) => Some(lost.to_string()),
-        None if log::is_gone(from)? => Some(format!("{}: no segment is left", log::FOLDER)),
+        None if log::is_gone(from)? => Some(format!("{}: no segment is left", log::DIR)),
         None => None,
     };
     let shards = layout.all().zip(replayed).map(|(shard, replayed)| {
-        let part = folder::look_at_shard(from, shard);
+        let part = folder::view_shard(from, shard);
         rebuild(&part, &replayed, lost.as_deref(), point, threads)
     });
     let rebuilt: Vec<Rebuilt> = shards.collect::<Result<_, _>>()?;
@@ -291,7 +291,7 @@ pub(crate) fn next_lineage(lineage: Lineage, index: Index, term: Term) -> Lineag
 
 /// Creates a data directory that starts a new history with the given state. Used for states that are too large to write
 /// through clients.
-pub fn found(
+pub fn create_from_state(
     into: Arc<dyn Disk>,
     machine: Machine,
     voters: Membership,
@@ -345,7 +345,7 @@ fn write(into: Arc<dyn Disk>, rebuilt: Rebuilt) -> Result<Restored, OfflineError
         checkpoint,
     } = rebuilt;
     let mut checkpoints = Checkpoints::begin(into, lineage, Policy::default())?;
-    checkpoints.prove(true);
+    checkpoints.set_verify_writes(true);
     let captured = Captured::state(machine.capture());
     let root = captured.root;
     let now_ms = crate::server::now_ms();

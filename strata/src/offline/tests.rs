@@ -1,7 +1,7 @@
 use super::*;
 use crate::api::KvOp;
 use crate::checkpoint::chain::{Mode, plan};
-use crate::checkpoint::{Captured, Keep, Policy};
+use crate::checkpoint::{Captured, Policy, RetentionPolicy};
 use crate::disk::SimDisk;
 use crate::log::{DeltaLog, Segments};
 use crate::machine::{Command, Machine};
@@ -42,9 +42,9 @@ fn directory_with_clock(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
     };
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep {
+        keep: RetentionPolicy {
             last: 3,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         },
     };
     let opened = store::open(shared, segments, 0, policy, 1).unwrap();
@@ -96,9 +96,9 @@ fn restored(from: &SimDisk, point: Point) -> Result<Machine, OfflineError> {
     let report = restore(from, Arc::new(into.clone()), point, 1)?;
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
-    let opened = store::open(Arc::new(into), Segments::of(4_000), 0, policy, 1).unwrap();
+    let opened = store::open(Arc::new(into), Segments::with_size(4_000), 0, policy, 1).unwrap();
     let recovered = opened.load().unwrap();
     assert_eq!(recovered.restored.snapshot.index, report.index);
     assert_ne!(recovered.restored.lineage, Default::default());
@@ -163,12 +163,13 @@ fn a_directory_is_restored_into_once_and_has_no_owner() {
     assert_eq!((contents.server, contents.cluster), (None, None));
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
     // Any server can start on a copy.
     for server in [1, 2].map(ServerId) {
         let copy = Arc::new(into.fork());
-        let opened = store::open_as(server, copy, Segments::of(4_000), 0, policy, 1).unwrap();
+        let opened =
+            store::open_as(server, copy, Segments::with_size(4_000), 0, policy, 1).unwrap();
         assert_eq!(opened.load().unwrap().loaded.machine, machine(320));
     }
 }
@@ -201,9 +202,16 @@ fn other_directories_are_neither_verified_nor_restored() {
     let new = SimDisk::new();
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
-    store::open(Arc::new(new.clone()), Segments::of(4_000), 0, policy, 1).unwrap();
+    store::open(
+        Arc::new(new.clone()),
+        Segments::with_size(4_000),
+        0,
+        policy,
+        1,
+    )
+    .unwrap();
     let nothing = restored(&new, Point::Latest).unwrap_err().to_string();
     assert!(nothing.contains("nothing to restore"), "{nothing}");
 }
@@ -211,8 +219,8 @@ fn other_directories_are_neither_verified_nor_restored() {
 #[test]
 fn a_lost_log_tail_is_detected_and_restoring_requires_an_explicit_index() {
     let disk = directory(false);
-    let last = disk.list(log::FOLDER).unwrap().pop().unwrap();
-    disk.remove(&format!("{}/{last}", log::FOLDER)).unwrap();
+    let last = disk.list(log::DIR).unwrap().pop().unwrap();
+    disk.remove(&format!("{}/{last}", log::DIR)).unwrap();
     let findings = verify(&disk, 1).unwrap();
     let wrong: Vec<_> = findings
         .iter()

@@ -31,7 +31,7 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
     let mut used = matches!(owner, Ok(Some(_)) | Err(_));
     let mut tips = Vec::new();
     for shard in layout.all() {
-        let part = folder::look_at_shard(disk, shard);
+        let part = folder::view_shard(disk, shard);
         let before = match layout.shards() {
             1 => String::new(),
             _ => format!("shard {}: ", shard.0),
@@ -117,7 +117,7 @@ fn log(
     threads: usize,
     findings: &mut Vec<Finding>,
 ) -> Result<(), OfflineError> {
-    for folder in [log::ARCHIVE, log::FOLDER] {
+    for folder in [log::ARCHIVE, log::DIR] {
         match segments(disk, folder) {
             Ok(infos) => findings.extend(infos.into_iter().map(|info| Finding {
                 state: Ok(match info.torn_bytes {

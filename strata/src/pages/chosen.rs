@@ -5,21 +5,21 @@ use std::ops::ControlFlow;
 
 /// A sequence of pages in key order that can be traversed repeatedly.
 #[derive(Clone, Copy)]
-pub enum Chosen<'a> {
+pub enum PageSelection<'a> {
     Picked(&'a [Page]),
     /// The pages of a state that changed after an LSN, or all pages for LSN 0. Unloaded pages are read from disk on
     /// each traversal.
     Since(&'a Pages, Lsn),
 }
 
-impl Chosen<'_> {
+impl PageSelection<'_> {
     /// Calls `visit` with each page and its range (an end of `None` is unbounded), stopping at the first error.
     pub fn each<E>(
         self,
         mut visit: impl FnMut(&Key, Option<&Key>, &Leaf) -> Result<(), E>,
     ) -> Result<(), E> {
         match self {
-            Chosen::Since(pages, base) => {
+            PageSelection::Since(pages, base) => {
                 let wanted = |_: &_, _: Option<&_>, lsn| base == 0 || lsn > base;
                 let failed = pages.visit(&[], wanted, |low, high, leaf| {
                     match visit(low, high, leaf) {
@@ -29,7 +29,7 @@ impl Chosen<'_> {
                 });
                 failed.map_or(Ok(()), Err)
             }
-            Chosen::Picked(pages) => pages
+            PageSelection::Picked(pages) => pages
                 .iter()
                 .try_for_each(|page| visit(&page.low, page.high.as_ref(), page.leaf())),
         }

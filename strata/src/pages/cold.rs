@@ -45,7 +45,7 @@ struct Sweep<'a> {
 
 impl Pages {
     /// Declares that `source` holds all pages that last changed at or before `lsn`.
-    pub fn are_in(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
+    pub fn set_source(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
         self.files = Some(Files::new(source, lsn));
     }
 
@@ -59,7 +59,7 @@ impl Pages {
     }
 
     /// Evicts pages in excess of `bytes`. Examines at most `max_subtrees`; the next call continues from there.
-    pub fn keep_within(&mut self, bytes: u64, max_subtrees: usize) {
+    pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
         let surplus = self.bytes_in_memory().saturating_sub(bytes);
         let Some(files) = self.files.as_mut().filter(|files| files.new || surplus > 0) else {
             return;

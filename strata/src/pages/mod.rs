@@ -21,15 +21,18 @@ mod tree;
 mod unloaded;
 
 pub use bulk::{Change, Growth};
-pub use chosen::Chosen;
+pub use chosen::PageSelection;
 pub use leaf::{Leaf, MAX_KEY};
 pub use overlay::{Page, Size};
-pub use unloaded::{Absent, Broken, PageSource, Part};
+pub use unloaded::{Absent, Corruption, PageSource, Part};
 
 use cold::Files;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use tree::{Changed, Child, Node, Range};
+
+#[doc(hidden)]
+pub use crate::compat::pages::*;
 
 /// The position of a change in the replicated log.
 pub type Lsn = u64;
@@ -78,12 +81,12 @@ pub struct Counters {
     /// Number of pages changed since the last capture. `changed_bytes` is their current size.
     pub changed_pages: u64,
     pub changed_bytes: u64,
-    late: Late,
+    late: DeferredDelta,
 }
 
 /// The change in key count and in key and value bytes that resulted from applying deferred changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Late {
+pub struct DeferredDelta {
     pub keys: i64,
     pub content: i64,
 }
@@ -143,7 +146,7 @@ impl Pages {
     }
 
     /// Returns the corruption found in a lazily loaded part, if any. No result from these pages may be used after that.
-    pub fn broken(&self) -> Option<&Broken> {
+    pub fn corruption(&self) -> Option<&Corruption> {
         self.files.as_ref()?.source.broken()
     }
 
@@ -205,7 +208,7 @@ impl Pages {
     }
 
     /// Applies the deferred changes of up to `max_parts` parts, stopping at one that is still being loaded.
-    pub fn take_in(&mut self, max_parts: usize) {
+    pub fn apply_deferred(&mut self, max_parts: usize) {
         for _ in 0..max_parts {
             let Some(low) = self.waits.last() else {
                 return;
@@ -220,14 +223,14 @@ impl Pages {
     }
 
     /// Applies all deferred changes, loading parts as necessary.
-    pub fn take_in_all(&mut self) {
+    pub fn apply_all_deferred(&mut self) {
         for low in std::mem::take(&mut self.waits) {
             tree::load(&mut self.root, &low, &mut self.counters);
         }
     }
 
     /// Returns the effect of deferred changes on the number and size of entries since the last call.
-    pub fn take_late(&mut self) -> Late {
+    pub fn take_late(&mut self) -> DeferredDelta {
         std::mem::take(&mut self.counters.late)
     }
 

@@ -198,7 +198,7 @@ impl Pages {
 
     /// Builds a tree of parts that are loaded on demand. `lows` gives each part's first key and its relative share of
     /// the bytes. `size` and `sum` are not verified.
-    pub fn of_parts(
+    pub fn from_parts(
         lows: Vec<(Key, u64)>,
         source: Arc<dyn PageSource>,
         lsn: Lsn,

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 /// Corruption found in a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct Corruption {
     pub what: String,
     /// The unreadable key range (an end of `None` is unbounded), or `None` if it is unknown.
     pub range: Option<(Key, Option<Key>)>,
@@ -24,7 +24,7 @@ pub trait PageSource: fmt::Debug + Send + Sync {
     /// Loads pages that cover the range without gaps.
     fn load(&self, low: &Key, high: Option<&Key>) -> Vec<Page>;
     /// Returns the corruption found in any part. The state must not be used after that.
-    fn broken(&self) -> Option<&Broken>;
+    fn broken(&self) -> Option<&Corruption>;
     /// Returns whether all parts are being loaded in the background.
     fn is_loading(&self) -> bool;
     /// Returns whether every part stays in memory once it is loaded.

@@ -1,12 +1,12 @@
 //! Leader election, pre-vote and check-quorum (Raft, sections 5.2 and 5.4.1; thesis 6.2, 9.6).
 
-use super::{ChangeOutcome, Impossible, Message, Progress, Raft, Role, lease, read};
+use super::{ChangeOutcome, InvariantViolation, Message, Progress, Raft, Role, lease, read};
 use crate::bugs::{Bug, planted};
 use crate::types::{EntryKind, Membership, ServerId, Term};
 use std::sync::Arc;
 
 impl Raft {
-    pub(super) fn tick_election(&mut self) -> Result<(), Impossible> {
+    pub(super) fn tick_election(&mut self) -> Result<(), InvariantViolation> {
         self.ticks_since_election += 1;
         self.tick_suspicion();
         // A sole voter need not wait for an election timeout. It must still wait out any lease, because the last leader
@@ -36,7 +36,7 @@ impl Raft {
 
     /// Requests votes from the voters of this server's membership. The recipients' own view does not matter: a learner
     /// may have been promoted without knowing it.
-    fn request_votes(&mut self, pre: bool, transfer: bool) -> Result<(), Impossible> {
+    fn request_votes(&mut self, pre: bool, transfer: bool) -> Result<(), InvariantViolation> {
         self.reset_election_timer();
         if !pre {
             self.votes.clear();
@@ -77,14 +77,14 @@ impl Raft {
         }
     }
 
-    pub(super) fn become_candidate(&mut self, transfer: bool) -> Result<(), Impossible> {
+    pub(super) fn become_candidate(&mut self, transfer: bool) -> Result<(), InvariantViolation> {
         self.set_term(self.term + 1);
         self.vote = Some(self.config.id);
         self.role = Role::Candidate;
         self.request_votes(false, transfer)
     }
 
-    fn become_leader(&mut self) -> Result<(), Impossible> {
+    fn become_leader(&mut self) -> Result<(), InvariantViolation> {
         self.role = Role::Leader;
         self.leader = Some(self.config.id);
         self.leaderless = None;
@@ -131,9 +131,9 @@ impl Raft {
     }
 
     /// Records that a message arrived from the leader of the current term.
-    pub(super) fn follow(&mut self, leader: ServerId) -> Result<(), Impossible> {
+    pub(super) fn follow(&mut self, leader: ServerId) -> Result<(), InvariantViolation> {
         if self.role == Role::Leader {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "{leader} is also the leader of term {}",
                 self.term
             )));
@@ -275,7 +275,7 @@ impl Raft {
         term: Term,
         pre: bool,
         granted: bool,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let (role, requested_term) = if pre {
             (Role::PreCandidate, self.term + 1)
         } else {

@@ -1,6 +1,6 @@
 //! Accepting a leader's entries (Raft, section 5.3).
 
-use super::{AppendResult, Impossible, Message, Raft};
+use super::{AppendResult, InvariantViolation, Message, Raft};
 use crate::bugs::{Bug, InternalBug, planted};
 use crate::types::{Entry, Index, ServerId, Term};
 
@@ -21,7 +21,7 @@ impl Raft {
         prev_term: Term,
         mut entries: Vec<Entry>,
         commit: Index,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         if self.receiving.installing.is_some() && self.lost.is_none() {
             // The log is about to be replaced. The leader will retry.
             return Ok(());
@@ -57,7 +57,7 @@ impl Raft {
                 }
                 None if entry.index == self.log.last() + 1 => self.put(entry)?,
                 None => {
-                    return Err(Impossible(format!(
+                    return Err(InvariantViolation(format!(
                         "entry {} after the log's last {}",
                         entry.index,
                         self.log.last()
@@ -77,7 +77,7 @@ impl Raft {
         from: ServerId,
         prev: (Index, Term),
         entries: &[Entry],
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let sent = entries.iter().map(|entry| (entry.index, entry.term));
         for (index, term) in std::iter::once(prev).chain(sent) {
             if index > self.log.commit {
@@ -88,7 +88,7 @@ impl Raft {
             };
             // The term before the first entry of a log may be unknown; it is 0 then.
             if own != term && own != 0 && term != 0 {
-                return Err(Impossible(format!(
+                return Err(InvariantViolation(format!(
                     "{from} is the leader of term {} and sent entry {index} of term {term}, committed here in term {own}",
                     self.term
                 )));

@@ -1,13 +1,13 @@
 //! Replication and commit (Raft, sections 5.3 and 5.4.2), batched and pipelined.
 
 use super::follower::commit_within;
-use super::{AppendResult, Flow, Impossible, Message, Raft, Role};
+use super::{AppendResult, Flow, InvariantViolation, Message, Raft, Role};
 use crate::bugs::InternalBug;
 use crate::types::{Entry, EntryKind, Index, ServerId};
 use std::sync::Arc;
 
 impl Raft {
-    pub(super) fn tick_leader(&mut self) -> Result<(), Impossible> {
+    pub(super) fn tick_leader(&mut self) -> Result<(), InvariantViolation> {
         self.tick_transfer();
         self.tick_change()?;
         if self.role != Role::Leader {
@@ -51,7 +51,7 @@ impl Raft {
         &mut self,
         kind: EntryKind,
         data: Arc<[u8]>,
-    ) -> Result<Index, Impossible> {
+    ) -> Result<Index, InvariantViolation> {
         let index = self.log.last() + 1;
         let entry = Entry {
             term: self.term,
@@ -146,7 +146,7 @@ impl Raft {
         &mut self,
         from: ServerId,
         result: AppendResult,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let last = self.log.last();
         let Some(follower) = self.progress.get_mut(&from) else {
             return Ok(());
@@ -155,7 +155,7 @@ impl Raft {
         match result {
             AppendResult::Matched { index } => {
                 if index > last {
-                    return Err(Impossible(format!(
+                    return Err(InvariantViolation(format!(
                         "{from} has entry {index}, this leader's last is {last}"
                     )));
                 }
@@ -226,7 +226,7 @@ impl Raft {
     }
 
     /// Commits the highest index that a quorum has stored, if its entry is from this term (Raft, figure 8).
-    pub(super) fn advance_commit(&mut self) -> Result<(), Impossible> {
+    pub(super) fn advance_commit(&mut self) -> Result<(), InvariantViolation> {
         let stored = |id| {
             if id == self.config.id {
                 self.log.stable

@@ -1,6 +1,6 @@
 //! Raft's in-memory log: the entries after the compacted prefix, and the stable, commit and applied indexes.
 
-use super::Impossible;
+use super::InvariantViolation;
 use crate::bugs::InternalBug;
 use crate::types::{Entry, Index, Term};
 use std::collections::VecDeque;
@@ -28,10 +28,10 @@ impl Log {
         entries: Vec<Entry>,
         commit: Index,
         applied: Index,
-    ) -> Result<Self, Impossible> {
+    ) -> Result<Self, InvariantViolation> {
         for (expected, entry) in (base.0 + 1..).zip(&entries) {
             if entry.index != expected {
-                return Err(Impossible(format!(
+                return Err(InvariantViolation(format!(
                     "recovered entry {} where {expected} belongs",
                     entry.index
                 )));
@@ -39,7 +39,7 @@ impl Log {
         }
         let stable = base.0 + entries.len() as u64;
         if commit > stable || applied > commit || applied < base.0 {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "recovered a log of {}..={stable} with commit {commit} and applied {applied}",
                 base.0 + 1
             )));
@@ -118,9 +118,9 @@ impl Log {
     }
 
     /// Removes the entries from `from` on. Fails if that includes a committed entry.
-    pub fn truncate(&mut self, from: Index) -> Result<(), Impossible> {
+    pub fn truncate(&mut self, from: Index) -> Result<(), InvariantViolation> {
         if from <= self.commit {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "entry {from} is committed ({}) and conflicts",
                 self.commit
             )));

@@ -6,7 +6,7 @@
 //! snapshot, so if it is the leader, the caller transfers leadership.
 
 use super::snapshot::Receiving;
-use super::{Impossible, Raft, TransferResult};
+use super::{InvariantViolation, Raft, TransferResult};
 use crate::bugs::InternalBug;
 use crate::pages::Key;
 use crate::types::{EntryKind, Index, ServerId};
@@ -93,7 +93,7 @@ impl Raft {
         &mut self,
         by: ServerId,
         reached: Index,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let follower = self.progress.get(&by);
         let in_progress = follower.is_none_or(|follower| follower.snapshot_flow().is_some());
         if in_progress || self.lost.is_some() {

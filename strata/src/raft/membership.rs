@@ -3,7 +3,7 @@
 //! During joint consensus (Raft thesis, 4.3), every decision needs a majority of the old voters *and* a majority of the
 //! new ones. This module only does set arithmetic; [`super::change`] decides when the sets change.
 
-use super::Impossible;
+use super::InvariantViolation;
 use crate::bugs::InternalBug;
 use crate::types::{Entry, Index, Membership, ServerId};
 use std::collections::{BTreeSet, VecDeque};
@@ -25,7 +25,7 @@ impl Membership {
     }
 
     /// All servers that receive entries.
-    pub fn everyone(&self) -> BTreeSet<ServerId> {
+    pub fn all_servers(&self) -> BTreeSet<ServerId> {
         let sets = [&self.voters, &self.outgoing, &self.learners];
         sets.into_iter().flatten().copied().collect()
     }
@@ -72,7 +72,7 @@ impl Membership {
             outgoing: BTreeSet::new(),
             ..self.clone()
         };
-        let left = next.everyone();
+        let left = next.all_servers();
         next.addresses.retain(|id, _| left.contains(id));
         next
     }
@@ -83,9 +83,9 @@ impl Membership {
             .into()
     }
 
-    pub(super) fn decode(entry: &Entry) -> Result<Self, Impossible> {
+    pub(super) fn decode(entry: &Entry) -> Result<Self, InvariantViolation> {
         postcard::from_bytes(&entry.data).map_err(|error| {
-            Impossible(format!(
+            InvariantViolation(format!(
                 "entry {} is not a valid membership: {error}",
                 entry.index
             ))
@@ -164,7 +164,7 @@ impl Configs {
     /// its removal is committed.
     pub fn recipients(&self, commit: Index) -> BTreeSet<ServerId> {
         let concerned = self.since(commit);
-        concerned.flat_map(Membership::everyone).collect()
+        concerned.flat_map(Membership::all_servers).collect()
     }
 
     /// Returns whether a server may campaign: it is a voter, or was one before a change that may not be committed yet.
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn learners_and_non_members_do_not_count_towards_a_quorum() {
-        let mut members = Membership::of([1, 2, 3].map(ServerId));
+        let mut members = Membership::from_voters([1, 2, 3].map(ServerId));
         members.learners = ids(&[4, 5]);
         assert!(!members.has_quorum(|id| [1, 4, 5, 9].contains(&id.0)));
         assert!(members.has_quorum(|id| [1, 2].contains(&id.0)));
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn an_even_number_of_voters_needs_more_than_half() {
-        let members = Membership::of([1, 2, 3, 4].map(ServerId));
+        let members = Membership::from_voters([1, 2, 3, 4].map(ServerId));
         assert!(!members.has_quorum(|id| id.0 <= 2));
         assert!(members.has_quorum(|id| id.0 <= 3));
         assert_eq!(members.agreed(|id| id.0 * 10), 20);
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn leaving_a_joint_membership_drops_removed_voters_and_their_addresses() {
-        let mut members = Membership::of([1, 2, 3].map(ServerId));
+        let mut members = Membership::from_voters([1, 2, 3].map(ServerId));
         members.learners = ids(&[4]);
         members.addresses = [(ServerId(2), "b:2".into()), (ServerId(4), "d:4".into())].into();
         let joint = members.entering(ids(&[1, 3, 4]));
@@ -261,7 +261,7 @@ mod tests {
 
     #[test]
     fn truncation_reverts_a_membership_and_a_snapshot_replaces_older_ones() {
-        let of = |count: u64| Membership::of((1..=count).map(ServerId));
+        let of = |count: u64| Membership::from_voters((1..=count).map(ServerId));
         let mut configs = Configs::new(0, of(1));
         configs.push(3, of(2));
         configs.push(7, of(3));
@@ -280,8 +280,8 @@ mod tests {
 
     #[test]
     fn removed_servers_receive_entries_until_the_removal_is_committed() {
-        let mut configs = Configs::new(0, Membership::of([1, 2].map(ServerId)));
-        configs.push(5, Membership::of([1, 3].map(ServerId)));
+        let mut configs = Configs::new(0, Membership::from_voters([1, 2].map(ServerId)));
+        configs.push(5, Membership::from_voters([1, 3].map(ServerId)));
         assert_eq!(configs.recipients(4), ids(&[1, 2, 3]));
         assert_eq!(configs.recipients(5), ids(&[1, 3]));
         assert!(configs.may_campaign(ServerId(2), 4) && !configs.may_campaign(ServerId(2), 5));

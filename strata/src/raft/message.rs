@@ -1,6 +1,6 @@
 //! Raft messages.
 
-use crate::types::{Entry, Index, Lineage, Root, SnapshotMeta, Term};
+use crate::types::{Entry, Index, Lineage, SnapshotMeta, StateChecksum, Term};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -61,7 +61,7 @@ pub enum Message {
         /// `None` in the last chunk.
         reached: Option<Vec<u8>>,
         /// Checksum of the whole state.
-        root: Root,
+        root: StateChecksum,
         data: Vec<u8>,
     },
     TransferReply {
@@ -146,7 +146,7 @@ impl Message {
 
     /// Returns whether only a leader sends this message. Such messages are accepted from any server, because a receiver
     /// that is being added, or that missed a membership change, does not know the current members.
-    pub fn is_of_leader(&self) -> bool {
+    pub fn is_leader_only(&self) -> bool {
         matches!(
             self,
             Message::Append { .. }

@@ -31,7 +31,7 @@ mod transfer;
 
 pub use change::{Change, ChangeOutcome, MAX_LAG, Refused};
 pub use message::{AppendResult, Message, TransferResult};
-pub use snapshot::{ChunkData, ChunkRequest, ImagePiece, TransferStats};
+pub use snapshot::{ChunkData, ChunkRequest, SnapshotChunk, TransferStats};
 
 use crate::bugs::{Bug, planted};
 use crate::types::{
@@ -45,20 +45,14 @@ use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-#[deprecated(note = "renamed to ImagePiece")]
-pub type Piece = ImagePiece;
-
-#[deprecated(note = "renamed to ChangeOutcome")]
-pub type Outcome = ChangeOutcome;
-
-#[deprecated(note = "renamed to RecoveredLog")]
-pub type Restored = RecoveredLog;
+#[doc(hidden)]
+pub use crate::compat::raft::*;
 
 /// An invariant violation that a correct cluster never reaches. The server must stop, because continuing could spread
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("impossible state: {0}")]
-pub struct Impossible(pub String);
+pub struct InvariantViolation(pub String);
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -148,7 +142,7 @@ pub struct Ready {
     /// Snapshot chunks to read. The caller responds with [`Raft::chunk_read`].
     pub chunks: Vec<ChunkRequest>,
     /// Received snapshot chunks to store. The caller responds with [`Raft::staged`].
-    pub stage: Vec<ImagePiece>,
+    pub stage: Vec<SnapshotChunk>,
 }
 
 /// The immediate result of a proposal.
@@ -214,7 +208,7 @@ pub struct Raft {
 }
 
 impl Raft {
-    pub fn new(config: Config, restored: RecoveredLog) -> Result<Self, Impossible> {
+    pub fn new(config: Config, restored: RecoveredLog) -> Result<Self, InvariantViolation> {
         let RecoveredLog {
             hard_state,
             lineage,
@@ -368,7 +362,7 @@ impl Raft {
 
     /// Advances time by one tick. `now_ms` may have any fixed origin. It must be current, even after a pause, because
     /// leases depend on it.
-    pub fn tick(&mut self, now_ms: u64) -> Result<(), Impossible> {
+    pub fn tick(&mut self, now_ms: u64) -> Result<(), InvariantViolation> {
         self.now_ms = now_ms;
         self.ticks_since_heard = self.ticks_since_heard.saturating_add(1);
         self.silences.tick();
@@ -382,9 +376,9 @@ impl Raft {
     }
 
     /// Processes a message. Messages may be lost, duplicated or delayed.
-    pub fn receive(&mut self, from: ServerId, message: Message) -> Result<(), Impossible> {
+    pub fn receive(&mut self, from: ServerId, message: Message) -> Result<(), InvariantViolation> {
         let is_vote_request = matches!(message, Message::VoteRequest { .. });
-        if !message.is_of_leader() && !is_vote_request && !self.belongs(from) {
+        if !message.is_leader_only() && !is_vote_request && !self.belongs(from) {
             return Ok(());
         }
         if let Some(term) = message.term()
@@ -442,7 +436,7 @@ impl Raft {
     }
 
     /// Proposes a client's command, forwarding it to the leader if necessary.
-    pub fn propose(&mut self, data: Arc<[u8]>) -> Result<Proposed, Impossible> {
+    pub fn propose(&mut self, data: Arc<[u8]>) -> Result<Proposed, InvariantViolation> {
         if self.role == Role::Leader {
             if self.transfer.is_some() {
                 return Ok(Proposed::Transferring);
@@ -461,7 +455,7 @@ impl Raft {
     }
 
     /// Reports that all batches up to `sequence` are durable.
-    pub fn stored(&mut self, sequence: u64) -> Result<(), Impossible> {
+    pub fn stored(&mut self, sequence: u64) -> Result<(), InvariantViolation> {
         while let Some((_, last)) = self.saving.pop_front_if(|(saved, _)| *saved <= sequence) {
             // Ignore a batch whose last entry has since been overwritten. The overwriting batch will advance the index.
             if let Some((index, term)) = last

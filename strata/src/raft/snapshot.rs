@@ -10,9 +10,9 @@
 //! with its commit index, and the leader returns to log replication.
 
 use super::lost::NOT_OFFERED;
-use super::{Flow, Impossible, Message, Progress, Raft, Role, TransferResult};
+use super::{Flow, InvariantViolation, Message, Progress, Raft, Role, TransferResult};
 use crate::bugs::{Bug, InternalBug, planted};
-use crate::types::{Index, Lineage, Root, ServerId, SnapshotMeta};
+use crate::types::{Index, Lineage, ServerId, SnapshotMeta, StateChecksum};
 use std::collections::VecDeque;
 
 /// Heartbeats without progress after which the offer is made again.
@@ -38,13 +38,13 @@ pub struct ChunkRequest {
 pub struct ChunkData {
     pub data: Vec<u8>,
     pub reached: Option<Vec<u8>>,
-    pub root: Root,
+    pub root: StateChecksum,
 }
 
 /// A snapshot chunk received from the leader. It holds pages of the state at `meta` that changed since `base`, or since
 /// the state that the receiver reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ImagePiece {
+pub struct SnapshotChunk {
     pub meta: SnapshotMeta,
     pub base: Index,
     /// The snapshot is complete up to this key, or entirely if `None`.
@@ -134,11 +134,11 @@ pub struct Receiving {
     /// The key up to which chunks of the current transfer have arrived in order.
     taken: Vec<u8>,
     /// The snapshot's checksum, set once all chunks have arrived.
-    whole: Option<Root>,
+    whole: Option<StateChecksum>,
     /// Set after a delta snapshot failed verification, so that a full one is requested.
     needs_full_snapshot: bool,
     /// Set when the complete snapshot is staged and about to replace the state.
-    pub installing: Option<(SnapshotMeta, Root)>,
+    pub installing: Option<(SnapshotMeta, StateChecksum)>,
 }
 
 impl Receiving {
@@ -348,7 +348,7 @@ impl Raft {
         from: ServerId,
         number: u64,
         result: TransferResult,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let last = self.log.last();
         let Some(follower) = self.progress.get_mut(&from) else {
             return Ok(());
@@ -356,7 +356,7 @@ impl Raft {
         follower.active = true;
         if let TransferResult::Have { commit } = result {
             if commit > last {
-                return Err(Impossible(format!(
+                return Err(InvariantViolation(format!(
                     "{from} has committed {commit}, this leader's last is {last}"
                 )));
             }
@@ -509,7 +509,7 @@ impl Raft {
         transfer: u64,
         base: Index,
         start: &[u8],
-        root: Root,
+        root: StateChecksum,
         (reached, data): (Option<Vec<u8>>, Vec<u8>),
     ) {
         let receiving = &mut self.receiving;
@@ -525,7 +525,7 @@ impl Raft {
             self.reply_transfer(from, transfer, TransferResult::Reached { key });
             return;
         }
-        let chunk = ImagePiece {
+        let chunk = SnapshotChunk {
             meta: meta.clone(),
             base,
             reached: reached.clone(),
@@ -569,12 +569,12 @@ impl Raft {
     }
 
     /// Returns the complete snapshot that is waiting to replace the state, if any.
-    pub fn installing(&self) -> Option<&(SnapshotMeta, Root)> {
+    pub fn installing(&self) -> Option<&(SnapshotMeta, StateChecksum)> {
         self.receiving.installing.as_ref()
     }
 
     /// Returns the lineage that this server will have once the snapshot is installed.
-    pub fn lineage_of_image(&self) -> Lineage {
+    pub fn snapshot_lineage(&self) -> Lineage {
         let offered = self.receiving.lineage;
         if offered.is_restored() && !planted(Bug::LineageNotTakenOver) {
             offered
@@ -593,7 +593,7 @@ impl Raft {
 
     /// Reports that the snapshot is now this server's durable state.
     pub fn installed(&mut self, meta: SnapshotMeta) {
-        self.lineage = self.lineage_of_image();
+        self.lineage = self.snapshot_lineage();
         let received = std::mem::take(&mut self.receiving);
         let transfer = received.current.map_or(0, |(_, number, _)| number);
         let stale = InternalBug::StaleSnapshotInstalled.is_planted() && self.lost.is_none();

@@ -10,7 +10,7 @@
 //! a crashed process is back ([`Raft::returned`]).
 
 use super::timeout::ElectionTimeout;
-use super::{Impossible, Raft, Role};
+use super::{InvariantViolation, Raft, Role};
 use crate::types::ServerId;
 use rand::Rng;
 
@@ -37,7 +37,7 @@ impl Leaderless {
 
 impl Raft {
     /// Reports that the process of `server` appears to have crashed. Ignored unless it is the known leader.
-    pub fn suspect(&mut self, server: ServerId) -> Result<(), Impossible> {
+    pub fn suspect(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
         if self.role != Role::Follower || self.leader != Some(server) {
             return Ok(());
         }
@@ -52,7 +52,7 @@ impl Raft {
 
     /// Reports that `server` accepts connections, for the first time or after a crash. If there was no majority, there
     /// may be one now. An existing leader is not disturbed, because its followers reject the pre-vote.
-    pub fn returned(&mut self, server: ServerId) -> Result<(), Impossible> {
+    pub fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
         let waits = matches!(self.role, Role::Follower | Role::PreCandidate);
         let Some(leaderless) = self.leaderless.filter(|_| waits && self.leader.is_none()) else {
             return Ok(());
@@ -74,7 +74,7 @@ impl Raft {
         });
     }
 
-    fn campaign_in_turn(&mut self, without: Option<ServerId>) -> Result<(), Impossible> {
+    fn campaign_in_turn(&mut self, without: Option<ServerId>) -> Result<(), InvariantViolation> {
         self.ticks_since_election = 0;
         let voters = self.members().voters.iter();
         let before = voters.filter(|id| **id < self.config.id && Some(**id) != without);

@@ -4,7 +4,7 @@
 //! The target marks its vote requests as part of a transfer, so that servers in contact with the leader do not reject
 //! them. If the target has not taken over within an election timeout, the leader resumes normal operation.
 
-use super::{ChangeOutcome, Flow, Impossible, Message, Raft, Refused, Role};
+use super::{ChangeOutcome, Flow, InvariantViolation, Message, Raft, Refused, Role};
 use crate::types::{ServerId, Term};
 
 /// A leadership transfer in progress. It is kept after stepping down, until the next leader is known.
@@ -135,7 +135,7 @@ impl Raft {
         &mut self,
         from: ServerId,
         term: Term,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let follows = self.role == Role::Follower && self.leader == Some(from);
         let stands = self.members().is_voter(self.config.id) && self.installing().is_none();
         if term == self.term && follows && stands {

@@ -4,14 +4,14 @@ use super::Replica;
 use crate::api::KvOp;
 use crate::bugs::{Bug, planted};
 use crate::machine::{Applied, Command, EntryOutcome};
-use crate::raft::Impossible;
+use crate::raft::InvariantViolation;
 use crate::types::{Entry, EntryKind, Index};
 
 /// Minimum number of entries for a bulk replay. Fewer are applied one by one.
 const MIN_BULK_REPLAY_ENTRIES: usize = 64;
 
 impl Replica {
-    pub(super) fn apply(&mut self, entries: Vec<Entry>) -> Result<(), Impossible> {
+    pub(super) fn apply(&mut self, entries: Vec<Entry>) -> Result<(), InvariantViolation> {
         for entry in self.replay_in_bulk(entries)? {
             self.checkpointing.count(entry.data.len() as u64);
             if planted(Bug::EntrySkipped)
@@ -25,7 +25,7 @@ impl Replica {
             let outcome = self
                 .machine
                 .apply_entry(entry.index, entry.kind, &entry.data);
-            match outcome.map_err(|error| Impossible(error.to_string()))? {
+            match outcome.map_err(|error| InvariantViolation(error.to_string()))? {
                 EntryOutcome::Nothing => {}
                 EntryOutcome::Members => self.members.left = true,
                 EntryOutcome::Command(command, applied) => {
@@ -50,14 +50,14 @@ impl Replica {
 
     /// Replays entries in bulk if there are many (as after a restart) and no local client needs their results. Returns
     /// the entries that still have to be applied.
-    fn replay_in_bulk(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>, Impossible> {
+    fn replay_in_bulk(&mut self, entries: Vec<Entry>) -> Result<Vec<Entry>, InvariantViolation> {
         let needs_results = self.applied_log.is_some() || self.requests.awaits_writes();
         if entries.len() < MIN_BULK_REPLAY_ENTRIES || needs_results {
             return Ok(entries);
         }
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let summary = self.machine.replay(&entries, threads);
-        let summary = summary.map_err(|error| Impossible(error.to_string()))?;
+        let summary = summary.map_err(|error| InvariantViolation(error.to_string()))?;
         for entry in &entries {
             self.checkpointing.count(entry.data.len() as u64);
         }

@@ -14,7 +14,7 @@ use super::Replica;
 use super::snapshots::Snapshots;
 use crate::api::ArchiveStatus;
 use crate::archive::writer::{ArchiveOutcome, Lane, Position};
-use crate::archive::{ArchiveReport, ArchiveWork, Claim, Order};
+use crate::archive::{ArchiveReport, ArchiveRequest, ArchiveWork, Claim};
 use crate::bugs::{Bug, planted};
 use crate::raft::Role;
 use crate::types::{ClusterId, Index, ShardId, Term};
@@ -273,7 +273,7 @@ impl Replica {
 
     fn order(&mut self, claim: Claim, work: ArchiveWork) {
         self.archiving.lane_state(work.lane()).in_progress = true;
-        let order = Box::new(Order { claim, work });
+        let order = Box::new(ArchiveRequest { claim, work });
         self.effects.push(super::Effect::Archive(order));
     }
 

@@ -12,8 +12,8 @@
 use super::{Effect, Input, Replica};
 use crate::api::KvOp;
 use crate::bugs::{Bug, planted};
-use crate::machine::{ChannelOp, Command, MOST_TAKEN, Message};
-use crate::raft::{Impossible, Role};
+use crate::machine::{ChannelOp, Command, MAX_MESSAGES_PER_ENTRY, Message};
+use crate::raft::{InvariantViolation, Role};
 use crate::types::ShardId;
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ impl Replica {
             if from > last {
                 continue;
             }
-            let messages = self.machine.messages(shard, from, MOST_TAKEN);
+            let messages = self.machine.messages(shard, from, MAX_MESSAGES_PER_ENTRY);
             offered.last = from + messages.len() as u64 - 1;
             let input = Input::Offered {
                 from: self.config.shard.unwrap_or_default(),
@@ -96,7 +96,7 @@ impl Replica {
         first: u64,
         messages: Vec<Message>,
         snapshot: u64,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         if self.machine.taken_from(from) + 1 >= first + messages.len() as u64 {
             self.report_taken(from);
             return Ok(());
@@ -137,7 +137,7 @@ impl Replica {
     }
 
     /// Proposes to remove delivered messages from the outbox.
-    pub(super) fn forget_taken(&mut self) -> Result<(), Impossible> {
+    pub(super) fn forget_taken(&mut self) -> Result<(), InvariantViolation> {
         if self.raft.role() != Role::Leader
             || self.now_ms < self.channels.forgot_ms + FORGET_EVERY_MS
         {
@@ -167,14 +167,14 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn order_snapshot(&mut self, number: u64) -> Result<(), Impossible> {
+    pub(super) fn order_snapshot(&mut self, number: u64) -> Result<(), InvariantViolation> {
         let snapshot = &mut self.channels.snapshot;
         snapshot.ordered = number.max(snapshot.ordered);
         self.pass_snapshot()
     }
 
     /// Proposes the marker for the newest requested global snapshot, unless the log already has it.
-    pub(super) fn pass_snapshot(&mut self) -> Result<(), Impossible> {
+    pub(super) fn pass_snapshot(&mut self) -> Result<(), InvariantViolation> {
         let now_ms = self.now_ms;
         let snapshot = &mut self.channels.snapshot;
         let number = snapshot.ordered;
@@ -196,7 +196,7 @@ impl Replica {
         }
     }
 
-    fn propose_channel(&mut self, op: ChannelOp) -> Result<(), Impossible> {
+    fn propose_channel(&mut self, op: ChannelOp) -> Result<(), InvariantViolation> {
         let command = Command {
             origin: None,
             session: None,

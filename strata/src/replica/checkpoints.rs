@@ -8,8 +8,8 @@ use crate::checkpoint::chain::{self, Mode, Plan};
 use crate::checkpoint::{Captured, FileRef, Source};
 use crate::log;
 use crate::machine::Machine;
-use crate::raft::{ImagePiece, Impossible};
-use crate::types::{Index, Root, ServerId, SnapshotMeta};
+use crate::raft::{InvariantViolation, SnapshotChunk};
+use crate::types::{Index, ServerId, SnapshotMeta, StateChecksum};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl CheckpointState {
         self.backlog += bytes;
     }
 
-    pub fn received(&mut self, piece: &ImagePiece) {
+    pub fn received(&mut self, piece: &SnapshotChunk) {
         let bytes = piece.data.len() as u64;
         self.status.bytes_received += bytes;
         self.receiving_bytes += bytes;
@@ -148,12 +148,12 @@ impl Replica {
                 let pages = self.machine.capture_changed(plan.base);
                 Captured {
                     applied,
-                    root: Root(self.machine.counters().sum),
+                    root: StateChecksum(self.machine.counters().sum),
                     source: Source::Changed(pages),
                 }
             }
         };
-        if self.machine.broken().is_some() {
+        if self.machine.corruption().is_some() {
             // A part loaded for the capture is corrupt. The next step deals with it.
             return;
         }
@@ -197,7 +197,7 @@ impl Replica {
             index,
             term: self.raft.term_at(index)?,
             members: if planted(Bug::MembersNotInImage) {
-                crate::types::Membership::of(self.config.raft.members.iter().copied())
+                crate::types::Membership::from_voters(self.config.raft.members.iter().copied())
             } else {
                 self.raft.members_at(index)
             },
@@ -339,7 +339,7 @@ impl Replica {
             self.checkpointing.installing = true;
             let is_intact = self.lost.is_none();
             let live = is_intact.then(|| Box::new(self.machine.capture()));
-            let lineage = self.raft.lineage_of_image();
+            let lineage = self.raft.snapshot_lineage();
             self.effects.push(Effect::Install {
                 meta,
                 root,
@@ -354,10 +354,10 @@ impl Replica {
         meta: SnapshotMeta,
         machine: Machine,
         chain: Vec<FileRef>,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         self.checkpointing.installing = false;
         if machine.applied() != meta.index {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "the snapshot at index {} has applied index {}",
                 meta.index,
                 machine.applied()

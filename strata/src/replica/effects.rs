@@ -1,15 +1,15 @@
 //! The inputs and effects of a replica, which never accesses the disk, network or clock itself.
 
 use super::Admin;
-use super::Standing;
-use crate::api::{Answer, ApiError, Request};
+use super::SenderInfo;
+use crate::api::{ApiError, ApiResponse, Request};
 use crate::archive;
 use crate::checkpoint::chain::Plan;
 use crate::checkpoint::{Captured, FileRef};
 use crate::machine::{Capture, Machine, Message as ShardMessage};
 use crate::pages::PageSource;
-use crate::raft::{Batch, ChunkData, ChunkRequest, ImagePiece, Message};
-use crate::types::{ClusterId, Index, Lineage, Root, ServerId, ShardId, SnapshotMeta};
+use crate::raft::{Batch, ChunkData, ChunkRequest, Message, SnapshotChunk};
+use crate::types::{ClusterId, Index, Lineage, ServerId, ShardId, SnapshotMeta, StateChecksum};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -120,10 +120,11 @@ pub enum Input {
     },
     /// The result of [`Effect::Archive`].
     Archived(archive::ArchiveReport),
-    /// A message together with its sender's [`Standing`]. Messages from earlier versions arrive as [`Input::Message`].
+    /// A message together with its sender's [`SenderInfo`]. Messages from earlier versions arrive as
+    /// [`Input::Message`].
     Introduced {
         from: ServerId,
-        standing: Standing,
+        standing: SenderInfo,
         message: Message,
     },
 }
@@ -138,7 +139,7 @@ pub enum Effect {
     Store(Batch),
     Answer {
         ticket: Ticket,
-        result: Result<Answer, ApiError>,
+        result: Result<ApiResponse, ApiError>,
     },
     /// The set of peers has changed to `keep`. `addresses` lists the addresses in the membership; the others come from
     /// the configuration.
@@ -181,20 +182,20 @@ pub enum Effect {
     /// Release all captures except those of these transfers.
     KeepCaptures(Vec<u64>),
     ReadChunk(ChunkRequest),
-    Stage(ImagePiece),
+    Stage(SnapshotChunk),
     /// Overlay the staged snapshot on `live`, verify it, and make it the state to restart from. If `live` is `None`,
     /// the state was lost and the readable part of the checkpoint is used instead.
     Install {
         meta: SnapshotMeta,
-        root: Root,
+        root: StateChecksum,
         live: Option<Box<Capture>>,
         /// The data directory's lineage after the install.
         lineage: Lineage,
     },
-    Archive(Box<archive::Order>),
+    Archive(Box<archive::ArchiveRequest>),
     /// Messages from `server` are rejected because it has a different lineage. Reported once.
     Refused {
         server: ServerId,
-        standing: Standing,
+        standing: SenderInfo,
     },
 }

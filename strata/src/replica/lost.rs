@@ -6,8 +6,8 @@
 
 use super::{Effect, Input, Replica, spread};
 use crate::bugs::{Bug, planted};
-use crate::pages::{Broken, Key};
-use crate::raft::{Impossible, Role};
+use crate::pages::{Corruption, Key};
+use crate::raft::{InvariantViolation, Role};
 
 /// If there is a leader but no snapshot arrives for this long, no server has an intact state.
 const SNAPSHOT_TIMEOUT_MS: u64 = 60_000;
@@ -21,13 +21,13 @@ pub struct Lost {
 
 impl Replica {
     /// Describes the corruption in the state, until a snapshot has replaced it.
-    pub fn broken(&self) -> Option<&str> {
+    pub fn corruption(&self) -> Option<&str> {
         self.lost.as_ref().map(|lost| lost.what.as_str())
     }
 
     /// Discards the state if it is corrupt. Must be called at the end of each step, before its effects are executed.
-    pub(super) fn drop_broken_state(&mut self) -> Result<(), Impossible> {
-        let Some(Broken { what, range }) = self.machine.broken().cloned() else {
+    pub(super) fn drop_broken_state(&mut self) -> Result<(), InvariantViolation> {
+        let Some(Corruption { what, range }) = self.machine.corruption().cloned() else {
             return Ok(());
         };
         if planted(Bug::BrokenPartServed) {
@@ -53,9 +53,11 @@ impl Replica {
         &mut self,
         what: String,
         range: Option<(Key, Option<Key>)>,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         if self.raft.recipients().len() < 2 {
-            return Err(Impossible(format!("{what}; no other server has the state")));
+            return Err(InvariantViolation(format!(
+                "{what}; no other server has the state"
+            )));
         }
         self.machine = Default::default();
         self.raft.lose_state(range);
@@ -79,7 +81,7 @@ impl Replica {
         None
     }
 
-    pub(super) fn wait_for_snapshot(&mut self) -> Result<(), Impossible> {
+    pub(super) fn wait_for_snapshot(&mut self) -> Result<(), InvariantViolation> {
         if self.raft.role() == Role::Leader && !self.spread.in_progress {
             // If no successor is ready yet, the next tick retries.
             self.spread.in_progress = self.raft.transfer(spread::TICKET, None).is_ok();
@@ -96,7 +98,7 @@ impl Replica {
             return Ok(());
         }
         let what = &lost.what;
-        Err(Impossible(format!(
+        Err(InvariantViolation(format!(
             "{what}; no other server has sent its state within {} s",
             SNAPSHOT_TIMEOUT_MS / 1_000
         )))

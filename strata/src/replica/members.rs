@@ -4,8 +4,8 @@
 //! when the final membership is committed, when the request is known to have failed, or at its deadline.
 
 use super::{Effect, Replica, Ticket};
-use crate::api::{Answer, MembersStatus};
-use crate::raft::{Change, ChangeOutcome, Impossible, Refused, Role};
+use crate::api::{ApiResponse, MembersStatus};
+use crate::raft::{Change, ChangeOutcome, InvariantViolation, Refused, Role};
 use crate::types::{ClusterId, ServerId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ impl Replica {
         ticket: Ticket,
         request: Admin,
         timeout_ms: u64,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let begun = match request {
             Admin::Change(change) => self.raft.change(ticket, change)?,
             Admin::Transfer(to) => self.raft.transfer(ticket, to).map(|_| ()),
@@ -79,9 +79,9 @@ impl Replica {
         let mut fail = |code, definite, message: &str| self.fail(ticket, code, definite, message);
         match outcome {
             ChangeOutcome::Done { index } => {
-                let answer = Answer {
+                let answer = ApiResponse {
                     index,
-                    ..Answer::default()
+                    ..ApiResponse::default()
                 };
                 self.answer(ticket, Ok(answer));
             }

@@ -13,19 +13,18 @@ const MAX_EVICTION_SCANS_PER_STEP: usize = 16;
 impl Replica {
     /// Applies deferred changes and evicts pages. Must be called on every step.
     pub(super) fn manage_memory(&mut self) {
-        self.machine.take_in(MAX_PARTS_PER_STEP);
+        self.machine.apply_deferred(MAX_PARTS_PER_STEP);
         if let Some(memory) = self.config.memory
             && !self.checkpointing.holds_captures()
         {
-            self.machine
-                .keep_within(memory, MAX_EVICTION_SCANS_PER_STEP);
+            self.machine.evict_to(memory, MAX_EVICTION_SCANS_PER_STEP);
         }
     }
 
     pub(super) fn set_backing_files(&mut self, files: Arc<dyn PageSource>, index: Index) {
         // The files may belong to a snapshot that has not replaced the state yet.
         if index <= self.machine.applied() {
-            self.machine.is_in(files, index);
+            self.machine.set_backing_files(files, index);
         }
     }
 

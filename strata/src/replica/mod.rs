@@ -31,16 +31,16 @@ pub use archiving::ArchiveTrigger;
 pub use config::{Ack, CaptureBy, Config, Reads, Retention, Trigger};
 pub use effects::{Effect, Input, Ticket};
 pub use members::{Admin, MAX_ADMIN_TIMEOUT_MS};
-pub use requests::{HOLDS_LESS, MAX_TIMEOUT_MS};
-pub use standing::Standing;
+pub use requests::{INSUFFICIENT_FUNDS, MAX_TIMEOUT_MS};
+pub use standing::SenderInfo;
 
 use crate::checkpoint::FileRef;
 use crate::machine::{Command, Machine};
-use crate::raft::{self, Impossible, Raft, Role};
+use crate::raft::{self, InvariantViolation, Raft, Role};
 use crate::types::{ClusterId, Index};
 
-#[deprecated(note = "renamed to ArchiveTrigger")]
-pub type Archive = ArchiveTrigger;
+#[doc(hidden)]
+pub use crate::compat::replica::*;
 
 /// One server's replica of a shard.
 pub struct Replica {
@@ -72,9 +72,9 @@ impl Replica {
         machine: Machine,
         chain: Vec<FileRef>,
         boot: u64,
-    ) -> Result<Self, Impossible> {
+    ) -> Result<Self, InvariantViolation> {
         if machine.applied() != restored.snapshot.index {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "the state machine has applied index {}, but its checkpoint is at index {}",
                 machine.applied(),
                 restored.snapshot.index
@@ -96,7 +96,7 @@ impl Replica {
         chain: Vec<FileRef>,
         boot: u64,
         broken: String,
-    ) -> Result<Self, Impossible> {
+    ) -> Result<Self, InvariantViolation> {
         let mut replica = Self::with(config, restored, Machine::default(), chain, boot)?;
         replica.lose_state(broken, None)?;
         Ok(replica)
@@ -108,7 +108,7 @@ impl Replica {
         machine: Machine,
         chain: Vec<FileRef>,
         boot: u64,
-    ) -> Result<Self, Impossible> {
+    ) -> Result<Self, InvariantViolation> {
         let raft = Raft::new(config.raft.clone(), restored)?;
         Ok(Self {
             raft,
@@ -132,7 +132,7 @@ impl Replica {
     }
 
     /// Processes one input and returns the effects to execute, in order.
-    pub fn step(&mut self, input: Input) -> Result<Vec<Effect>, Impossible> {
+    pub fn step(&mut self, input: Input) -> Result<Vec<Effect>, InvariantViolation> {
         let input = match self.lost {
             Some(_) => self.filter_without_state(input),
             None => Some(input),
@@ -158,7 +158,7 @@ impl Replica {
         Ok(std::mem::take(&mut self.effects))
     }
 
-    fn take(&mut self, input: Input) -> Result<(), Impossible> {
+    fn take(&mut self, input: Input) -> Result<(), InvariantViolation> {
         match input {
             Input::Tick { now_ms } => {
                 self.now_ms = now_ms;
@@ -254,7 +254,7 @@ impl Replica {
     }
 
     /// Processes Raft's pending output.
-    fn process_ready(&mut self) -> Result<(), Impossible> {
+    fn process_ready(&mut self) -> Result<(), InvariantViolation> {
         let ready = self.raft.ready();
         if let Some(batch) = ready.store {
             self.effects.push(Effect::Store(batch));

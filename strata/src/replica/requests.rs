@@ -5,10 +5,10 @@
 //! once, because the state machine deduplicates by origin and sequence number.
 
 use super::{Ack, Effect, Reads, Replica, Ticket};
-use crate::api::limits::MAX_ANSWER;
-use crate::api::{Answer, ApiError, KvOp, Request};
+use crate::api::limits::MAX_RESPONSE_BYTES;
+use crate::api::{ApiError, ApiResponse, KvOp, Request};
 use crate::machine::{Applied, Command, Origin, Refusal};
-use crate::raft::{Impossible, Proposed};
+use crate::raft::{InvariantViolation, Proposed};
 use crate::types::{Index, ServerId, Term};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub const MAX_TIMEOUT_MS: u64 = 5_000;
 const RETRY_MS: u64 = 1_000;
 
 /// The error message for a transfer with insufficient funds.
-pub const HOLDS_LESS: &str = "`from` holds less than `amount`";
+pub const INSUFFICIENT_FUNDS: &str = "`from` holds less than `amount`";
 
 /// Pending requests, by sequence number or read ID.
 type Waiting = BTreeMap<u64, Pending>;
@@ -89,7 +89,7 @@ impl Replica {
         &mut self,
         ticket: Ticket,
         request: Request,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let timeout_ms = request
             .timeout_ms
             .unwrap_or(MAX_TIMEOUT_MS)
@@ -145,7 +145,7 @@ impl Replica {
                     }
                     Proposed::Appended(index) if self.config.ack == Ack::Leader => {
                         self.requests.last_write = sequence;
-                        let foreseen = self.machine.foresee(index, &command.op);
+                        let foreseen = self.machine.evaluate(index, &command.op);
                         self.answer(ticket, result(&command.op, foreseen));
                     }
                     _ => {
@@ -183,13 +183,14 @@ impl Replica {
 
     /// Responds to pending writes that an installed snapshot already contains. They will not be applied again, so the
     /// responses come from the results recorded in the state.
-    pub(super) fn respond_to_writes_in_snapshot(&mut self) -> Result<(), Impossible> {
+    pub(super) fn respond_to_writes_in_snapshot(&mut self) -> Result<(), InvariantViolation> {
         for (sequence, pending) in std::mem::take(&mut self.requests.writes) {
             let RequestKind::Write(data) = &pending.what else {
                 unreachable!("reads wait elsewhere");
             };
-            let command = Command::decode(data)
-                .map_err(|error| Impossible(format!("write {sequence} of a client: {error}")))?;
+            let command = Command::decode(data).map_err(|error| {
+                InvariantViolation(format!("write {sequence} of a client: {error}"))
+            })?;
             let Some(applied) = self.machine.recall(&command) else {
                 self.requests.writes.insert(sequence, pending);
                 continue;
@@ -234,22 +235,22 @@ impl Replica {
     fn serve_read(&mut self, ticket: Ticket, op: &KvOp) {
         let index = self.machine.applied();
         let answer = match op {
-            KvOp::Get { key } => Ok(Answer {
+            KvOp::Get { key } => Ok(ApiResponse {
                 value: self.machine.get(key).map(|value| value.into_owned()),
                 index,
-                ..Answer::default()
+                ..ApiResponse::default()
             }),
             KvOp::Scan(scan) => {
-                let (entries, next) = self.machine.scan(scan, MAX_ANSWER);
-                Ok(Answer {
+                let (entries, next) = self.machine.scan(scan, MAX_RESPONSE_BYTES);
+                Ok(ApiResponse {
                     index,
                     entries: Some(entries),
                     next,
-                    ..Answer::default()
+                    ..ApiResponse::default()
                 })
             }
             // A read-only transaction.
-            op => result(op, self.machine.foresee(index, op)),
+            op => result(op, self.machine.evaluate(index, op)),
         };
         self.answer(ticket, answer);
     }
@@ -286,7 +287,7 @@ impl Replica {
     }
 
     /// Retries requests that may have been lost in transit or in a leader change. Returns whether there were any.
-    pub(super) fn retry_requests(&mut self) -> Result<bool, Impossible> {
+    pub(super) fn retry_requests(&mut self) -> Result<bool, InvariantViolation> {
         let Some(leader) = self.raft.leader() else {
             return Ok(false);
         };
@@ -336,7 +337,7 @@ impl Replica {
         self.answer(ticket, Err(error));
     }
 
-    pub(super) fn answer(&mut self, ticket: Ticket, mut result: Result<Answer, ApiError>) {
+    pub(super) fn answer(&mut self, ticket: Ticket, mut result: Result<ApiResponse, ApiError>) {
         if let Ok(answer) = &mut result {
             answer.snapshot = self.machine.cut().snapshot;
         }
@@ -348,23 +349,23 @@ fn is_sent(proposed: Proposed) -> bool {
     matches!(proposed, Proposed::Appended(_) | Proposed::Forwarded)
 }
 
-fn result(op: &KvOp, applied: Applied) -> Result<Answer, ApiError> {
+fn result(op: &KvOp, applied: Applied) -> Result<ApiResponse, ApiError> {
     let refused = |code, definite, message: String| Err(ApiError::new(code, definite, message));
     match applied {
-        Applied::Done { index } => Ok(Answer {
+        Applied::Done { index } => Ok(ApiResponse {
             index,
             registered: matches!(op, KvOp::Register).then_some(index),
-            ..Answer::default()
+            ..ApiResponse::default()
         }),
-        Applied::Sum { index, sum } => Ok(Answer {
+        Applied::Sum { index, sum } => Ok(ApiResponse {
             value: Some(sum.to_string()),
             index,
-            ..Answer::default()
+            ..ApiResponse::default()
         }),
-        Applied::Steps { index, given } => Ok(Answer {
+        Applied::Steps { index, given } => Ok(ApiResponse {
             index,
             steps: Some(given),
-            ..Answer::default()
+            ..ApiResponse::default()
         }),
         Applied::Mismatch { found } => {
             let message = match found {
@@ -375,7 +376,7 @@ fn result(op: &KvOp, applied: Applied) -> Result<Answer, ApiError> {
         }
         Applied::Unmet { condition } => {
             let message = match op {
-                KvOp::Transfer { .. } => HOLDS_LESS.to_owned(),
+                KvOp::Transfer { .. } => INSUFFICIENT_FUNDS.to_owned(),
                 _ => format!("if[{condition}] does not hold"),
             };
             refused("condition-failed", true, message)

@@ -31,7 +31,7 @@ impl Replica {
         }
         self.spread.checked_ms = self.now_ms;
         let voters = &self.raft.members().voters;
-        let server = voters.iter().nth(shard.place() % voters.len().max(1));
+        let server = voters.iter().nth(shard.index() % voters.len().max(1));
         let Some(server) = server
             .copied()
             .filter(|server| self.raft.could_lead(*server))

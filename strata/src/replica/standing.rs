@@ -5,14 +5,14 @@
 //! with an empty data directory accepts all messages and joins the lineage of its first leader.
 
 use super::{Effect, Replica};
-use crate::raft::{Impossible, Message, Role};
+use crate::raft::{InvariantViolation, Message, Role};
 use crate::types::{ClusterId, Lineage, ServerId};
 use std::collections::BTreeMap;
 use std::fmt;
 
 /// Information about the sender that accompanies each Raft message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Standing {
+pub struct SenderInfo {
     /// `None` if the sender's data directory is empty.
     pub lineage: Option<Lineage>,
     pub cluster: Option<ClusterId>,
@@ -20,7 +20,7 @@ pub struct Standing {
     pub overloaded: bool,
 }
 
-impl fmt::Display for Standing {
+impl fmt::Display for SenderInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lineage = self.lineage.unwrap_or_default();
         let origin = if lineage.is_restored() {
@@ -35,7 +35,7 @@ impl fmt::Display for Standing {
     }
 }
 
-/// What this server has learned from its peers' [`Standing`].
+/// What this server has learned from its peers' [`SenderInfo`].
 #[derive(Default)]
 pub struct PeerInfo {
     refused: BTreeMap<ServerId, Lineage>,
@@ -46,8 +46,8 @@ pub struct PeerInfo {
 
 impl Replica {
     /// Returns the sender information to attach to the messages of the last step.
-    pub fn standing(&self) -> Standing {
-        Standing {
+    pub fn sender_info(&self) -> SenderInfo {
+        SenderInfo {
             lineage: (self.raft.last_index() > 0).then(|| self.raft.lineage()),
             cluster: self.cluster(),
             overloaded: self.raft.role() == Role::Leader && self.leader_is_overloaded(),
@@ -67,10 +67,10 @@ impl Replica {
     pub(super) fn receive_with_standing(
         &mut self,
         from: ServerId,
-        standing: Standing,
+        standing: SenderInfo,
         message: Message,
-    ) -> Result<(), Impossible> {
-        match (self.standing().lineage, standing.lineage) {
+    ) -> Result<(), InvariantViolation> {
+        match (self.sender_info().lineage, standing.lineage) {
             (Some(ours), Some(theirs)) if !ours.fits(theirs) => {
                 if self.peer_info.refused.insert(from, theirs) != Some(theirs) {
                     self.effects.push(Effect::Refused {
@@ -103,7 +103,7 @@ impl Replica {
         &mut self,
         from: ServerId,
         message: Message,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         if matches!(message, Message::Propose { .. }) && self.leader_is_overloaded() {
             // The sender did not know about the overload yet, and will retry.
             return Ok(());

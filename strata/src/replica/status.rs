@@ -68,7 +68,7 @@ impl Replica {
                 (None, true) => "serving".into(),
                 _ => "join".into(),
             },
-            broken: self.broken().map(str::to_owned),
+            broken: self.corruption().map(str::to_owned),
             ..Status::default()
         }
     }

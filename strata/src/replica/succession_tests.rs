@@ -2,7 +2,7 @@
 
 use super::tests::{config, run_step};
 use super::*;
-use crate::api::{Answer, ApiError, KvOp, Request};
+use crate::api::{ApiError, ApiResponse, KvOp, Request};
 use crate::raft::RecoveredLog;
 use crate::types::ServerId;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,7 +12,7 @@ const ELECTION_TICKS: u64 = 10;
 struct Cluster {
     running: BTreeMap<ServerId, Replica>,
     now_ms: u64,
-    answers: BTreeMap<Ticket, Result<Answer, ApiError>>,
+    answers: BTreeMap<Ticket, Result<ApiResponse, ApiError>>,
 }
 
 fn server(id: u64, lease: bool) -> Replica {
@@ -76,7 +76,7 @@ impl Cluster {
                         peer,
                         Input::Introduced {
                             from: to,
-                            standing: replica.standing(),
+                            standing: replica.sender_info(),
                             message,
                         },
                     )),

@@ -1,11 +1,13 @@
 use super::*;
 use crate::api::{ClientId, KvOp, Request, Session};
 use crate::checkpoint::chain::{self, Mode};
-use crate::checkpoint::{Checkpoints, Keep, Policy};
+use crate::checkpoint::{Checkpoints, Policy, RetentionPolicy};
 use crate::disk::SimDisk;
 use crate::machine::Origin;
 use crate::raft::{RecoveredLog, TransferConfig};
-use crate::types::{Entry, EntryKind, HardState, Membership, Root, ServerId, SnapshotMeta};
+use crate::types::{
+    Entry, EntryKind, HardState, Membership, ServerId, SnapshotMeta, StateChecksum,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -184,7 +186,7 @@ fn the_first_leader_assigns_the_cluster_id_and_later_ones_keep_it() {
 
     // A log from an earlier version has a membership without a cluster ID.
     let mut old = log;
-    let members = Membership::of([ServerId(1)]);
+    let members = Membership::from_voters([ServerId(1)]);
     old[0].data = postcard::to_stdvec(&members).unwrap().into();
     let (log, names) = led(9, old);
     assert_eq!((log.len(), names), (3, vec![ClusterId(9)]));
@@ -206,7 +208,7 @@ impl Checkpointed {
     fn new(mode: Mode, entries: u64) -> Self {
         let policy = Policy {
             mode,
-            keep: Keep::default(),
+            keep: RetentionPolicy::default(),
         };
         let config = Config {
             mode,
@@ -458,7 +460,7 @@ fn a_log_left_uncompacted_by_a_crash_is_compacted_at_startup() {
     let meta = SnapshotMeta {
         index: 100,
         term: 1,
-        members: Membership::of([ServerId(1)]),
+        members: Membership::from_voters([ServerId(1)]),
     };
     let restored = RecoveredLog {
         snapshot: meta.clone(),
@@ -470,7 +472,7 @@ fn a_log_left_uncompacted_by_a_crash_is_compacted_at_startup() {
         level: chain::FULL,
         base: 0,
         meta,
-        root: Root::default(),
+        root: StateChecksum::default(),
         bytes: 0,
         pages: 0,
         time_ms: 0,

@@ -4,7 +4,7 @@
 use super::http::{AppState, Body, bad_request};
 use super::snapshots;
 use crate::api::{
-    Answer, ApiError, Durable, MemberChange, MembersRequest, SnapshotTaken, TransferRequest,
+    ApiError, ApiResponse, Durable, MemberChange, MembersRequest, SnapshotTaken, TransferRequest,
 };
 use crate::archive::stock;
 use crate::raft::Change;
@@ -23,14 +23,20 @@ const STUCK_REPLICA_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between polls of the archive.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub async fn members(State(app): State<AppState>, body: Body) -> Result<Json<Answer>, ApiError> {
+pub async fn members(
+    State(app): State<AppState>,
+    body: Body,
+) -> Result<Json<ApiResponse>, ApiError> {
     let request: MembersRequest = read(&body.bytes)?;
     let order = Admin::Change(change(request.change)?);
     let timeout_ms = request.timeout_ms.unwrap_or(TIMEOUT_MS);
     call(&app, request.shard, order, timeout_ms).await
 }
 
-pub async fn transfer(State(app): State<AppState>, body: Body) -> Result<Json<Answer>, ApiError> {
+pub async fn transfer(
+    State(app): State<AppState>,
+    body: Body,
+) -> Result<Json<ApiResponse>, ApiError> {
     let text = match &body.bytes[..] {
         b"" => b"{}",
         text => text,
@@ -140,7 +146,7 @@ fn shard(app: &AppState, named: Option<u16>) -> Result<ShardId, ApiError> {
     let shards = app.layout.shards();
     match named.map(ShardId) {
         None if shards == 1 => Ok(ShardId::default()),
-        Some(shard) if shard.place() < shards => Ok(shard),
+        Some(shard) if shard.index() < shards => Ok(shard),
         _ => Err(bad_request(format!(
             "the cluster has shards 0 to {}: specify one of them in the field `shard`",
             shards - 1
@@ -153,7 +159,7 @@ async fn call(
     named: Option<u16>,
     request: Admin,
     timeout_ms: u64,
-) -> Result<Json<Answer>, ApiError> {
+) -> Result<Json<ApiResponse>, ApiError> {
     let shard = shard(app, named)?;
     let timeout_ms = timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
     app.ensure_ready()?;

@@ -6,10 +6,10 @@ use super::shared::Shared;
 use super::storage::now_ms;
 use super::{Config, ServerError, thread};
 use crate::api::ArchiveStatus;
-use crate::archive::place::Place;
+use crate::archive::place::Location;
 use crate::archive::writer::Lane;
-use crate::archive::{Order, Writer};
-use crate::checkpoint::Pace;
+use crate::archive::{ArchiveRequest, Writer};
+use crate::checkpoint::RateLimit;
 use crate::replica::Input;
 use crate::types::ShardId;
 use std::collections::HashMap;
@@ -24,7 +24,7 @@ const MAX_THREADS: usize = 8;
 /// Interval at which a continuing archive failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
-type Orders = Sender<(ShardId, Box<Order>)>;
+type Orders = Sender<(ShardId, Box<ArchiveRequest>)>;
 
 /// Dispatches work to the archive threads. Without an archive there are no threads and no work.
 #[derive(Clone, Default)]
@@ -34,13 +34,13 @@ pub struct ArchiveThreads {
 }
 
 impl ArchiveThreads {
-    pub fn submit(&self, shard: ShardId, order: Box<Order>) {
+    pub fn submit(&self, shard: ShardId, order: Box<ArchiveRequest>) {
         let threads = match order.work.lane() {
             Lane::Log => &self.log,
             Lane::Checkpoints => &self.checkpoints,
         };
         // The threads run until the process exits.
-        let _ = threads[shard.place() % threads.len()].send((shard, order));
+        let _ = threads[shard.index() % threads.len()].send((shard, order));
     }
 }
 
@@ -51,8 +51,9 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
         return Ok(ArchiveThreads::default());
     };
     let refused = |error: crate::archive::ArchiveError| ServerError::Stopped(error.to_string());
-    let place = Place::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
-    if matches!(&place, Place::WebHdfs(address) if address.user.is_none()) {
+    let place =
+        Location::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
+    if matches!(&place, Location::WebHdfs(address) if address.user.is_none()) {
         tracing::warn!(
             "HADOOP_USER_NAME is not set: HDFS will treat this server as user dr.who, which usually has no write permission"
         );
@@ -65,19 +66,19 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
     let threads = layout.shards().min(MAX_THREADS);
     let rate = (settings.rate / threads as u64).max(1);
     let start = |name: &str, rate: Option<u64>, retry_timeout| {
-        let (orders, queue) = channel::<(ShardId, Box<Order>)>();
+        let (orders, queue) = channel::<(ShardId, Box<ArchiveRequest>)>();
         let (jobs, objects, keep) = (jobs.clone(), objects.clone(), settings.keep);
         let (bounds, servers) = (layout.bounds().to_vec(), servers.clone());
         let mut writers: HashMap<ShardId, Writer> = HashMap::new();
         thread(name, move || {
             for (shard, order) in queue {
                 let writer = writers.entry(shard).or_insert_with(|| {
-                    let pace = rate.map(Pace::new);
+                    let pace = rate.map(RateLimit::new);
                     Writer::new(objects.clone(), shard.0.into(), keep, pace, retry_timeout)
                         .with_bounds(&bounds)
                         .with_servers(&servers)
                 });
-                let report = writer.carry_out(*order, now_ms());
+                let report = writer.execute(*order, now_ms());
                 if jobs.input(shard, Input::Archived(report)).is_err() {
                     return;
                 }

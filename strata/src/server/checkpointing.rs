@@ -5,7 +5,7 @@ use super::jobs::Jobs;
 use super::shared::millis;
 use super::storage::now_ms;
 use super::{ServerError, thread};
-use crate::checkpoint::{CheckpointError, Checkpoints, Pace};
+use crate::checkpoint::{CheckpointError, Checkpoints, RateLimit};
 use crate::replica::{Effect, Input};
 use crate::store::images;
 use crate::transfer::Captures;
@@ -27,7 +27,7 @@ pub struct CheckpointThreads {
     work: Sender<CheckpointWork>,
     reads: Sender<(ShardId, Effect)>,
     /// Checkpoint rate limiters, by shard.
-    paces: Arc<[Pace]>,
+    paces: Arc<[RateLimit]>,
 }
 
 impl CheckpointThreads {
@@ -57,20 +57,20 @@ impl CheckpointThreads {
 
     /// Disables or re-enables the throttling of a shard's checkpoints.
     pub fn hurry(&self, shard: ShardId, yes: bool) {
-        self.paces[shard.place()].hurry(yes);
+        self.paces[shard.index()].hurry(yes);
     }
 }
 
 pub fn start(
     checkpoints: Vec<Checkpoints>,
-    pace: &Pace,
+    pace: &RateLimit,
     jobs: Jobs,
     fatal: Sender<Result<(), ServerError>>,
 ) -> Result<CheckpointThreads, ServerError> {
     let (work, queue) = channel();
     let (reads, read_queue) = channel();
     let shards = checkpoints.len();
-    let paces: Arc<[Pace]> = checkpoints.iter().map(|_| pace.with_own_hurry()).collect();
+    let paces: Arc<[RateLimit]> = checkpoints.iter().map(|_| pace.with_own_hurry()).collect();
     let (own_paces, results) = (paces.clone(), jobs.clone());
     thread("images", move || {
         if let Err(error) = write(checkpoints, &own_paces, &queue, &results) {
@@ -84,7 +84,7 @@ pub fn start(
 
 fn write(
     mut checkpoints: Vec<Checkpoints>,
-    paces: &[Pace],
+    paces: &[RateLimit],
     queue: &Receiver<CheckpointWork>,
     jobs: &Jobs,
 ) -> Result<(), CheckpointError> {
@@ -98,9 +98,9 @@ fn write(
         done,
     } in queue
     {
-        let checkpoints = &mut checkpoints[shard.place()];
+        let checkpoints = &mut checkpoints[shard.index()];
         // Do not throttle a write that the replica is blocked on.
-        let pace = done.is_none().then_some(&paces[shard.place()]);
+        let pace = done.is_none().then_some(&paces[shard.index()]);
         let began = Instant::now();
         let mut input = images::write(checkpoints, effect, now_ms(), pace)?;
         drop(done);
@@ -120,7 +120,7 @@ fn write(
 fn read(shards: usize, queue: &Receiver<(ShardId, Effect)>, jobs: &Jobs) {
     let mut captures: Vec<Captures> = (0..shards).map(|_| Captures::default()).collect();
     for (shard, effect) in queue {
-        let result = images::read(&mut captures[shard.place()], effect);
+        let result = images::read(&mut captures[shard.index()], effect);
         if result.is_some_and(|result| jobs.input(shard, result).is_err()) {
             return;
         }

@@ -1,7 +1,7 @@
 //! Server configuration, and parsers for its command-line values.
 
 use crate::checkpoint::chain::Mode;
-use crate::checkpoint::{Keep, Policy};
+use crate::checkpoint::{Policy, RetentionPolicy};
 use crate::log::Segments;
 use crate::raft;
 use crate::replica::{self, Ack, CaptureBy, Reads, Retention, Trigger};
@@ -31,7 +31,7 @@ pub struct Config {
     pub checkpoint: Trigger,
     pub mode: Mode,
     pub capture: CaptureBy,
-    pub keep: Keep,
+    pub keep: RetentionPolicy,
     /// Checkpoint write rate in bytes per second.
     pub checkpoint_rate: u64,
     /// Whether a checkpoint may exceed that rate while the log is idle.

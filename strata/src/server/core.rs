@@ -5,7 +5,7 @@ use super::jobs::Jobs;
 use super::shared::{Shared, millis};
 use super::waiting::Reply;
 use super::{ServerError, archive, checkpointing, peers, snapshots, storage, thread};
-use crate::raft::Impossible;
+use crate::raft::InvariantViolation;
 use crate::replica::{Admin, Effect, Input, Replica, Ticket};
 use crate::types::{Index, ShardId};
 use std::collections::{BTreeSet, HashMap};
@@ -80,7 +80,7 @@ pub fn start(
     let threads = sinks.jobs.threads();
     let mut slots: Vec<Vec<ShardSlot>> = queues.iter().map(|_| Vec::new()).collect();
     for (shard, replica) in (0..).map(ShardId).zip(replicas) {
-        slots[shard.place() % threads].push(ShardSlot {
+        slots[shard.index() % threads].push(ShardSlot {
             shard,
             replica,
             replies: HashMap::new(),
@@ -110,7 +110,7 @@ pub fn start(
 }
 
 impl Core {
-    fn run(&mut self, queue: &Receiver<(ShardId, Job)>) -> Result<(), Impossible> {
+    fn run(&mut self, queue: &Receiver<(ShardId, Job)>) -> Result<(), InvariantViolation> {
         let mut next_tick = Instant::now() + TICK;
         let mut published = Instant::now();
         let mut checked = Instant::now();
@@ -149,10 +149,10 @@ impl Core {
                     }
                 }
                 Ok((shard, Job::Input(input))) => {
-                    self.slots[shard.place() / self.threads].step(&self.sinks, input)?;
+                    self.slots[shard.index() / self.threads].step(&self.sinks, input)?;
                 }
                 Ok((shard, Job::Call(input, reply))) => {
-                    let slot = &mut self.slots[shard.place() / self.threads];
+                    let slot = &mut self.slots[shard.index() / self.threads];
                     slot.replies.insert(reply.ticket, reply);
                     slot.step(&self.sinks, input)?;
                 }
@@ -177,7 +177,7 @@ impl Core {
 
 impl ShardSlot {
     /// Transfers leadership before shutdown, so that the other servers need not detect the failure first.
-    fn transfer_leadership(&mut self, sinks: &EffectSinks) -> Result<(), Impossible> {
+    fn transfer_leadership(&mut self, sinks: &EffectSinks) -> Result<(), InvariantViolation> {
         self.transferring = true;
         let order = Input::Admin {
             ticket: TRANSFER_TICKET,
@@ -188,7 +188,7 @@ impl ShardSlot {
     }
 
     /// Drops the requests of clients that have disconnected.
-    fn forget_abandoned(&mut self, sinks: &EffectSinks) -> Result<(), Impossible> {
+    fn forget_abandoned(&mut self, sinks: &EffectSinks) -> Result<(), InvariantViolation> {
         let abandoned = self
             .replies
             .extract_if(|_, reply| reply.is_abandoned())
@@ -201,7 +201,7 @@ impl ShardSlot {
         }
     }
 
-    fn step(&mut self, sinks: &EffectSinks, input: Input) -> Result<(), Impossible> {
+    fn step(&mut self, sinks: &EffectSinks, input: Input) -> Result<(), InvariantViolation> {
         if let Input::InstallFailed { meta, why } = &input {
             tracing::warn!(index = meta.index, why, "rejected the leader's snapshot");
         }
@@ -223,7 +223,7 @@ impl ShardSlot {
 
     fn log_corruption(&mut self) {
         let shard = self.shard.0;
-        match (self.replica.broken(), self.logged_corruption) {
+        match (self.replica.corruption(), self.logged_corruption) {
             (Some(what), false) => tracing::error!(
                 shard,
                 what,
@@ -238,7 +238,7 @@ impl ShardSlot {
     /// Executes effects. Returns whether it had to block on one of them.
     fn execute(&mut self, sinks: &EffectSinks, effects: Vec<Effect>) -> bool {
         let (shard, mut waited) = (self.shard, false);
-        let ours = self.replica.standing();
+        let ours = self.replica.sender_info();
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => sinks.peers.send(shard, ours, to, message),

@@ -9,7 +9,7 @@ use super::route;
 use super::shared::Shared;
 use super::waiting::{Permit, Reply, Waiting};
 use crate::api::limits::{self, MAX_BODY};
-use crate::api::{Answer, ApiError, OpName, Request, RequestError, Status};
+use crate::api::{ApiError, ApiResponse, OpName, Request, RequestError, Status};
 use crate::replica::{Input, Ticket};
 use crate::shards::Layout;
 use crate::types::ShardId;
@@ -50,7 +50,7 @@ impl AppState {
         permit: Option<Permit>,
         max_wait: Duration,
         input: impl FnOnce(Ticket) -> Input,
-    ) -> Result<Answer, ApiError> {
+    ) -> Result<ApiResponse, ApiError> {
         let (reply, response_rx) = Reply::new(permit);
         let job = Job::Call(input(reply.ticket), reply);
         let result = match self.jobs.send(shard, job) {

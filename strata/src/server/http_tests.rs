@@ -3,7 +3,7 @@
 use super::super::clients::Timeouts;
 use super::super::open_files::ConnectionLimits;
 use super::*;
-use crate::api::Answer;
+use crate::api::ApiResponse;
 use crate::server::core::Job;
 use crate::server::waiting::Reply;
 use crate::types::ServerId;
@@ -147,7 +147,7 @@ async fn an_idle_connection_times_out_and_a_busy_one_does_not() {
     // Wait much longer than the idle timeout.
     tokio::time::sleep(4 * SHORT).await;
     assert!(!reply.is_abandoned());
-    reply.send(Ok(Answer::default()));
+    reply.send(Ok(ApiResponse::default()));
     let response = rest(&mut stream).await;
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     until(async || served.slots.taken() == 0).await;
@@ -176,9 +176,9 @@ async fn an_incomplete_body_and_an_unread_response_time_out() {
     let mut stream = served.connect().await;
     stream.write_all(get().as_bytes()).await.unwrap();
     let value = Some("x".repeat(32 << 20));
-    let response = Answer {
+    let response = ApiResponse {
         value,
-        ..Answer::default()
+        ..ApiResponse::default()
     };
     served.request().await.send(Ok(response));
     // The client reads nothing, and the response does not fit in its socket buffers.
@@ -222,7 +222,7 @@ async fn the_longest_idle_connection_is_evicted_when_all_slots_are_taken() {
     );
 
     // The first gets its response and becomes idle, so a fourth evicts it and is served.
-    first_reply.send(Ok(Answer::default()));
+    first_reply.send(Ok(ApiResponse::default()));
     let mut head = [0; 12];
     first.read_exact(&mut head).await.unwrap();
     assert_eq!(&head, b"HTTP/1.1 200");
@@ -232,11 +232,11 @@ async fn the_longest_idle_connection_is_evicted_when_all_slots_are_taken() {
     let fourth_reply = served.request().await;
     // The first connection was closed after its complete response.
     assert!(rest(&mut first).await.ends_with('}'));
-    fourth_reply.send(Ok(Answer::default()));
+    fourth_reply.send(Ok(ApiResponse::default()));
     fourth.read_exact(&mut head).await.unwrap();
     assert_eq!(&head, b"HTTP/1.1 200");
 
-    second_reply.send(Ok(Answer::default()));
+    second_reply.send(Ok(ApiResponse::default()));
     second.read_exact(&mut head).await.unwrap();
     assert_eq!(&head, b"HTTP/1.1 200");
 }

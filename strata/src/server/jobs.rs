@@ -31,11 +31,11 @@ impl Jobs {
     }
 
     pub fn has(&self, shard: ShardId) -> bool {
-        shard.place() < self.shards
+        shard.index() < self.shards
     }
 
     pub fn send(&self, shard: ShardId, job: Job) -> Result<(), Stopped> {
-        let thread = &self.threads[shard.place() % self.threads.len()];
+        let thread = &self.threads[shard.index() % self.threads.len()];
         thread.send((shard, job)).map_err(|_| Stopped)
     }
 

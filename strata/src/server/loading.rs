@@ -2,7 +2,7 @@
 
 use super::shared::{Shared, millis};
 use super::{ServerError, thread};
-use crate::checkpoint::lazy::Rest;
+use crate::checkpoint::lazy::BackgroundLoader;
 use crate::types::ShardId;
 use std::sync::Arc;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use std::time::Instant;
 /// Starts the threads, which exit when everything is loaded. If a part cannot be loaded, the replica notices on its
 /// next step.
 pub fn start(
-    rests: Vec<(ShardId, Rest)>,
+    rests: Vec<(ShardId, BackgroundLoader)>,
     threads: usize,
     shared: &Arc<Shared>,
 ) -> Result<(), ServerError> {

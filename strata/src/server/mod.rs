@@ -32,10 +32,10 @@ pub(crate) use peers::cluster_at;
 pub use storage::now_ms;
 
 use crate::api::RecoveryStatus;
-use crate::checkpoint::lazy::Rest;
-use crate::checkpoint::{Checkpoints, LastWrite, Pace};
+use crate::checkpoint::lazy::BackgroundLoader;
+use crate::checkpoint::{Checkpoints, LastWrite, RateLimit};
 use crate::disk::{Disk, PowerLossDisk, RealDisk};
-use crate::raft::Impossible;
+use crate::raft::InvariantViolation;
 use crate::replica::Replica;
 use crate::store;
 use crate::types::ShardId;
@@ -64,7 +64,7 @@ pub enum ServerError {
         source: store::StoreError,
     },
     #[error(transparent)]
-    Impossible(#[from] Impossible),
+    Impossible(#[from] InvariantViolation),
     #[error("{0}")]
     Stopped(String),
 }
@@ -132,7 +132,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     );
     let limit = config.backlog_bytes / 2;
     let writes = LastWrite::default();
-    let mut pace = Pace::new(config.checkpoint_rate);
+    let mut pace = RateLimit::new(config.checkpoint_rate);
     if config.checkpoint_uses_quiet_disk {
         pace = pace.beside(writes.clone());
     }
@@ -185,7 +185,7 @@ struct Parts {
     log: crate::log::DeltaLog,
     checkpoints: Vec<Checkpoints>,
     /// The parts of each shard's state that are not loaded yet.
-    rests: Vec<(ShardId, Rest)>,
+    rests: Vec<(ShardId, BackgroundLoader)>,
 }
 
 /// Recovers from the data directory and records the duration of each phase.
@@ -251,7 +251,9 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
             checkpoint_index: checkpoint,
             replayed_entries: replica.replayed(),
             // Replaying the log has already loaded some parts.
-            loaded_bytes: rest.as_ref().map_or(loaded_bytes, Rest::bytes_read),
+            loaded_bytes: rest
+                .as_ref()
+                .map_or(loaded_bytes, BackgroundLoader::bytes_read),
             loads_later: rest.is_some(),
             torn_bytes: recovered.torn_bytes,
             ..status.recovery.clone()

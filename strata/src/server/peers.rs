@@ -27,7 +27,7 @@ use super::Config;
 use super::jobs::Jobs;
 use super::wire::{self, Frame, Hello};
 use crate::raft::Message;
-use crate::replica::{Input, Standing};
+use crate::replica::{Input, SenderInfo};
 use crate::types::{ClusterId, NO_SERVER, ServerId, ShardId};
 use parking_lot::Mutex;
 use socket2::TcpKeepalive;
@@ -106,8 +106,8 @@ struct Wanted {
     addresses: BTreeMap<ServerId, String>,
 }
 
-/// A message with its shard and this server's [`Standing`] in that shard when it was sent.
-type Addressed = (ShardId, Standing, Message);
+/// A message with its shard and this server's [`SenderInfo`] in that shard when it was sent.
+type Addressed = (ShardId, SenderInfo, Message);
 
 struct Link {
     addr: String,
@@ -117,7 +117,7 @@ struct Link {
 }
 
 impl Peers {
-    pub fn send(&self, shard: ShardId, standing: Standing, to: ServerId, message: Message) {
+    pub fn send(&self, shard: ShardId, standing: SenderInfo, to: ServerId, message: Message) {
         if let Some(link) = self.0.lock().link(to) {
             let queue = match message {
                 Message::Chunk { .. } => &link.bulk,

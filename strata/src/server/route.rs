@@ -4,10 +4,10 @@ use super::http::AppState;
 use super::snapshots::await_passed;
 use super::waiting::Permit;
 use crate::api::{
-    Answer, ApiError, ClientId, Condition, KvOp, Request, Session, Step, Transaction,
+    ApiError, ApiResponse, ClientId, Condition, KvOp, Request, Session, Step, Transaction,
 };
-use crate::replica::{HOLDS_LESS, Input, MAX_TIMEOUT_MS};
-use crate::shards::Place;
+use crate::replica::{INSUFFICIENT_FUNDS, Input, MAX_TIMEOUT_MS};
+use crate::shards::Route;
 use crate::types::ShardId;
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ pub async fn call(
     permit: Permit,
     seen: u64,
     mut request: Request,
-) -> Result<Answer, ApiError> {
-    match app.layout.place(&request.op) {
-        Place::One(shard) => {
+) -> Result<ApiResponse, ApiError> {
+    match app.layout.route(&request.op) {
+        Route::One(shard) => {
             let max_wait = request.timeout_ms.unwrap_or(MAX_TIMEOUT_MS);
             let max_wait = Duration::from_millis(max_wait.min(MAX_TIMEOUT_MS));
             let several = app.layout.shards() > 1;
@@ -48,8 +48,8 @@ pub async fn call(
             response.next = response.next.or(next);
             Ok(response)
         }
-        Place::All => register(app, permit, request).await,
-        Place::Apart(one, other) => {
+        Route::All => register(app, permit, request).await,
+        Route::Apart(one, other) => {
             let message = format!(
                 "the keys belong to shards {} and {}, but a transaction must stay within one; see the status for the shard bounds",
                 one.0, other.0
@@ -65,7 +65,7 @@ async fn transfer_within(
     shard: ShardId,
     permit: Permit,
     mut request: Request,
-) -> Result<Answer, ApiError> {
+) -> Result<ApiResponse, ApiError> {
     if let KvOp::Transfer {
         from, to, amount, ..
     } = request.op
@@ -82,13 +82,13 @@ async fn transfer_within(
     let response = send_to_shard(app, shard, Some(permit), request).await;
     let response = response.map_err(|error| match error.code.as_str() {
         "condition-failed" => ApiError {
-            message: HOLDS_LESS.into(),
+            message: INSUFFICIENT_FUNDS.into(),
             ..error
         },
         _ => error,
     })?;
     let left = response.steps.and_then(|steps| steps.into_iter().next());
-    Ok(Answer {
+    Ok(ApiResponse {
         value: left.flatten(),
         steps: None,
         ..response
@@ -96,7 +96,11 @@ async fn transfer_within(
 }
 
 /// Opens a session. The first shard assigns its ID, which is then registered with the other shards.
-async fn register(app: &AppState, permit: Permit, request: Request) -> Result<Answer, ApiError> {
+async fn register(
+    app: &AppState,
+    permit: Permit,
+    request: Request,
+) -> Result<ApiResponse, ApiError> {
     let timeout_ms = request.timeout_ms;
     let response = send_to_shard(app, ShardId::default(), Some(permit), request).await?;
     let Some(number) = response.registered else {
@@ -124,7 +128,7 @@ async fn send_to_shard(
     shard: ShardId,
     permit: Option<Permit>,
     request: Request,
-) -> Result<Answer, ApiError> {
+) -> Result<ApiResponse, ApiError> {
     let input = |ticket| Input::Request { ticket, request };
     app.call(shard, permit, STUCK_REPLICA_TIMEOUT, input).await
 }

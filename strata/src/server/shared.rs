@@ -34,7 +34,7 @@ impl Shared {
     }
 
     pub fn lock(&self, shard: ShardId) -> MutexGuard<'_, Status> {
-        self.shards[shard.place()].lock()
+        self.shards[shard.index()].lock()
     }
 
     /// Returns the first shard's status, with totals and per-shard details if there are several shards.

@@ -4,7 +4,7 @@
 //! guard, because a handler can be dropped at any point when its client disconnects.
 
 use crate::api::limits::MAX_WAITING;
-use crate::api::{Answer, ApiError};
+use crate::api::{ApiError, ApiResponse};
 use crate::replica::Ticket;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,12 +20,12 @@ pub struct Permit(Arc<AtomicU64>);
 /// The sending side of a request's response channel.
 pub struct Reply {
     pub ticket: Ticket,
-    sender: oneshot::Sender<Result<Answer, ApiError>>,
+    sender: oneshot::Sender<Result<ApiResponse, ApiError>>,
     _permit: Option<Permit>,
 }
 
 /// The receiving side of a request's response channel.
-pub type ResponseReceiver = oneshot::Receiver<Result<Answer, ApiError>>;
+pub type ResponseReceiver = oneshot::Receiver<Result<ApiResponse, ApiError>>;
 
 impl Waiting {
     /// Counts a new request, or returns `None` if the limit is reached.
@@ -59,7 +59,7 @@ impl Reply {
         (reply, response_rx)
     }
 
-    pub fn send(self, response: Result<Answer, ApiError>) {
+    pub fn send(self, response: Result<ApiResponse, ApiError>) {
         // The client may have disconnected.
         let _ = self.sender.send(response);
     }

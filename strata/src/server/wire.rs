@@ -11,13 +11,13 @@
 //! the first frame is a no-op message followed by the ID as a u64. Versions that predate cluster IDs ignore the bytes
 //! after a message.
 //!
-//! The sender's [`Standing`] in a shard is sent the same way, before the first message and whenever it changes:
+//! The sender's [`SenderInfo`] in a shard is sent the same way, before the first message and whenever it changes:
 //! `shard u16 | flags u8: 1 has a lineage, 2 has a cluster, 4 overloaded | lineage u64 | cluster u64`.
 //!
 //! A hello from and to server 0 queries the cluster ID. The response is the ID as a u64, or nothing if there is none.
 
 use crate::raft::Message;
-use crate::replica::Standing;
+use crate::replica::SenderInfo;
 #[cfg(doc)]
 use crate::shards::Layout;
 use crate::types::{ClusterId, Lineage, ServerId, ShardId};
@@ -95,7 +95,7 @@ pub enum Frame {
     /// The sender belongs to this cluster.
     Cluster(ClusterId),
     /// Applies to the following messages of this shard.
-    Standing(ShardId, Standing),
+    Standing(ShardId, SenderInfo),
 }
 
 /// Appends a frame to `out`.
@@ -111,8 +111,8 @@ pub fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
     encode_with(&Message::NOTHING, &cluster.0.to_le_bytes(), out);
 }
 
-pub fn encode_standing(shard: ShardId, standing: Standing, out: &mut Vec<u8>) {
-    let Standing {
+pub fn encode_standing(shard: ShardId, standing: SenderInfo, out: &mut Vec<u8>) {
+    let SenderInfo {
         lineage,
         cluster,
         overloaded,
@@ -128,7 +128,7 @@ pub fn encode_standing(shard: ShardId, standing: Standing, out: &mut Vec<u8>) {
 
 fn decode_standing(mut trailer: &[u8]) -> Frame {
     let (shard, flags) = (ShardId(trailer.get_u16_le()), trailer.get_u8());
-    let standing = Standing {
+    let standing = SenderInfo {
         lineage: (flags & 1 != 0).then_some(Lineage(trailer.get_u64_le())),
         cluster: (flags & 2 != 0).then_some(ClusterId(trailer.get_u64_le())),
         overloaded: flags & 4 != 0,
@@ -217,7 +217,7 @@ mod tests {
         encode(ShardId(0), &message, &mut bytes);
         encode_cluster(ClusterId(9), &mut bytes);
         encode(ShardId(300), &Message::ReadIndex { id: 7 }, &mut bytes);
-        let standing = Standing {
+        let standing = SenderInfo {
             lineage: None,
             cluster: Some(ClusterId(9)),
             overloaded: true,

@@ -3,11 +3,14 @@
 //! subdirectory.
 
 use super::Layout;
-use crate::disk::{Disk, Within, line};
+use crate::disk::{Disk, Subdirectory, line};
 use crate::types::ShardId;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
+
+#[doc(hidden)]
+pub use crate::compat::shards_folder::*;
 
 pub const NAME: &str = "SHARDS";
 const VERSION: u32 = 1;
@@ -20,7 +23,7 @@ struct Stored {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum FolderError {
+pub enum ShardDirError {
     #[error("{NAME}: {0}")]
     Io(io::Error),
     #[error("{NAME}: corrupt: {0}")]
@@ -39,19 +42,19 @@ fn with_verb(layout: &Layout) -> String {
 }
 
 /// Reads the shard layout of a data directory.
-pub fn read(disk: &dyn Disk) -> Result<Layout, FolderError> {
+pub fn read(disk: &dyn Disk) -> Result<Layout, ShardDirError> {
     let known = VERSION..=VERSION;
     let stored: Option<Stored> =
-        line::read_json(disk, NAME, known, FolderError::Io, FolderError::Corrupt)?;
+        line::read_json(disk, NAME, known, ShardDirError::Io, ShardDirError::Corrupt)?;
     let layout = stored.map(|stored| Layout::with_bounds(stored.bounds));
     let layout = layout
         .transpose()
-        .map_err(|error| FolderError::Corrupt(error.to_string()));
+        .map_err(|error| ShardDirError::Corrupt(error.to_string()));
     Ok(layout?.unwrap_or_default())
 }
 
 /// Records the layout of a new directory, or checks that an existing directory has it.
-pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), FolderError> {
+pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), ShardDirError> {
     let found = read(disk)?;
     if found == *wanted {
         return Ok(());
@@ -59,27 +62,27 @@ pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), Fold
     // A directory without data may be left over from a crash, so its layout can be overwritten.
     if !is_new {
         let wanted = wanted.clone();
-        return Err(FolderError::Other { found, wanted });
+        return Err(ShardDirError::Other { found, wanted });
     }
     let stored = Stored {
         version: VERSION,
         bounds: wanted.bounds().to_vec(),
     };
     let json = serde_json::to_string(&stored).expect("a layout is plain data");
-    line::replace(disk, NAME, &json, true).map_err(FolderError::Io)
+    line::replace(disk, NAME, &json, true).map_err(ShardDirError::Io)
 }
 
 /// Opens the directory that holds a shard's checkpoints, creating it if necessary.
-pub fn of_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk>> {
+pub fn open_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk>> {
     match name(shard) {
         None => Ok(disk.clone()),
-        Some(name) => Ok(Arc::new(Within::open(disk.clone(), &name)?)),
+        Some(name) => Ok(Arc::new(Subdirectory::open(disk.clone(), &name)?)),
     }
 }
 
-/// Like [`of_shard`], but does not create the directory.
-pub fn look_at_shard(disk: &dyn Disk, shard: ShardId) -> Within<&dyn Disk> {
-    Within::of(disk, &name(shard).unwrap_or_default())
+/// Like [`open_shard`], but does not create the directory.
+pub fn view_shard(disk: &dyn Disk, shard: ShardId) -> Subdirectory<&dyn Disk> {
+    Subdirectory::new(disk, &name(shard).unwrap_or_default())
 }
 
 fn name(shard: ShardId) -> Option<String> {

@@ -5,6 +5,9 @@ use crate::api::{KvOp, Scan};
 use crate::types::ShardId;
 use std::fmt;
 
+#[doc(hidden)]
+pub use crate::compat::shards_layout::*;
+
 /// A partition of the key space into ordered ranges. Must be the same on all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
@@ -22,7 +25,7 @@ pub enum LayoutError {
 
 /// The shards that a request refers to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Route {
     One(ShardId),
     /// Every shard.
     All,
@@ -82,7 +85,7 @@ impl Layout {
 
     /// Returns the first key of the next shard, or `None` for the last shard.
     pub fn end_of(&self, shard: ShardId) -> Option<&str> {
-        self.bounds.get(shard.place()).map(String::as_str)
+        self.bounds.get(shard.index()).map(String::as_str)
     }
 
     /// Returns a hash of the layout.
@@ -94,17 +97,17 @@ impl Layout {
         (self.bounds.len() as u64) << 32 | u64::from(crc)
     }
 
-    pub fn place(&self, op: &KvOp) -> Place {
+    pub fn route(&self, op: &KvOp) -> Route {
         let mut shards = op.keys().map(|key| self.shard_of(key));
         let Some(first) = shards.next() else {
             return match op {
-                KvOp::Register => Place::All,
-                _ => Place::One(ShardId::default()),
+                KvOp::Register => Route::All,
+                _ => Route::One(ShardId::default()),
             };
         };
         match shards.find(|shard| *shard != first) {
-            Some(other) => Place::Apart(first, other),
-            None => Place::One(first),
+            Some(other) => Route::Apart(first, other),
+            None => Route::One(first),
         }
     }
 
@@ -165,7 +168,7 @@ mod tests {
             for one in ALPHABET {
                 for two in ALPHABET {
                     let key = String::from_utf8(vec![*one, *two, b'x']).unwrap();
-                    keys[layout.shard_of(&key).place()] += 1;
+                    keys[layout.shard_of(&key).index()] += 1;
                 }
             }
             let (smallest, largest) = (keys.iter().min().unwrap(), keys.iter().max().unwrap());
@@ -190,19 +193,19 @@ mod tests {
     fn a_request_is_for_the_shard_of_all_its_keys_or_for_none() {
         let layout = layout(&["g", "p"]);
         for (json, place) in [
-            (r#"{"op":"get","key":"h"}"#, Place::One(ShardId(1))),
-            (r#"{"op":"register"}"#, Place::All),
-            (r#"{"op":"scan","from":"q"}"#, Place::One(ShardId(2))),
+            (r#"{"op":"get","key":"h"}"#, Route::One(ShardId(1))),
+            (r#"{"op":"register"}"#, Route::All),
+            (r#"{"op":"scan","from":"q"}"#, Route::One(ShardId(2))),
             (
                 r#"{"op":"txn","if":[{"key":"g","is":null}],"steps":[{"op":"get","key":"o"}]}"#,
-                Place::One(ShardId(1)),
+                Route::One(ShardId(1)),
             ),
             (
                 r#"{"op":"txn","if":[{"key":"a","is":null}],"steps":[{"op":"get","key":"z"}]}"#,
-                Place::Apart(ShardId(0), ShardId(2)),
+                Route::Apart(ShardId(0), ShardId(2)),
             ),
         ] {
-            assert_eq!(layout.place(&op(json)), place, "{json}");
+            assert_eq!(layout.route(&op(json)), place, "{json}");
         }
     }
 

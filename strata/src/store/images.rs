@@ -1,7 +1,7 @@
 //! Executes a replica's checkpoint and snapshot effects. Shared by the server, which runs them on worker threads, and
 //! the simulation.
 
-use crate::checkpoint::{CheckpointError, Checkpoints, Pace};
+use crate::checkpoint::{CheckpointError, Checkpoints, RateLimit};
 use crate::replica::{Effect, Input};
 use crate::transfer::Captures;
 use crate::types::SnapshotMeta;
@@ -13,7 +13,7 @@ pub fn write(
     checkpoints: &mut Checkpoints,
     effect: Effect,
     now_ms: u64,
-    pace: Option<&Pace>,
+    pace: Option<&RateLimit>,
 ) -> Result<Input, CheckpointError> {
     match effect {
         Effect::WriteCheckpoint {
@@ -30,7 +30,7 @@ pub fn write(
                 millis: 0.0,
             }),
             // The replica detects the corrupt state by itself.
-            Err(_) if captured.broken().is_some() => Ok(Input::CheckpointRefused),
+            Err(_) if captured.corruption().is_some() => Ok(Input::CheckpointRefused),
             Err(error) => Err(error),
         },
         Effect::Stage(chunk) => {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::api::KvOp;
 use crate::checkpoint::chain::{Mode, plan};
-use crate::checkpoint::{Captured, Keep};
+use crate::checkpoint::{Captured, RetentionPolicy};
 use crate::disk::SimDisk;
 use crate::machine::{Command, Machine};
 use crate::types::{Entry, EntryKind, HardState};
@@ -11,12 +11,12 @@ const OWNER: ServerId = ServerId(3);
 fn start_as(server: ServerId, disk: &SimDisk) -> Result<Recovered, StoreError> {
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
     open_as(
         server,
         Arc::new(disk.clone()),
-        Segments::of(2_000),
+        Segments::with_size(2_000),
         0,
         policy,
         1,
@@ -33,11 +33,11 @@ fn a_sharded_directory_recovers_with_its_layout() {
     let disk = SimDisk::new();
     let policy = Policy {
         mode: Mode::Levels,
-        keep: Keep::default(),
+        keep: RetentionPolicy::default(),
     };
     let open = |shards| {
         let layout = Layout::even(shards).unwrap();
-        let (disk, segments) = (Arc::new(disk.clone()), Segments::of(2_000));
+        let (disk, segments) = (Arc::new(disk.clone()), Segments::with_size(2_000));
         open_shards_as(OWNER, &layout, disk, segments, 0, policy, 1)?.load_shards()
     };
     let mut recovered = open(3).unwrap();
@@ -172,8 +172,8 @@ fn content(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
 }
 
 fn last_segment(disk: &SimDisk) -> String {
-    let files = disk.list(log::FOLDER).unwrap();
-    format!("{}/{}", log::FOLDER, files.last().unwrap())
+    let files = disk.list(log::DIR).unwrap();
+    format!("{}/{}", log::DIR, files.last().unwrap())
 }
 
 #[track_caller]
@@ -280,8 +280,8 @@ fn a_lost_log_tail_is_detected() {
     emptied.create(&last).unwrap();
     assert_log_loss_detected(&emptied, &format!("{last}: ends at byte 0"));
     let all = intact.fork();
-    for file in all.list(log::FOLDER).unwrap() {
-        all.remove(&format!("{}/{file}", log::FOLDER)).unwrap();
+    for file in all.list(log::DIR).unwrap() {
+        all.remove(&format!("{}/{file}", log::DIR)).unwrap();
     }
     assert_rejected(&all, "all log segments are missing");
     // A directory from an earlier version has neither an owner nor a record of where the log ended.
@@ -293,8 +293,8 @@ fn a_lost_log_tail_is_detected() {
 /// Asserts that startup fails with the expected error and leaves the list of segments unchanged.
 #[track_caller]
 fn assert_log_loss_detected(disk: &SimDisk, expected: &str) {
-    let segments = disk.list(log::FOLDER).unwrap();
+    let segments = disk.list(log::DIR).unwrap();
     let error = start(disk).map(|_| ()).unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
-    assert_eq!(disk.list(log::FOLDER).unwrap(), segments);
+    assert_eq!(disk.list(log::DIR).unwrap(), segments);
 }

@@ -33,11 +33,11 @@ pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {
 
 fn clear(disk: &dyn Disk) -> io::Result<()> {
     for shard in folder::read(disk).map_err(io::Error::other)?.all() {
-        let part = folder::look_at_shard(disk, shard);
+        let part = folder::view_shard(disk, shard);
         remove(&part, "", |file| file == checkpoint::MANIFEST)?;
-        remove(&part, checkpoint::FOLDER, |_| true)?;
+        remove(&part, checkpoint::DIR, |_| true)?;
     }
-    remove(disk, log::FOLDER, |_| true)?;
+    remove(disk, log::DIR, |_| true)?;
     remove(disk, "", |file| [log::REACH, folder::NAME].contains(&file))
 }
 

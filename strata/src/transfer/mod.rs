@@ -6,7 +6,7 @@
 use crate::checkpoint::file::put_page_parts;
 use crate::machine::Capture;
 use crate::raft::{ChunkData, ChunkRequest};
-use crate::types::{Index, Root};
+use crate::types::{Index, StateChecksum};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
@@ -51,7 +51,7 @@ fn piece(capture: &Capture, request: &ChunkRequest) -> ChunkData {
     ChunkData {
         data,
         reached,
-        root: Root(capture.pages.sum()),
+        root: StateChecksum(capture.pages.sum()),
     }
 }
 

@@ -2,9 +2,9 @@
 
 use super::body::Body;
 use super::redis;
-use super::response::{Conditions, Place, ServerAnswer};
+use super::response::{Conditions, Selector, ServerResponse};
 use super::subscription::{Events, Subscription};
-use super::template::{Check, Name, Names, Template, fill_all};
+use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use crate::request::{Failure, classify, connect, within};
 use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
@@ -16,6 +16,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+#[doc(hidden)]
+pub use crate::compat::described_ask::*;
+
 /// Maximum size of a response over plain TCP.
 const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 
@@ -23,8 +26,7 @@ const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 /// set.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
-#[schemars(rename = "Request")]
-pub struct Ask {
+pub struct Request {
     /// The server port to connect to. Defaults to the description's `port`.
     #[schemars(range(min = 1))]
     pub port: Option<u16>,
@@ -55,9 +57,9 @@ pub struct Ask {
     /// The conditions for success. If empty, success is an HTTP status from 200 to 299, or the absence of an error.
     pub ok: Conditions,
     /// The conditions under which the request definitely did not take effect, and never will.
-    pub fail: Several<Conditions>,
+    pub fail: OneOrMany<Conditions>,
     /// Selects the value that was read.
-    pub value: Option<Place>,
+    pub value: Option<Selector>,
     /// How to extract the events of a watch.
     pub events: Option<Events>,
     /// The conditions under which this server is the leader.
@@ -66,12 +68,12 @@ pub struct Ask {
     /// A selector for each status field that the response reports.
     #[serde(rename = "reports", alias = "tells")]
     #[schemars(schema_with = "super::description::schema::status_fields")]
-    pub tells: BTreeMap<super::status::Told, Place>,
+    pub tells: BTreeMap<super::status::StatusField, Selector>,
 }
 
 /// A single item or a list of items.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Several<T>(pub Vec<T>);
+pub struct OneOrMany<T>(pub Vec<T>);
 
 /// One client's connections to one server. The Redis connection is opened on first use.
 pub struct Connections {
@@ -88,7 +90,7 @@ enum Method<'a> {
     Program(&'a [Template]),
 }
 
-impl Ask {
+impl Request {
     fn methods(&self) -> Vec<Method<'_>> {
         use reqwest::Method as Http;
         let paths = [
@@ -112,12 +114,12 @@ impl Ask {
     }
 
     /// Returns a resolver in which the request's `let` placeholders shadow `names`.
-    fn scope(&self, names: &dyn Names) -> Result<impl Names, String> {
+    fn scope(&self, names: &dyn Resolver) -> Result<impl Resolver, String> {
         let mut own = BTreeMap::new();
         for (name, template) in &self.names {
             own.insert(name, template.fill(names)?);
         }
-        Ok(move |name: &Name| own.get(&name.name).cloned().or_else(|| names.owned(name)))
+        Ok(move |name: &Placeholder| own.get(&name.name).cloned().or_else(|| names.owned(name)))
     }
 
     /// Checks that the request is well-formed and that all its placeholders are known.
@@ -138,7 +140,7 @@ impl Ask {
                     .into(),
             );
         }
-        let local = |name: &Name| {
+        let local = |name: &Placeholder| {
             if self.names.contains_key(&name.name) {
                 Ok(())
             } else {
@@ -168,7 +170,7 @@ impl Ask {
         &self,
         host: &str,
         port: u16,
-        names: &dyn Names,
+        names: &dyn Resolver,
     ) -> Result<String, String> {
         let scope = self.scope(names)?;
         let port = self.port.unwrap_or(port);
@@ -207,7 +209,7 @@ impl Ask {
     }
 
     /// Formats the request as one human-readable line.
-    pub fn shown(&self, names: &dyn Names) -> Result<String, String> {
+    pub fn describe(&self, names: &dyn Resolver) -> Result<String, String> {
         let scope = self.scope(names)?;
         Ok(match self.methods().first() {
             Some(Method::Http(method, path)) => match &self.body {
@@ -225,7 +227,7 @@ impl Ask {
         &self,
         connections: &Connections,
         server: SocketAddr,
-        names: &dyn Names,
+        names: &dyn Resolver,
     ) -> Result<Option<reqwest::RequestBuilder>, Failure> {
         let Some(Method::Http(method, path)) = self.methods().into_iter().next() else {
             return Ok(None);
@@ -248,14 +250,14 @@ impl Ask {
         &self,
         connections: &mut Connections,
         server: SocketAddr,
-        names: &dyn Names,
+        names: &dyn Resolver,
         limit: Duration,
-    ) -> Result<ServerAnswer, Failure> {
+    ) -> Result<ServerResponse, Failure> {
         if let Some(request) = self.http(connections, server, names)? {
             let response = request.timeout(limit).send().await.map_err(classify)?;
             let status = response.status().as_u16();
             let text = response.text().await.map_err(classify)?;
-            return Ok(ServerAnswer::of_text(Some(status), text));
+            return Ok(ServerResponse::of_text(Some(status), text));
         }
         let scope = self.scope(names).map_err(unsupported)?;
         match self.methods().first() {
@@ -271,12 +273,12 @@ impl Ask {
     }
 
     /// Returns the arguments of a call to the client program.
-    pub(super) fn client_args(&self, names: &dyn Names) -> Result<Vec<String>, String> {
+    pub(super) fn client_args(&self, names: &dyn Resolver) -> Result<Vec<String>, String> {
         fill_all(&self.client, &self.scope(names)?)
     }
 
     /// Returns whether the response reports success.
-    pub fn done(&self, response: &ServerAnswer, names: &dyn Names) -> bool {
+    pub fn is_success(&self, response: &ServerResponse, names: &dyn Resolver) -> bool {
         if self.ok.is_empty() {
             response.error.is_none()
                 && response
@@ -297,7 +299,7 @@ async fn exchange(
     server: SocketAddr,
     text: &str,
     limit: Duration,
-) -> Result<ServerAnswer, Failure> {
+) -> Result<ServerResponse, Failure> {
     let mut stream = connect(server, limit).await?;
     let io_future = async {
         stream.write_all(text.as_bytes()).await?;
@@ -308,7 +310,10 @@ async fn exchange(
             .await?;
         Ok(String::from_utf8_lossy(&response).into_owned())
     };
-    Ok(ServerAnswer::of_text(None, within(limit, io_future).await?))
+    Ok(ServerResponse::of_text(
+        None,
+        within(limit, io_future).await?,
+    ))
 }
 
 impl Connections {
@@ -327,13 +332,13 @@ impl Connections {
     }
 }
 
-impl<T> Default for Several<T> {
+impl<T> Default for OneOrMany<T> {
     fn default() -> Self {
         Self(Vec::new())
     }
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Several<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for OneOrMany<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct OneOrMany<T>(PhantomData<T>);
 

@@ -9,10 +9,10 @@ mod files;
 
 pub(super) use catalog::Catalog;
 
-use super::ask::Ask;
-use super::description::{Setting, Within};
+use super::ask::Request;
+use super::description::{DurationField, Setting};
 use super::steps::Steps;
-use super::upkeep::Where;
+use super::upkeep::MaintenanceScope;
 use super::{Described, NodeContext, programs};
 use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
 use crate::{Backups, Error, Result, Servers, System};
@@ -34,7 +34,7 @@ const MIN_DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Section {
     /// The servers on which a backup is taken.
     #[serde(default)]
-    servers: Where,
+    servers: MaintenanceScope,
     /// Writes a full backup into the directory `{backup}`.
     full: Steps,
     /// Writes the changes since the backup in `{base}` into `{backup}`.
@@ -56,7 +56,7 @@ pub(crate) struct Section {
     /// The Debian package that provides the programs for backups.
     package: Option<String>,
     /// Maximum duration of one step.
-    timeout: Option<Within>,
+    timeout: Option<DurationField>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -68,7 +68,7 @@ enum Consistency {
 }
 
 impl Section {
-    pub fn procedures(&self) -> [(&'static str, &[Ask]); 4] {
+    pub fn procedures(&self) -> [(&'static str, &[Request]); 4] {
         [
             ("backup.full", &self.full.0),
             ("backup.incremental", &self.incremental.0),
@@ -158,7 +158,7 @@ impl Described {
                 return Ok(backup);
             }
         }
-        if section.servers == Where::Each {
+        if section.servers == MaintenanceScope::Each {
             if servers.len() < self.deployment.env()?.nodes().len() {
                 return Err(Error::Failed("a server is down".into()));
             }

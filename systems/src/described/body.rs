@@ -1,6 +1,6 @@
 //! The body of an HTTP request: plain text, or a structure that is sent as JSON.
 
-use super::template::{Check, Names, Template};
+use super::template::{Check, Resolver, Template};
 use serde::{Deserialize, Deserializer, de};
 use serde_json::{Map, Value};
 
@@ -27,14 +27,14 @@ impl Body {
     }
 
     /// Returns the text to send and its content type.
-    pub fn fill(&self, names: &dyn Names) -> Result<(String, &'static str), String> {
+    pub fn fill(&self, names: &dyn Resolver) -> Result<(String, &'static str), String> {
         Ok(match self {
             Body::Text(text) => (text.fill(names)?, "text/plain; charset=utf-8"),
             structure => (structure.json(names)?.to_string(), "application/json"),
         })
     }
 
-    fn json(&self, names: &dyn Names) -> Result<Value, String> {
+    fn json(&self, names: &dyn Resolver) -> Result<Value, String> {
         Ok(match self {
             Body::Plain(value) => value.clone(),
             Body::Text(text) => text.fill_json(names)?,

@@ -2,13 +2,16 @@
 
 use super::description::{Description, Settings};
 use super::operations;
-use super::template::{Name, Names};
+use super::template::{Placeholder, Resolver};
 use checker::Op;
 use std::borrow::Cow;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::described_by_hand::*;
+
 /// An operation as it was sent to a node.
-pub struct Sent<'a> {
+pub struct SentOperation<'a> {
     pub description: &'a Description,
     pub settings: Settings<'a>,
     pub node: &'a str,
@@ -16,7 +19,7 @@ pub struct Sent<'a> {
     pub deadline: Duration,
 }
 
-impl Sent<'_> {
+impl SentOperation<'_> {
     /// Returns the command given under `cli-commands`, or else the request as a `curl` or `redis-cli` command. The node's
     /// name is used as the host.
     pub fn command(&self) -> Option<String> {
@@ -32,8 +35,8 @@ impl Sent<'_> {
     }
 }
 
-impl Names for Sent<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+impl Resolver for SentOperation<'_> {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         match name.name.as_str() {
             "node" => Some(self.node.into()),
             "port" => Some(self.description.port.to_string().into()),

@@ -3,12 +3,12 @@
 //! A response is matched against the operation's `ok`, then its `fail`, then the top-level `fail`. If nothing matches,
 //! the outcome is indefinite.
 
-use super::ask::{Ask, Connections};
+use super::ask::{Connections, Request};
 use super::description::Description;
 use super::node_context::NodeContext;
 use super::operations;
-use super::response::ServerAnswer;
-use super::template::{Name, Names};
+use super::response::ServerResponse;
+use super::template::{Placeholder, Resolver};
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
@@ -33,8 +33,8 @@ pub fn supports(description: &Description, op: &Op) -> bool {
     }
     let request = operations::name(op).and_then(|name| description.operations.get(name));
     // A request cannot write nil unless it does not use the value.
-    let names = names_of(op, &|_: &Name| Some("0".into()), Duration::ZERO);
-    request.is_some_and(|request| request.shown(&names).is_ok())
+    let names = names_of(op, &|_: &Placeholder| Some("0".into()), Duration::ZERO);
+    request.is_some_and(|request| request.describe(&names).is_ok())
 }
 
 /// Returns whether the description supports this read against a server's local replica.
@@ -57,10 +57,10 @@ impl RequestClient {
     /// Performs an operation, and returns its outcome and the response, if any.
     async fn perform(
         &mut self,
-        requests: &BTreeMap<String, Ask>,
+        requests: &BTreeMap<String, Request>,
         op: &Op,
         deadline: Duration,
-    ) -> (Outcome, Option<ServerAnswer>) {
+    ) -> (Outcome, Option<ServerResponse>) {
         let request = operations::name(op).and_then(|name| requests.get(name));
         let Some(request) = request else {
             let reason = Reason::new(format!(
@@ -89,7 +89,7 @@ impl RequestClient {
             .await;
         let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
-            Ok(response) if request.done(response, &names) => {
+            Ok(response) if request.is_success(response, &names) => {
                 operations::outcome(op, request.value.as_ref(), response)
             }
             Ok(response) => {
@@ -116,7 +116,7 @@ impl Client for RequestClient {
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let ask = operations::name(op).and_then(|name| self.description.operations.get(name));
-        let request = ask.and_then(|ask| ask.shown(&names_of(op, &self.node, deadline)).ok());
+        let request = ask.and_then(|ask| ask.describe(&names_of(op, &self.node, deadline)).ok());
         let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;
@@ -137,8 +137,8 @@ impl Client for RequestClient {
 }
 
 /// Resolves the placeholders in the request for an operation.
-fn names_of(op: &Op, node: &dyn Names, deadline: Duration) -> impl Names {
-    move |name: &Name| match name.name.as_str() {
+fn names_of(op: &Op, node: &dyn Resolver, deadline: Duration) -> impl Resolver {
+    move |name: &Placeholder| match name.name.as_str() {
         "deadline_ms" => Some(deadline.as_millis().to_string()),
         "key" | "value" | "from" | "to" | "owner" => {
             operations::value(op, &name.name).map(Cow::into_owned)

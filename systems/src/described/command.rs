@@ -85,7 +85,7 @@ impl NodeContext {
         Err(StepError::refused(format!(
             "{id}: `{shown}` exited with code {code}; its log {} ends:\n{}",
             log.display(),
-            last_words::of(&String::from_utf8_lossy(&output))
+            last_words::excerpt(&String::from_utf8_lossy(&output))
         )))
     }
 }

@@ -1,9 +1,9 @@
 //! Control requests to a described system: readiness checks, status polls, leadership transfers and membership changes.
 
-use super::ask::{Ask, Connections};
-use super::response::ServerAnswer;
-use super::status::{ReportedStatus, Told};
-use super::template::Names;
+use super::ask::{Connections, Request};
+use super::response::ServerResponse;
+use super::status::{ReportedStatus, StatusField};
+use super::template::Resolver;
 use super::{Described, NodeContext, description, lines, members};
 use crate::request::connect;
 use crate::{Admin, Error, Monitor, RemovedMember, Result, ServerStatus};
@@ -20,11 +20,11 @@ impl Described {
     /// Sends a control request on a new connection. A store that declares `slow-response-threshold` may get a longer timeout.
     pub(super) async fn send(
         &self,
-        request: &Ask,
+        request: &Request,
         node: &NodeContext,
-        names: &dyn Names,
+        names: &dyn Resolver,
         limit: Duration,
-    ) -> std::result::Result<ServerAnswer, String> {
+    ) -> std::result::Result<ServerResponse, String> {
         let configured = self.description.server.late_after;
         let limit = configured.map_or(limit, |late| limit.max(2 * late.0));
         if !request.command.is_empty() {
@@ -37,7 +37,7 @@ impl Described {
         if !request.client.is_empty() {
             let mut client = lines::LinesClient::new(Arc::clone(&self.clients), node.clone());
             let value = client.call(&request.client_args(names)?, limit).await?;
-            return Ok(ServerAnswer::of_json(value));
+            return Ok(ServerResponse::of_json(value));
         }
         let mut connections = Connections::through(self.http.clone());
         let sent = request
@@ -49,13 +49,13 @@ impl Described {
     /// Like [`Self::send`], but a response that does not report success is an error.
     pub(super) async fn send_checked(
         &self,
-        request: &Ask,
+        request: &Request,
         names: &NodeContext,
         limit: Duration,
-    ) -> std::result::Result<ServerAnswer, String> {
+    ) -> std::result::Result<ServerResponse, String> {
         let server = names.server(request.port);
         let why = match self.send(request, names, names, limit).await {
-            Ok(response) if request.done(&response, names) => return Ok(response),
+            Ok(response) if request.is_success(&response, names) => return Ok(response),
             Ok(response) => match request.ok.unmet(&response, names) {
                 Some(unmet) => format!("{unmet}, in the response {}", response.in_short()),
                 None => response.in_short(),
@@ -65,7 +65,7 @@ impl Described {
         };
         Err(format!(
             "`{}` at {server}: {why}",
-            request.shown(names)?.trim()
+            request.describe(names)?.trim()
         ))
     }
 
@@ -164,12 +164,13 @@ impl Monitor for Described {
 
     fn missing_log_fields(&self) -> Vec<&'static str> {
         let server = &self.description.server;
-        let has_log_start = server.tells(Told::FirstIndex) || !server.keeps_entries.is_empty();
+        let has_log_start =
+            server.tells(StatusField::FirstIndex) || !server.keeps_entries.is_empty();
         let fields = [
             ("first-index", has_log_start),
-            ("last-index", server.tells(Told::LastIndex)),
-            ("applied", server.tells(Told::Applied)),
-            ("images-received", server.tells(Told::ImagesReceived)),
+            ("last-index", server.tells(StatusField::LastIndex)),
+            ("applied", server.tells(StatusField::Applied)),
+            ("images-received", server.tells(StatusField::ImagesReceived)),
         ];
         let missing = fields.into_iter().filter(|(_, is_reported)| !is_reported);
         missing.map(|(name, _)| name).collect()
@@ -210,7 +211,7 @@ impl Admin for Described {
         let names = self.deployment.on(&leader)?.with_target(successor);
         let describe_failure = |why: String| format!("{leader} did not transfer leadership: {why}");
         match self.send(request, &names, &names, limit).await {
-            Ok(response) if request.done(&response, &names) => Ok(None),
+            Ok(response) if request.is_success(&response, &names) => Ok(None),
             Ok(response)
                 if request
                     .fail

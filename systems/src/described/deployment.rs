@@ -4,9 +4,9 @@ use super::description::Description;
 use super::installation::Installation;
 use super::node_context::NodeContext;
 use super::nodes;
-use super::response::ServerAnswer;
-use super::status::{ReportedStatus, Told};
-use crate::{Error, Result, ServerStatus, data_folder};
+use super::response::ServerResponse;
+use super::status::{ReportedStatus, StatusField};
+use crate::{Error, Result, ServerStatus, data_dir};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(super) struct State {
     /// Maps the ids that servers use for each other to nodes.
     pub(super) names: BTreeMap<String, NodeId>,
     /// Cached status responses, by node and by index of the request in `server.status`.
-    pub(super) cached_responses: BTreeMap<(NodeId, usize), (Instant, Arc<ServerAnswer>)>,
+    pub(super) cached_responses: BTreeMap<(NodeId, usize), (Instant, Arc<ServerResponse>)>,
 }
 
 impl Deployment {
@@ -71,7 +71,7 @@ impl Deployment {
             .upload(self.description, env.nodes())
             .await?;
         for node in env.nodes() {
-            node.make_folder(&data_folder(node.as_ref())).await?;
+            node.make_folder(&data_dir(node.as_ref())).await?;
         }
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         *self.state.lock() = State {
@@ -168,7 +168,7 @@ impl Deployment {
             let node = state.names.get(&name).or_else(by_address);
             node.map_or(name, NodeId::to_string)
         };
-        let reports_leader = self.description.server.tells(Told::Leader);
+        let reports_leader = self.description.server.tells(StatusField::Leader);
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
             _ if reports_leader => status.leader.map(node_of),

@@ -9,14 +9,14 @@ pub(super) mod schema;
 mod setting;
 
 pub use extensions::{Extensions, LogRules};
-pub use setting::{Means, Setting};
+pub use setting::{Setting, SettingMeaning};
 
-use super::ask::{Ask, Several};
+use super::ask::{OneOrMany, Request};
 use super::operations::CLIENT_LOCAL_READS;
 use super::response::Conditions;
-use super::status::Told;
-use super::template::{Name, Template};
-use super::upkeep::Upkeep;
+use super::status::StatusField;
+use super::template::{Placeholder, Template};
+use super::upkeep::MaintenanceTask;
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result};
 use parking_lot::Mutex;
@@ -29,6 +29,9 @@ use std::time::Duration;
 use text::yaml::Document;
 
 /// A store under test: how to run its servers, and how to send requests to them.
+#[doc(hidden)]
+pub use crate::compat::described_description::*;
+
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(title = "Store description for shakedown")]
@@ -62,17 +65,17 @@ pub struct Description {
     pub server: Server,
     /// Routine maintenance tasks, such as compaction, by name.
     #[serde(default, rename = "maintenance", alias = "upkeep")]
-    pub upkeep: BTreeMap<String, Upkeep>,
+    pub upkeep: BTreeMap<String, MaintenanceTask>,
     /// A program that was written for Maelstrom. It replaces `server` and `operations`.
     pub maelstrom: Option<Maelstrom>,
     /// The request for each operation.
     #[serde(default)]
     #[schemars(schema_with = "schema::operations")]
-    pub operations: BTreeMap<String, Ask>,
+    pub operations: BTreeMap<String, Request>,
     /// Reads that a server serves from its local replica. They are used to compare replicas.
     #[serde(default, rename = "local-reads", alias = "own")]
     #[schemars(schema_with = "schema::local_reads")]
-    pub own: BTreeMap<String, Ask>,
+    pub own: BTreeMap<String, Request>,
     /// A program that performs the operations, instead of `operations`.
     pub client: Option<ClientProgram>,
     /// The equivalent of each operation as a command for the store's own client, for `shakedown evidence`.
@@ -80,7 +83,7 @@ pub struct Description {
     pub by_hand: BTreeMap<String, Template>,
     /// Conditions under which any operation definitely did not take effect.
     #[serde(default)]
-    pub fail: Several<Conditions>,
+    pub fail: OneOrMany<Conditions>,
     /// The directory that contains the file. Relative paths are resolved against it.
     #[serde(skip)]
     pub folder: PathBuf,
@@ -122,18 +125,18 @@ pub struct Server {
     pub lists: BTreeMap<String, List>,
     /// Placeholders that expand differently on the first server and on the others.
     #[serde(rename = "first-or-others", alias = "texts")]
-    pub texts: BTreeMap<String, ByPlace>,
+    pub texts: BTreeMap<String, FirstOrOthers>,
     /// How servers address each other.
     pub addresses: Addresses,
     /// The user that a server runs as.
     pub user: User,
     /// The request that forms the cluster. Once all servers run, it is sent to the first one until it succeeds.
     #[serde(rename = "bootstrap", alias = "form")]
-    pub form: Option<Ask>,
+    pub form: Option<Request>,
     /// Readiness checks, sent to each server until all of them succeed.
-    pub ready: Several<Ask>,
+    pub ready: OneOrMany<Request>,
     /// Requests for a server's status. Without them, faults cannot target the leader.
-    pub status: Several<Ask>,
+    pub status: OneOrMany<Request>,
     /// Numbers that add up to the count of log entries that a server retains before the last applied one. Used for
     /// systems that do not report their first log index.
     #[serde(rename = "retained-entries", alias = "keeps-entries")]
@@ -143,16 +146,16 @@ pub struct Server {
     pub keeps_entries_since: BTreeMap<String, u64>,
     /// Maximum time from a server's start to its first response. The default is 15 s.
     #[serde(rename = "startup-timeout", alias = "answers-within")]
-    pub answers_within: Option<Within>,
+    pub answers_within: Option<DurationField>,
     /// A response that is slower than this counts as an outage. The default is 250 ms.
     #[serde(rename = "slow-response-threshold", alias = "late-after")]
-    pub late_after: Option<Within>,
+    pub late_after: Option<DurationField>,
     /// The request that makes the leader transfer its leadership.
-    pub transfer: Option<Ask>,
+    pub transfer: Option<Request>,
 }
 
 impl Server {
-    pub(super) fn tells(&self, field: Told) -> bool {
+    pub(super) fn tells(&self, field: StatusField) -> bool {
         let mut requests = self.status.0.iter();
         requests.any(|request| request.tells.contains_key(&field))
     }
@@ -186,9 +189,9 @@ impl Server {
 #[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(rename = "Duration", extend("pattern" = "^[0-9.]+ *[a-z]+$"))]
-pub struct Within(pub Duration);
+pub struct DurationField(pub Duration);
 
-impl TryFrom<String> for Within {
+impl TryFrom<String> for DurationField {
     type Error = String;
 
     fn try_from(text: String) -> std::result::Result<Self, String> {
@@ -204,7 +207,7 @@ impl TryFrom<String> for Within {
 pub struct List {
     /// The servers to include.
     #[serde(default)]
-    pub of: Of,
+    pub of: ListScope,
     /// The template for one server, which can use `{peer}` and `{peer.addr}`.
     pub each: Template,
     /// The separator between the items.
@@ -215,8 +218,7 @@ pub struct List {
 /// A placeholder with one value on the first server and another on the others.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[schemars(rename = "FirstOrOthers")]
-pub struct ByPlace {
+pub struct FirstOrOthers {
     /// The value on the first server.
     pub first: Template,
     /// The value on all other servers.
@@ -227,7 +229,7 @@ pub struct ByPlace {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "ListedServers")]
-pub enum Of {
+pub enum ListScope {
     #[default]
     All,
     Others,
@@ -305,7 +307,7 @@ impl Description {
             LazyLock::new(Mutex::default);
         let to_error =
             |error: &dyn std::fmt::Display| Error::Setting(format!("{}: {error}", path.display()));
-        let text = text::input::settings(path).map_err(|error| to_error(&error))?;
+        let text = text::input::read_config(path).map_err(|error| to_error(&error))?;
         let mut read = READ.lock();
         if let Some(known) = read.get(path).filter(|known| known.text == text) {
             return Ok(known);
@@ -346,7 +348,7 @@ impl Description {
             Err((path, problem)) => {
                 let nearest = path.rsplit_once('.').map_or("", |(parent, _)| parent);
                 let problem = format!("{path}: {problem}");
-                Err(to_error(document.refuse(&[&path, nearest], problem)))
+                Err(to_error(document.error_at(&[&path, nearest], problem)))
             }
         }
     }
@@ -379,10 +381,10 @@ impl Description {
 }
 
 /// A resolver in which no placeholder has a value.
-pub struct Nothing;
+pub struct EmptyResolver;
 
-impl super::template::Names for Nothing {
-    fn value(&self, _name: &Name) -> Option<std::borrow::Cow<'_, str>> {
+impl super::template::Resolver for EmptyResolver {
+    fn value(&self, _name: &Placeholder) -> Option<std::borrow::Cow<'_, str>> {
         None
     }
 }
@@ -390,8 +392,8 @@ impl super::template::Names for Nothing {
 /// A resolver for `{set.KEY}` placeholders only.
 pub struct Settings<'a>(pub &'a BTreeMap<String, String>);
 
-impl super::template::Names for Settings<'_> {
-    fn value(&self, name: &Name) -> Option<std::borrow::Cow<'_, str>> {
+impl super::template::Resolver for Settings<'_> {
+    fn value(&self, name: &Placeholder) -> Option<std::borrow::Cow<'_, str>> {
         let key = name.name.strip_prefix("set.")?;
         self.0.get(key).map(|value| value.as_str().into())
     }

@@ -88,7 +88,7 @@ pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option
     let now = *numbers(&node.read_tail_blocking(Path::new("/proc/uptime"))?).first()?;
     let code = failing(&starts, now, start.as_secs_f64())?;
     let log = dir.join(format!("{name}.log"));
-    let output = last_words::of(&node.read_tail_blocking(&log)?);
+    let output = last_words::excerpt(&node.read_tail_blocking(&log)?);
     let output = if output.is_empty() {
         "is empty".to_owned()
     } else {

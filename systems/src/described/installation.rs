@@ -50,7 +50,7 @@ impl Description {
         let image = self
             .image
             .as_ref()
-            .map(|name| Source::of(name, &self.folder));
+            .map(|name| Source::parse(name, &self.folder));
         image.or(self.root.as_ref().map(dir))
     }
 
@@ -140,7 +140,7 @@ impl Installation {
         };
         match &self.image {
             Some(image) => {
-                required.bytes += Tree::of(&image.root).map_err(unreadable)?.bytes();
+                required.bytes += Tree::from_path(&image.root).map_err(unreadable)?.bytes();
                 required.processor = image.processor.clone();
                 required.user_namespaces =
                     container_of(description, image, Path::new(""))?.user.0 != 0;
@@ -194,7 +194,7 @@ impl Installation {
         let root = self
             .image
             .as_ref()
-            .map(|image| Tree::of(&image.root).map(Arc::new));
+            .map(|image| Tree::from_path(&image.root).map(Arc::new));
         let root = &root.transpose().map_err(unreadable)?;
         let uploads = nodes.iter().map(|node| async move {
             let mut remote_paths = RemotePaths::default();

@@ -83,12 +83,12 @@ fn parse_outcome(op: &Op, response: &Json) -> std::result::Result<Outcome, Strin
     });
     let reason = Reason::new(message.unwrap_or_else(|| "no reason given".into()));
     Ok(match response.get("type").and_then(Json::as_str) {
-        Some("ok") if op.gives_nothing() => Outcome::Ok(Ret::Done),
+        Some("ok") if op.has_no_result() => Outcome::Ok(Ret::Done),
         Some("ok") => {
             let value = numbers(response.get("value").cloned().unwrap_or_default());
-            Outcome::Ok(match single::given(op, &value)? {
+            Outcome::Ok(match single::decode_result(op, &value)? {
                 Ret::Value(Value::Nil) if op.is_read_only() => {
-                    Ret::Value(op.key().map_or(Value::Nil, store::unwritten))
+                    Ret::Value(op.key().map_or(Value::Nil, store::initial_value))
                 }
                 result => result,
             })
@@ -150,7 +150,10 @@ impl LinesClient {
         own: bool,
         deadline: Duration,
     ) -> (Outcome, String, Option<ProgramResponse>) {
-        let (request, response) = match self.exchange(&single::asked(op), own, deadline).await {
+        let (request, response) = match self
+            .exchange(&single::encode_request(op), own, deadline)
+            .await
+        {
             Ok(exchanged) => exchanged,
             Err(error) => (
                 String::new(),

@@ -2,7 +2,7 @@
 //! data.
 
 use super::Described;
-use super::ask::Ask;
+use super::ask::Request;
 use super::response::plain;
 use super::steps::Steps;
 use crate::{Error, Result};
@@ -19,7 +19,7 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 #[schemars(rename = "Members")]
 pub(crate) struct Section {
     /// A request whose `value` identifies the members by name, id or address.
-    list: Ask,
+    list: Request,
     /// Removes `{target}`.
     pub remove: Steps,
     /// Announces `{target}` before its server starts.
@@ -47,7 +47,7 @@ pub(crate) struct Wipe {
 }
 
 impl Section {
-    pub fn procedures(&self) -> [(&'static str, &[Ask]); 4] {
+    pub fn procedures(&self) -> [(&'static str, &[Request]); 4] {
         [
             ("members.list", std::slice::from_ref(&self.list)),
             ("members.remove", &self.remove.0),
@@ -72,7 +72,7 @@ impl Section {
 }
 
 impl Wipe {
-    pub fn procedures(&self) -> [(&'static str, &[Ask]); 2] {
+    pub fn procedures(&self) -> [(&'static str, &[Request]); 2] {
         [
             ("wipe.prepare", &self.prepare.0),
             ("wipe.finish", &self.finish.0),

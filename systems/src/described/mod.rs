@@ -37,7 +37,7 @@ mod placeholders;
 mod placement;
 mod programs;
 mod redis;
-mod response;
+pub(crate) mod response;
 pub mod shipped;
 mod snapshots;
 mod status;
@@ -54,16 +54,16 @@ pub use programs::{add_imports, join, named_files};
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
 use crate::{
-    Admin, Backups, Client, Error, Guarantees, Interval, IntervalSetting, Monitor, Processes,
-    Releases, Result, Servers, SettingDoc, Snapshots, System, USUALLY_ANSWERS, Unit,
+    Admin, Backups, Client, DEFAULT_STARTUP_TIMEOUT, Error, Guarantees, Interval, IntervalSetting,
+    Monitor, Processes, Releases, Result, Servers, SettingDoc, Snapshots, System, Unit,
 };
-use ask::Ask;
+use ask::Request;
 use async_trait::async_trait;
 use checker::Op;
 pub(crate) use node_context::NodeContext;
 
 use deployment::Deployment;
-use description::{Addresses, Extensions, Means};
+use description::{Addresses, Extensions, SettingMeaning};
 use installation::Installation;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -108,7 +108,7 @@ impl Described {
         options: Options,
         elsewhere: bool,
     ) -> Result<Self> {
-        let settings = description.settle(&options.settings)?;
+        let settings = description.resolve_settings(&options.settings)?;
         let binary = options.binary.map(|path| match std::path::absolute(&path) {
             Ok(absolute) if elsewhere => join(Path::new("/"), &absolute),
             _ => path,
@@ -158,7 +158,7 @@ impl Described {
     /// Returns the store with its default settings, without looking for any program. It reports what it supports, but cannot run.
     #[doc(hidden)]
     pub fn uninstalled(description: &'static Description) -> Result<Self> {
-        let settings = description.settle(&BTreeMap::new())?;
+        let settings = description.resolve_settings(&BTreeMap::new())?;
         let clients = lines::ClientPool::unchecked(description, &settings, None, None);
         Self::assemble(description, settings, Arc::default(), clients)
     }
@@ -174,8 +174,8 @@ impl Described {
             description,
             extensions: description.extensions(),
             catalog: backups::Catalog::default(),
-            releases: Releases::of(&named.unwrap_or_default()),
-            processes: Processes::of(&description.system),
+            releases: Releases::new(&named.unwrap_or_default()),
+            processes: Processes::new(&description.system),
             deployment: Deployment {
                 installation,
                 ..Deployment::new(description, settings)
@@ -243,7 +243,7 @@ impl System for Described {
 
     fn late_after(&self) -> Duration {
         let configured = self.description.server.late_after;
-        configured.map_or(crate::USUALLY_LATE, |late| late.0)
+        configured.map_or(crate::DEFAULT_SLOW_RESPONSE, |late| late.0)
     }
 
     fn guarantees(&self) -> Guarantees {
@@ -269,11 +269,11 @@ impl System for Described {
         let settings = self.description.settings.iter();
         let intervals = settings.filter_map(|(key, setting)| {
             let unit = match setting.means? {
-                Means::IntervalEntries => Unit::Entries,
-                Means::IntervalBytes => Unit::Bytes,
-                Means::IntervalPercent => Unit::Percent,
-                Means::IntervalSeconds => Unit::Seconds,
-                Means::IntervalSecondsChanges => Unit::SecondsAndChanges,
+                SettingMeaning::IntervalEntries => Unit::Entries,
+                SettingMeaning::IntervalBytes => Unit::Bytes,
+                SettingMeaning::IntervalPercent => Unit::Percent,
+                SettingMeaning::IntervalSeconds => Unit::Seconds,
+                SettingMeaning::IntervalSecondsChanges => Unit::SecondsAndChanges,
             };
             Some(IntervalSetting {
                 key,
@@ -321,12 +321,13 @@ impl System for Described {
         for node in env.nodes() {
             node.make_folder(node.dir()).await?;
             if self.shares_folder() {
-                node.make_folder(&crate::shared_folder(node.as_ref()))
-                    .await?;
+                node.make_folder(&crate::shared_dir(node.as_ref())).await?;
             }
             let commands = || self.description.server.prepare.iter().flatten();
             for (name, text) in self.description.files {
-                if commands().any(|word| word.fill(&description::Nothing).as_deref() == Ok(name)) {
+                if commands()
+                    .any(|word| word.fill(&description::EmptyResolver).as_deref() == Ok(name))
+                {
                     node.write(&node.dir().join(name), text.as_bytes()).await?;
                 }
             }
@@ -347,7 +348,7 @@ impl System for Described {
         let end = Instant::now() + limit;
         // A command such as CREATE TABLE would fail the second time.
         let is_due =
-            |request: &&Ask| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
+            |request: &&Request| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
         let mut form = self.description.server.form.as_ref().filter(is_due);
         loop {
             let why = match form {
@@ -477,7 +478,7 @@ impl Servers for Described {
 
     fn answers_within(&self) -> Duration {
         let configured = self.description.server.answers_within;
-        configured.map_or(USUALLY_ANSWERS, |within| within.0)
+        configured.map_or(DEFAULT_STARTUP_TIMEOUT, |within| within.0)
     }
 
     async fn signal_helper(&self, id: &NodeId, name: &str, signal: testbed::Signal) -> Result<i32> {
@@ -531,7 +532,7 @@ impl Servers for Described {
     }
 
     fn can_set(&self, setting: &str) -> bool {
-        self.description.is_of_the_command(setting)
+        self.description.is_command_line_only(setting)
     }
 
     fn set(&self, changed: &BTreeMap<String, String>) -> Result<()> {
@@ -544,7 +545,7 @@ impl Servers for Described {
         let mut settings = self.deployment.settings.lock();
         let mut chosen = settings.clone();
         chosen.extend(changed.clone());
-        *settings = self.description.settle(&chosen)?;
+        *settings = self.description.resolve_settings(&chosen)?;
         Ok(())
     }
 }

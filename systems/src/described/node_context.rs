@@ -1,13 +1,13 @@
 //! One node of a described system: resolves placeholders for it, and builds the command of its server.
 
 use super::deployment::Deployment;
-use super::description::{Addresses, Of, User};
+use super::description::{Addresses, ListScope, User};
 use super::nodes;
 use super::programs::{find, search_path};
-use super::response::ServerAnswer;
-use super::template::{Name, Names, Template};
+use super::response::ServerResponse;
+use super::template::{Placeholder, Resolver, Template};
 use crate::maelstrom;
-use crate::{Error, Result, data_folder};
+use crate::{Error, Result, data_dir};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -63,7 +63,7 @@ impl NodeContext {
     }
 
     /// Returns the cached response to the status request at this index, unless it is older than [`STATUS_CACHE_TTL`].
-    pub fn cached_status(&self, request_index: usize) -> Option<Arc<ServerAnswer>> {
+    pub fn cached_status(&self, request_index: usize) -> Option<Arc<ServerResponse>> {
         let state = self.deployment.state.lock();
         let (at, response) = state
             .cached_responses
@@ -71,7 +71,11 @@ impl NodeContext {
         (at.elapsed() < STATUS_CACHE_TTL).then(|| Arc::clone(response))
     }
 
-    pub fn cache_status(&self, request_index: usize, response: ServerAnswer) -> Arc<ServerAnswer> {
+    pub fn cache_status(
+        &self,
+        request_index: usize,
+        response: ServerResponse,
+    ) -> Arc<ServerResponse> {
         let (key, response) = ((self.node.id().clone(), request_index), Arc::new(response));
         let cached_responses = &mut self.deployment.state.lock().cached_responses;
         cached_responses.insert(key, (Instant::now(), response.clone()));
@@ -172,7 +176,7 @@ impl NodeContext {
             let remote_paths = self.deployment.installation.remote_paths(self.node.id());
             path = remote_paths
                 .shakedown
-                .unwrap_or(maelstrom::CARRIED.1.into());
+                .unwrap_or(maelstrom::BUILT_IN.1.into());
         }
         if !server.helpers.is_empty() {
             let mut script = String::new();
@@ -196,7 +200,7 @@ impl NodeContext {
     /// Returns the command prefix that connects a Maelstrom program to its peers.
     fn maelstrom_prefix(&self) -> Vec<String> {
         let own = SocketAddr::new(self.node.addr(), maelstrom::PORT);
-        let mut argv = vec![maelstrom::CARRIED.0.to_owned()];
+        let mut argv = vec![maelstrom::BUILT_IN.0.to_owned()];
         argv.extend([self.node.id().to_string(), own.to_string()]);
         let nodes = self.env.nodes().iter();
         for peer in nodes.filter(|peer| peer.id() != self.node.id()) {
@@ -269,7 +273,7 @@ impl NodeContext {
             state.wiped.insert(id.clone());
             state.prepared.remove(id);
         }
-        let dir = data_folder(self.node.as_ref());
+        let dir = data_dir(self.node.as_ref());
         let changes = self.node.dir().join(testbed::container::STATE);
         self.node.remove_folder(&changes).await?;
         self.node.remove_folder(&dir).await?;
@@ -291,9 +295,10 @@ impl NodeContext {
         let peers = self.env.nodes().iter().enumerate();
         let present = self.deployment.present(self.env.as_ref());
         let peers = peers.filter(|(_, peer)| present.contains(peer.id()));
-        let peers = peers.filter(|(_, peer)| list.of == Of::All || peer.id() != self.node.id());
+        let peers =
+            peers.filter(|(_, peer)| list.of == ListScope::All || peer.id() != self.node.id());
         let texts = peers.map(|(i, peer)| {
-            let with_peer = |name: &Name| match (name.name.as_str(), name.port) {
+            let with_peer = |name: &Placeholder| match (name.name.as_str(), name.port) {
                 ("peer", None) => Some(peer.id().to_string()),
                 ("peer", Some(port)) => Some(self.route(peer.as_ref(), port).to_string()),
                 ("peer.number", None) => Some((i + 1).to_string()),
@@ -306,7 +311,7 @@ impl NodeContext {
     }
 
     /// Resolves `{target...}` and `{leader...}`.
-    fn other_node(&self, name: &Name) -> Option<String> {
+    fn other_node(&self, name: &Placeholder) -> Option<String> {
         let (role, field) = name.name.split_once('.').unwrap_or((&name.name, ""));
         let id = match role {
             "target" => &self.target.as_ref()?.0,
@@ -336,8 +341,8 @@ impl NodeContext {
     }
 }
 
-impl Names for NodeContext {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+impl Resolver for NodeContext {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         let path = |path: PathBuf| Cow::Owned(path.display().to_string());
         let dir = || self.node.dir().to_owned();
         let count = || self.deployment.present(self.env.as_ref()).len();
@@ -363,12 +368,12 @@ impl Names for NodeContext {
             ("majority", None) => (count() / 2 + 1).to_string().into(),
             ("port", None) => self.deployment.description.port.to_string().into(),
             ("dir", None) => path(dir()),
-            ("data", None) => path(data_folder(self.node.as_ref())),
+            ("data", None) => path(data_dir(self.node.as_ref())),
             ("here" | "shared", None) if self.deployment.description.defines(&name.name) => {
                 self.text(&name.name)?.into()
             }
             ("here", None) => path(self.path_on_node(&self.deployment.description.folder)),
-            ("shared", None) => path(crate::shared_folder(self.node.as_ref())),
+            ("shared", None) => path(crate::shared_dir(self.node.as_ref())),
             ("run", None) => self.deployment.state.lock().run.clone().into(),
             ("state", None) => {
                 if self.deployment.state.lock().wiped.contains(self.node.id()) {

@@ -1,8 +1,8 @@
 //! Maps workload operations to a description: their names, their placeholders, and the values that they return.
 
-use super::response::{Place, ServerAnswer};
+use super::response::{Selector, ServerResponse};
 use crate::request::{self, Failure};
-use checker::store::{self, Shape};
+use checker::store::{self, ObjectType};
 use checker::{Key, Op, Outcome, Ret, Value};
 use std::borrow::Cow;
 
@@ -39,13 +39,13 @@ pub(super) const CLIENT_LOCAL_READS: [&str; 2] = ["read", "list"];
 /// Returns the name of an operation in a description, or `None` if it needs a client program, as multi-key operations
 /// do.
 pub fn name(op: &Op) -> Option<&'static str> {
-    let shape = op.key().map(store::shape)?;
+    let shape = op.key().map(store::object_type)?;
     Some(match (op, shape) {
-        (Op::Acquire { .. } | Op::Release { .. }, Shape::Semaphore(_)) => return None,
-        (Op::Add { .. }, Shape::Set) => "add-element",
+        (Op::Acquire { .. } | Op::Release { .. }, ObjectType::Semaphore(_)) => return None,
+        (Op::Add { .. }, ObjectType::Set) => "add-element",
         (Op::Remove { key, .. }, _) if store::is_stream(key) => "unpublish",
         (Op::Remove { .. }, _) => "remove-element",
-        (Op::List { .. }, Shape::Set) => "elements",
+        (Op::List { .. }, ObjectType::Set) => "elements",
         (op, _) => op.name(),
     })
 }
@@ -83,8 +83,8 @@ fn text(value: &Value) -> Option<Cow<'_, str>> {
 }
 
 /// Returns the outcome of a successful request, with the value that `selector` extracts from the response.
-pub fn outcome(op: &Op, selector: Option<&Place>, response: &ServerAnswer) -> Outcome {
-    if op.gives_nothing() {
+pub fn outcome(op: &Op, selector: Option<&Selector>, response: &ServerResponse) -> Outcome {
+    if op.has_no_result() {
         return Outcome::Ok(Ret::Done);
     }
     let found = match selector {
@@ -94,7 +94,7 @@ pub fn outcome(op: &Op, selector: Option<&Place>, response: &ServerAnswer) -> Ou
     let result = found.and_then(|found| match op {
         Op::List { .. } => list(&found).map(Ret::List),
         _ => Ok(Ret::Value(match (scalar(&found)?, op.key()) {
-            (Value::Nil, Some(key)) if op.is_read_only() => store::unwritten(key),
+            (Value::Nil, Some(key)) if op.is_read_only() => store::initial_value(key),
             (value, _) => value,
         })),
     });
@@ -135,8 +135,8 @@ mod tests {
     use serde_json::json;
 
     fn given(op: &Op, value: serde_json::Value) -> Outcome {
-        let selector: Place = "json".parse().unwrap();
-        outcome(op, Some(&selector), &ServerAnswer::of_json(value))
+        let selector: Selector = "json".parse().unwrap();
+        outcome(op, Some(&selector), &ServerResponse::of_json(value))
     }
 
     fn read(key: i64) -> Op {

@@ -2,7 +2,7 @@
 
 use super::deployment::Deployment;
 use super::description::{Description, Settings};
-use super::template::{Name, Names};
+use super::template::{Placeholder, Resolver};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,8 +23,8 @@ impl<'a> StaticNames<'a> {
     }
 }
 
-impl Names for StaticNames<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+impl Resolver for StaticNames<'_> {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         match (name.name.as_str(), name.port) {
             ("here", None) => Some(self.description.folder.to_string_lossy()),
             ("port", None) => Some(self.description.port.to_string().into()),
@@ -50,7 +50,7 @@ impl ClientNames<'_> {
     fn list(&self, name: &str) -> Option<String> {
         let list = self.deployment.description.server.lists.get(name)?;
         let items = (1..).zip(self.env.nodes()).map(|(number, peer)| {
-            let names = |name: &Name| match (name.name.as_str(), name.port) {
+            let names = |name: &Placeholder| match (name.name.as_str(), name.port) {
                 ("peer", None) => Some(peer.id().to_string()),
                 ("peer", Some(port)) => Some(self.address(peer.as_ref(), port)),
                 ("peer.number", None) => Some(format!("{number}")),
@@ -62,7 +62,7 @@ impl ClientNames<'_> {
         Some(items.collect::<Option<Vec<_>>>()?.join(&list.join))
     }
 
-    fn scalar(&self, name: &Name) -> Option<String> {
+    fn scalar(&self, name: &Placeholder) -> Option<String> {
         let nodes = self.env.nodes();
         Some(match (name.name.as_str(), name.port) {
             ("run", None) => self.deployment.state.lock().run.clone(),
@@ -80,8 +80,8 @@ impl ClientNames<'_> {
     }
 }
 
-impl Names for ClientNames<'_> {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+impl Resolver for ClientNames<'_> {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         let value = self.scalar(name).or_else(|| self.list(&name.name));
         value.map(Cow::Owned)
     }

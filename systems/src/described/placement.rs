@@ -3,7 +3,7 @@
 use super::installation::container_of;
 use super::node_context::NodeContext;
 use super::programs;
-use crate::{Result, data_folder};
+use crate::{Result, data_dir};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -88,7 +88,7 @@ impl NodeContext {
         });
         let volume = |inside: &String| Mount {
             inside: inside.into(),
-            outside: data_folder(self.node.as_ref()).join(flat(inside)),
+            outside: data_dir(self.node.as_ref()).join(flat(inside)),
             original: None,
         };
         let mut mounts: Vec<Mount> = volumes.map(volume).collect();

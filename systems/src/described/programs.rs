@@ -3,7 +3,7 @@
 use super::description::{Description, Settings};
 use super::nodes;
 use super::placeholders::StaticNames;
-use super::template::{Name, Names, Template, fill_all};
+use super::template::{Placeholder, Resolver, Template, fill_all};
 use crate::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
@@ -75,7 +75,7 @@ const UNKNOWN: &str = "\0";
 
 /// Expands a template as far as possible before any node exists. Unresolved placeholders become markers.
 pub fn outline(text: &Template, settings: &BTreeMap<String, String>) -> String {
-    let names = |name: &Name| {
+    let names = |name: &Placeholder| {
         let mark = if name.name == "here" { HERE } else { UNKNOWN };
         Settings(settings).owned(name).or(Some(mark.into()))
     };
@@ -194,7 +194,7 @@ fn words(
     let commands = commands(description).chain(client).chain(more);
     let words = commands.flat_map(|command| command.iter().enumerate());
     // Relative, so that these files count as the description's own.
-    let names = |name: &Name| match name.name.as_str() {
+    let names = |name: &Placeholder| match name.name.as_str() {
         "here" => Some(".".to_owned()),
         _ => StaticNames::new(description, settings).owned(name),
     };
@@ -206,7 +206,10 @@ fn words(
 /// Checks that all programs and JAR files of a description are installed, and returns the store's own: its JAR file if
 /// it has one, since `java` does not identify the store.
 pub fn installed(description: &Description) -> Result<PathBuf> {
-    let mut store = program(description, &description.settle(&BTreeMap::new())?)?;
+    let mut store = program(
+        description,
+        &description.resolve_settings(&BTreeMap::new())?,
+    )?;
     for (is_program, word) in words(description, &BTreeMap::new(), &[]) {
         for part in word
             .split(':')

@@ -2,7 +2,7 @@
 //!
 //! Client libraries are avoided because they retry requests and follow redirects, which hides what a test must observe.
 
-use super::response::ServerAnswer;
+use super::response::ServerResponse;
 use crate::request::{Failure, connect, within};
 use serde_json::Value;
 use std::io;
@@ -28,14 +28,14 @@ pub async fn send(
     server: SocketAddr,
     argv: &[String],
     limit: Duration,
-) -> Result<ServerAnswer, Failure> {
+) -> Result<ServerResponse, Failure> {
     let mut connection = match kept.take() {
         Some(connection) => connection,
         None => Connection(BufStream::new(connect(server, limit).await?)),
     };
     let reply = within(limit, connection.round_trip(argv)).await?;
     *kept = Some(connection);
-    Ok(reply.map_or_else(ServerAnswer::of_error, ServerAnswer::of_json))
+    Ok(reply.map_or_else(ServerResponse::of_error, ServerResponse::of_json))
 }
 
 impl Connection {
@@ -127,7 +127,7 @@ mod tests {
     /// connection was kept, and the bytes that were sent.
     async fn send_to_fake_server(
         reply: &'static str,
-    ) -> (Result<ServerAnswer, Failure>, bool, String) {
+    ) -> (Result<ServerResponse, Failure>, bool, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = listener.local_addr().unwrap();
         let serving = tokio::spawn(async move {

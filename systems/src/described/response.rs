@@ -1,4 +1,4 @@
-//! Server responses, and the selectors ([`Place`]) with which a description extracts values from them.
+//! Server responses, and the selectors ([`Selector`]) with which a description extracts values from them.
 //!
 //! | selector | selects |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! A selector that matches nothing yields null. The filters `|unbase64`, `|json` and `|words` decode the selected
 //! value, and `|or-zero` turns null into 0.
 
-use super::template::{Name, Names, Template, look_up};
+use super::template::{Placeholder, Resolver, Template, look_up};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
@@ -27,7 +27,7 @@ use wildmatch::WildMatchPattern;
 const MAX_QUOTED_CHARS: usize = 120;
 
 #[derive(Clone, Debug, Default)]
-pub struct ServerAnswer {
+pub struct ServerResponse {
     pub status: Option<u16>,
     pub text: String,
     /// The text of a Redis error reply.
@@ -38,7 +38,7 @@ pub struct ServerAnswer {
 
 /// A selector that extracts one value from a response, such as `json.kvs.0.value|unbase64`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Place {
+pub struct Selector {
     /// The selector as written in the description.
     expression: String,
     part: Source,
@@ -72,9 +72,9 @@ const FILTERS: [(&str, Filter); 4] = [
 
 /// Conditions on a response. Each selector must match one of its patterns, where `None` matches a missing value.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Conditions(Vec<(Place, Vec<Option<Template>>)>);
+pub struct Conditions(Vec<(Selector, Vec<Option<Template>>)>);
 
-impl ServerAnswer {
+impl ServerResponse {
     pub fn of_text(status: Option<u16>, text: String) -> Self {
         Self {
             status,
@@ -129,9 +129,9 @@ pub fn plain(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-impl Place {
+impl Selector {
     /// Returns the selected value, or null if there is none. Fails if a filter cannot decode it.
-    pub fn read(&self, response: &ServerAnswer) -> Result<Value, String> {
+    pub fn read(&self, response: &ServerResponse) -> Result<Value, String> {
         let found = match &self.part {
             Source::Status => response.status.map_or(Value::Null, Value::from),
             Source::Text => response.text.as_str().into(),
@@ -147,12 +147,12 @@ impl Place {
     }
 
     /// Returns the selected value as a string.
-    pub fn text(&self, response: &ServerAnswer) -> Option<String> {
+    pub fn text(&self, response: &ServerResponse) -> Option<String> {
         plain(&self.read(response).ok()?).map(Cow::into_owned)
     }
 
     /// Returns the selected value as an integer.
-    pub fn number(&self, response: &ServerAnswer) -> Option<u64> {
+    pub fn number(&self, response: &ServerResponse) -> Option<u64> {
         let value = self.read(response).ok()?;
         value
             .as_u64()
@@ -233,7 +233,7 @@ fn metric(text: &str, name: &str) -> Option<f64> {
     values.reduce(|sum, value| sum + value)
 }
 
-impl FromStr for Place {
+impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -276,16 +276,16 @@ impl Conditions {
     }
 
     /// Returns whether all conditions hold. A pattern may use selectors on the same response as placeholders.
-    pub fn hold(&self, response: &ServerAnswer, names: &dyn Names) -> bool {
+    pub fn hold(&self, response: &ServerResponse, names: &dyn Resolver) -> bool {
         self.first_unmet(response, names).is_none()
     }
 
     /// Describes the first condition that does not hold.
-    pub fn unmet(&self, response: &ServerAnswer, names: &dyn Names) -> Option<String> {
+    pub fn unmet(&self, response: &ServerResponse, names: &dyn Resolver) -> Option<String> {
         let (selector, wanted) = self.first_unmet(response, names)?;
         let names = with_selectors(response, names);
         let shown = |text: Option<String>| match text {
-            Some(text) => format!("`{}`", text::shown::short(&text, MAX_QUOTED_CHARS)),
+            Some(text) => format!("`{}`", text::shown::abbreviate(&text, MAX_QUOTED_CHARS)),
             None => "nothing".to_owned(),
         };
         let wanted = wanted.iter().map(|text| text.as_ref()?.fill(&names).ok());
@@ -296,9 +296,9 @@ impl Conditions {
 
     fn first_unmet(
         &self,
-        response: &ServerAnswer,
-        names: &dyn Names,
-    ) -> Option<&(Place, Vec<Option<Template>>)> {
+        response: &ServerResponse,
+        names: &dyn Resolver,
+    ) -> Option<&(Selector, Vec<Option<Template>>)> {
         let names = with_selectors(response, names);
         self.0.iter().find(|(selector, wanted)| {
             let Ok(found) = selector.read(response) else {
@@ -323,15 +323,15 @@ fn matches(wanted: &str, found: &str) -> bool {
 }
 
 /// Resolves placeholders with `names`, and otherwise as selectors on the response.
-fn with_selectors(response: &ServerAnswer, names: &dyn Names) -> impl Names {
-    move |name: &Name| {
+fn with_selectors(response: &ServerResponse, names: &dyn Resolver) -> impl Resolver {
+    move |name: &Placeholder| {
         names
             .owned(name)
-            .or_else(|| name.name.parse::<Place>().ok()?.text(response))
+            .or_else(|| name.name.parse::<Selector>().ok()?.text(response))
     }
 }
 
-impl<'de> Deserialize<'de> for Place {
+impl<'de> Deserialize<'de> for Selector {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
         text.parse().map_err(de::Error::custom)
@@ -352,7 +352,7 @@ impl<'de> Deserialize<'de> for Conditions {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Conditions, A::Error> {
                 let mut all = Vec::new();
-                while let Some(selector) = map.next_key::<Place>()? {
+                while let Some(selector) = map.next_key::<Selector>()? {
                     let Patterns(wanted) = map.next_value()?;
                     all.push((selector, wanted));
                 }
@@ -395,17 +395,21 @@ mod tests {
 
     struct NoPlaceholders;
 
-    impl Names for NoPlaceholders {
-        fn value(&self, _name: &Name) -> Option<Cow<'_, str>> {
+    impl Resolver for NoPlaceholders {
+        fn value(&self, _name: &Placeholder) -> Option<Cow<'_, str>> {
             None
         }
     }
 
-    fn read(response: &ServerAnswer, selector: &str) -> Value {
-        selector.parse::<Place>().unwrap().read(response).unwrap()
+    fn read(response: &ServerResponse, selector: &str) -> Value {
+        selector
+            .parse::<Selector>()
+            .unwrap()
+            .read(response)
+            .unwrap()
     }
 
-    fn holds(response: &ServerAnswer, conditions: &str) -> bool {
+    fn holds(response: &ServerResponse, conditions: &str) -> bool {
         let conditions: Conditions = serde_yaml::from_str(conditions).unwrap();
         conditions.hold(response, &NoPlaceholders)
     }
@@ -413,7 +417,7 @@ mod tests {
     #[test]
     fn parts_of_json_are_found_by_their_path() {
         let text = r#"{"kvs": [{"value": "NQ=="}, {"value": "Nw=="}], "header": {"id": "12"}}"#;
-        let response = ServerAnswer::of_text(Some(200), text.into());
+        let response = ServerResponse::of_text(Some(200), text.into());
         assert_eq!(read(&response, "status"), 200);
         assert_eq!(read(&response, "json.header.id"), "12");
         assert_eq!(read(&response, "json.kvs.1.value|unbase64"), "7");
@@ -424,27 +428,27 @@ mod tests {
         assert_eq!(read(&response, "json.kvs.2.value|unbase64"), Value::Null);
         assert_eq!(read(&response, "json.kvs.value=Nw==.value"), "Nw==");
         assert_eq!(read(&response, "json.kvs.value=x.value"), Value::Null);
-        let selector: Place = "json.header.id|unbase64".parse().unwrap();
+        let selector: Selector = "json.header.id|unbase64".parse().unwrap();
         assert!(selector.read(&response).unwrap_err().contains("base64"));
     }
 
     #[test]
     fn lines_and_metrics_are_found_by_their_names() {
         let text = "# HELP sent images\nrole:master\nMode: leader\nsent{to=\"a\"} 2\nsent{to=\"b\"} 3\nsent_all 9\nup 1 17";
-        let response = ServerAnswer::of_text(None, text.into());
+        let response = ServerResponse::of_text(None, text.into());
         assert_eq!(read(&response, "field.role"), "master");
         assert_eq!(read(&response, "field.Mode"), "leader");
         assert_eq!(read(&response, "metric.sent"), 5.0);
         assert_eq!(read(&response, "metric.up"), 1.0);
         assert_eq!(read(&response, "metric.down"), Value::Null);
-        let list = ServerAnswer::of_text(None, "1 2,3".into());
+        let list = ServerResponse::of_text(None, "1 2,3".into());
         assert_eq!(read(&list, "text|words"), json!(["1", "2", "3"]));
     }
 
     #[test]
     fn conditions_compare_values_as_strings() {
         let text = r#"{"leader": "12", "member": 12, "ok": true}"#;
-        let response = ServerAnswer::of_text(Some(200), text.into());
+        let response = ServerResponse::of_text(Some(200), text.into());
         assert!(holds(&response, "{status: 200, json.ok: true}"));
         assert!(holds(&response, "{status: [204, 200]}"));
         assert!(!holds(&response, "{status: [204, 404]}"));
@@ -467,9 +471,9 @@ mod tests {
 
     #[test]
     fn an_invalid_selector_is_rejected_with_the_valid_ones() {
-        let error = "body.value".parse::<Place>().unwrap_err();
+        let error = "body.value".parse::<Selector>().unwrap_err();
         assert!(error.contains("json.PATH"), "{error}");
-        let error = "text|base64".parse::<Place>().unwrap_err();
+        let error = "text|base64".parse::<Selector>().unwrap_err();
         assert!(
             error.ends_with("known: unbase64, json, words, or-zero"),
             "{error}"

@@ -58,7 +58,10 @@ pub fn installed() -> Vec<(&'static str, Result<PathBuf>)> {
 
 fn store(description: &Description) -> Result<PathBuf> {
     let program = super::programs::installed(description)?;
-    let jar = super::jar::find(description, &description.settle(&Default::default())?)?;
+    let jar = super::jar::find(
+        description,
+        &description.resolve_settings(&Default::default())?,
+    )?;
     Ok(jar.unwrap_or(program))
 }
 
@@ -78,7 +81,7 @@ mod tools;
 
 #[cfg(test)]
 mod tests {
-    use super::super::{description::Settings, response::ServerAnswer, status::ReportedStatus};
+    use super::super::{description::Settings, response::ServerResponse, status::ReportedStatus};
     use super::*;
     use std::collections::BTreeSet;
     use std::io::{BufRead, BufReader, Write};
@@ -118,7 +121,7 @@ mod tests {
     #[test]
     fn old_and_new_etcd_responses_are_parsed() {
         let (etcd, names) = (named("etcd"), Settings(&Default::default()));
-        let response = |status, text: &str| ServerAnswer::of_text(Some(status), text.into());
+        let response = |status, text: &str| ServerResponse::of_text(Some(status), text.into());
         for (message, is_definite) in [("too many requests", true), ("request timed out", false)] {
             let response = response(503, &format!(r#"{{"message":"etcdserver: {message}"}}"#));
             assert_eq!(

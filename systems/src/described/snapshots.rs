@@ -1,7 +1,7 @@
 //! The section `snapshots` of a description, which the fault `lag` uses to trigger and recognize snapshot transfers.
 
 use super::Described;
-use super::ask::Ask;
+use super::ask::Request;
 use super::description::Settings;
 use super::steps::Steps;
 use super::template::Template;
@@ -49,7 +49,7 @@ struct Stranded {
 }
 
 impl Section {
-    pub fn procedures(&self) -> Vec<(&'static str, &[Ask])> {
+    pub fn procedures(&self) -> Vec<(&'static str, &[Request])> {
         let repair = self
             .stranded
             .iter()

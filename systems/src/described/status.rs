@@ -1,8 +1,8 @@
 //! Builds a system-independent [`ServerStatus`] from the responses of a described server.
 
-use super::ask::Ask;
-use super::response::{Place, ServerAnswer};
-use super::template::Names;
+use super::ask::Request;
+use super::response::{Selector, ServerResponse};
+use super::template::Resolver;
 use crate::ServerStatus;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 /// A status field that a description can extract under `reports`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Told {
+pub enum StatusField {
     /// The id that other servers use for this server, if it differs from the node's name.
     Id,
     /// The id of the leader that this server follows.
@@ -43,7 +43,7 @@ pub struct ReportedStatus {
 
 impl ReportedStatus {
     /// Adds the fields of one response.
-    pub fn add(&mut self, request: &Ask, response: &ServerAnswer, names: &dyn Names) {
+    pub fn add(&mut self, request: &Request, response: &ServerResponse, names: &dyn Resolver) {
         if let Some(leads) = &request.leads {
             let role = if leads.hold(response, names) {
                 "leader"
@@ -57,22 +57,22 @@ impl ReportedStatus {
         }
     }
 
-    fn take(&mut self, field: Told, selector: &Place, response: &ServerAnswer) {
+    fn take(&mut self, field: StatusField, selector: &Selector, response: &ServerResponse) {
         let text = || selector.text(response).filter(|text| !text.is_empty());
         let number = || selector.number(response);
         let status = &mut self.status;
         match field {
-            Told::Id => self.id = text(),
-            Told::Leader => status.leader = text(),
-            Told::Term => status.term = number().unwrap_or_default(),
-            Told::Commit => status.commit = number(),
-            Told::Applied => status.applied = number(),
-            Told::FirstIndex => status.first_index = number(),
-            Told::LastIndex => status.last_index = number(),
+            StatusField::Id => self.id = text(),
+            StatusField::Leader => status.leader = text(),
+            StatusField::Term => status.term = number().unwrap_or_default(),
+            StatusField::Commit => status.commit = number(),
+            StatusField::Applied => status.applied = number(),
+            StatusField::FirstIndex => status.first_index = number(),
+            StatusField::LastIndex => status.last_index = number(),
             // Described stores count from the start of the process.
-            Told::ImagesReceived => status.snapshots_installed = number(),
-            Told::CheckpointsWritten => status.checkpoints_written = number(),
-            Told::UptimeMs => status.uptime_ms = number().unwrap_or_default(),
+            StatusField::ImagesReceived => status.snapshots_installed = number(),
+            StatusField::CheckpointsWritten => status.checkpoints_written = number(),
+            StatusField::UptimeMs => status.uptime_ms = number().unwrap_or_default(),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! An operator's procedure: requests and commands that are performed on one server, one after the other.
 
-use super::ask::{Ask, Several};
-use super::response::{Place, plain};
+use super::ask::{OneOrMany, Request};
+use super::response::{Selector, plain};
 use super::template::Check;
 use super::{Described, NodeContext};
 use crate::backups::RestoreError;
@@ -15,7 +15,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Maximum length of a command in a message.
 const MAX_SHOWN_CHARS: usize = 160;
 
-pub(super) type Steps = Several<Ask>;
+pub(super) type Steps = OneOrMany<Request>;
 
 /// Why a step did not succeed.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl From<StepError> for RestoreError {
 }
 
 /// Checks the steps of a procedure, in which `{value}` is what an earlier step has read.
-pub(super) fn check(steps: &[Ask], known: Check<'_>) -> std::result::Result<(), String> {
+pub(super) fn check(steps: &[Request], known: Check<'_>) -> std::result::Result<(), String> {
     let mut has_value = false;
     for step in steps {
         let known: Check<'_> = &|name| match name.name.as_str() {
@@ -82,7 +82,7 @@ pub(super) fn check(steps: &[Ask], known: Check<'_>) -> std::result::Result<(), 
         let mut wanted = step.ok.templates().flat_map(|text| text.names());
         let is_known = |name: &&_| known(name).is_ok() || step.names.contains_key(&name.name);
         if let Some(name) =
-            wanted.find(|name| !is_known(name) && name.name.parse::<Place>().is_err())
+            wanted.find(|name| !is_known(name) && name.name.parse::<Selector>().is_err())
         {
             known(name)?;
         }
@@ -97,14 +97,14 @@ impl Described {
         &self,
         mut node: NodeContext,
         path: &str,
-        steps: &[Ask],
+        steps: &[Request],
         timeout: Duration,
     ) -> std::result::Result<(), StepError> {
         let id = node.node().id().clone();
         for step in steps {
             if !step.command.is_empty() {
                 let argv = node.command(&step.command, path)?;
-                let shown = text::shown::short(&argv.join(" "), MAX_SHOWN_CHARS).to_string();
+                let shown = text::shown::abbreviate(&argv.join(" "), MAX_SHOWN_CHARS).to_string();
                 // Not a `.log` file: a tool that fails during a fault would be mistaken for a server crash there.
                 let output = format!("{}.txt", path.split('.').next().unwrap_or(path));
                 let in_context = node.in_context(argv, None)?;
@@ -115,7 +115,7 @@ impl Described {
             let message = |why: String| format!("{id}: {why}");
             let response = self.send(step, &node, &node, timeout).await;
             let response = response.map_err(|why| StepError::unanswered(message(why)))?;
-            if !step.done(&response, &node) {
+            if !step.is_success(&response, &node) {
                 return Err(StepError::refused(message(response.in_short())));
             }
             if let Some(selector) = &step.value {
@@ -176,7 +176,7 @@ impl Described {
         &self,
         id: &NodeId,
         path: &str,
-        steps: &[Ask],
+        steps: &[Request],
         timeout: Duration,
     ) -> Result<()> {
         let attempt = || async {

@@ -1,8 +1,8 @@
 //! The operation `watch`: extracts events from responses, including streaming HTTP responses with one message per line.
 
-use super::ask::{Ask, Connections};
-use super::response::{Conditions, Place, ServerAnswer, plain};
-use super::template::Names;
+use super::ask::{Connections, Request};
+use super::response::{Conditions, Selector, ServerResponse, plain};
+use super::template::Resolver;
 use crate::request::{Failure, classify};
 use checker::{Key, Op, Ret, Value};
 use schemars::JsonSchema;
@@ -24,15 +24,15 @@ const MAX_MESSAGE_BYTES: usize = 16 << 20;
 #[serde(deny_unknown_fields)]
 pub struct Events {
     /// Selects the list of events in a message. `position`, `value` and `removed` apply to one element of that list.
-    each: Place,
+    each: Selector,
     /// Selects the event's position in the store's history.
-    position: Place,
+    position: Selector,
     /// Selects the value that the event is about.
-    value: Place,
+    value: Selector,
     /// The conditions under which the event is a removal.
     removed: Option<Conditions>,
     /// Selects the first position that has not been compacted, in a message that reports a compaction.
-    compacted: Option<Place>,
+    compacted: Option<Selector>,
 }
 
 /// A streaming response that is still open.
@@ -44,7 +44,7 @@ pub struct Subscription {
 }
 
 /// Returns the number at the end of the selected string: `7` for both `0-7` and `stream/7`.
-fn number(selector: &Place, event: &ServerAnswer) -> Result<i64, String> {
+fn number(selector: &Selector, event: &ServerResponse) -> Result<i64, String> {
     let found = selector.read(event)?;
     let text = plain(&found).unwrap_or_default();
     let digits = text.rsplit(|sign: char| !sign.is_ascii_digit()).next();
@@ -60,8 +60,8 @@ fn number(selector: &Place, event: &ServerAnswer) -> Result<i64, String> {
 impl Events {
     fn extract(
         &self,
-        message: &ServerAnswer,
-        names: &dyn Names,
+        message: &ServerResponse,
+        names: &dyn Resolver,
     ) -> Result<Vec<(Key, Value)>, String> {
         let kept = self
             .compacted
@@ -76,7 +76,7 @@ impl Events {
             Json::Array(events) => events,
             one => vec![one],
         };
-        for event in events.into_iter().map(ServerAnswer::of_json) {
+        for event in events.into_iter().map(ServerResponse::of_json) {
             let is_removal = self
                 .removed
                 .as_ref()
@@ -93,14 +93,14 @@ impl Events {
     /// Performs a watch. The open subscription is reused if it continues at the position where the watch begins.
     pub(super) async fn watch(
         &self,
-        (ask, op): (&Ask, &Op),
+        (ask, op): (&Request, &Op),
         connections: &mut Connections,
         server: SocketAddr,
-        names: &dyn Names,
+        names: &dyn Resolver,
         limit: Duration,
     ) -> Result<Ret, Failure> {
-        let events = |message: ServerAnswer| {
-            if ask.done(&message, names) {
+        let events = |message: ServerResponse| {
+            if ask.is_success(&message, names) {
                 self.extract(&message, names)
                     .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
             } else {
@@ -150,7 +150,7 @@ impl Events {
 
 impl Subscription {
     /// Returns the next line, and whether it is the last of the response. This method is cancel safe.
-    async fn message(&mut self) -> Result<(ServerAnswer, bool), Failure> {
+    async fn message(&mut self) -> Result<(ServerResponse, bool), Failure> {
         let (length, is_last) = loop {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
                 break (end + 1, false);
@@ -166,7 +166,7 @@ impl Subscription {
             }
         };
         let text = String::from_utf8_lossy(self.unread.drain(..length).as_slice()).into_owned();
-        let message = ServerAnswer::of_text(Some(self.response.status().as_u16()), text);
+        let message = ServerResponse::of_text(Some(self.response.status().as_u16()), text);
         // Ignoring the line would make it look as if the store had skipped events.
         if !message.text.trim().is_empty() && message.json().is_none() {
             return Err(Failure::definite(format!(

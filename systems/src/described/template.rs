@@ -10,18 +10,21 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
+#[doc(hidden)]
+pub use crate::compat::described_template::*;
+
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Template(Vec<Segment>);
 
 #[derive(Clone, Debug, PartialEq)]
 enum Segment {
     Text(String),
-    Name(Name),
+    Name(Placeholder),
 }
 
 /// A placeholder.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Name {
+pub struct Placeholder {
     pub name: String,
     pub port: Option<u16>,
     filters: Vec<Filter>,
@@ -45,29 +48,29 @@ const FILTERS: [(&str, Filter); 4] = [
 ];
 
 /// Resolves placeholders to their values.
-pub trait Names: Sync {
+pub trait Resolver: Sync {
     /// Returns `None` if the placeholder has no value, as for a register that was never written.
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>>;
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>>;
 
     /// Like [`Self::value`], but returns an owned string, for closures that add placeholders of their own.
-    fn owned(&self, name: &Name) -> Option<String> {
+    fn owned(&self, name: &Placeholder) -> Option<String> {
         self.value(name).map(Cow::into_owned)
     }
 }
 
-impl<F: Fn(&Name) -> Option<String> + Sync> Names for F {
-    fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+impl<F: Fn(&Placeholder) -> Option<String> + Sync> Resolver for F {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         self(name).map(Cow::Owned)
     }
 }
 
 /// Expands all placeholders in the words of a command.
-pub(super) fn fill_all(words: &[Template], names: &dyn Names) -> Result<Vec<String>, String> {
+pub(super) fn fill_all(words: &[Template], names: &dyn Resolver) -> Result<Vec<String>, String> {
     words.iter().map(|word| word.fill(names)).collect()
 }
 
 /// A function that validates a placeholder before any values are known.
-pub type Check<'a> = &'a dyn Fn(&Name) -> Result<(), String>;
+pub type Check<'a> = &'a dyn Fn(&Placeholder) -> Result<(), String>;
 
 impl Template {
     /// Validates every placeholder.
@@ -75,7 +78,7 @@ impl Template {
         self.names().try_for_each(check)
     }
 
-    pub fn names(&self) -> impl Iterator<Item = &Name> {
+    pub fn names(&self) -> impl Iterator<Item = &Placeholder> {
         self.0.iter().filter_map(|segment| match segment {
             Segment::Name(name) => Some(name),
             Segment::Text(_) => None,
@@ -83,7 +86,7 @@ impl Template {
     }
 
     /// Expands all placeholders. An error names the one that has no value.
-    pub fn fill(&self, names: &dyn Names) -> Result<String, String> {
+    pub fn fill(&self, names: &dyn Resolver) -> Result<String, String> {
         let mut text = String::new();
         for segment in &self.0 {
             match segment {
@@ -96,11 +99,11 @@ impl Template {
 
     /// Returns the text if it has no placeholders.
     pub(super) fn literal(&self) -> Option<String> {
-        self.fill(&|_: &Name| None).ok()
+        self.fill(&|_: &Placeholder| None).ok()
     }
 
     /// Expands the template into a value of a JSON body.
-    pub fn fill_json(&self, names: &dyn Names) -> Result<serde_json::Value, String> {
+    pub fn fill_json(&self, names: &dyn Resolver) -> Result<serde_json::Value, String> {
         let text = self.fill(names)?;
         let is_json = matches!(self.0.as_slice(),
             [Segment::Name(name)] if name.filters.last() == Some(&Filter::Json));
@@ -111,8 +114,8 @@ impl Template {
     }
 }
 
-impl Name {
-    fn fill(&self, names: &dyn Names) -> Result<String, String> {
+impl Placeholder {
+    fn fill(&self, names: &dyn Resolver) -> Result<String, String> {
         let value = names
             .value(self)
             .ok_or_else(|| format!("`{{{}}}` has no value", self.name))?;
@@ -166,7 +169,7 @@ impl FromStr for Template {
     }
 }
 
-impl FromStr for Name {
+impl FromStr for Placeholder {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -245,8 +248,8 @@ mod tests {
 
     struct Known;
 
-    impl Names for Known {
-        fn value(&self, name: &Name) -> Option<Cow<'_, str>> {
+    impl Resolver for Known {
+        fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
             match (name.name.as_str(), name.port) {
                 ("key", None) => Some("a b".into()),
                 ("count", None) => Some("17".into()),

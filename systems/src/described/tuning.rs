@@ -1,9 +1,9 @@
 //! The section `tuning` of a description: the store's own defaults, its log and checkpoint files, and batch loading.
 
-use super::ask::Ask;
+use super::ask::Request;
 use super::body::Body;
 use super::description::Setting;
-use super::template::{Check, Name, Names, Template, fill_all};
+use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use super::{Described, operations, redis};
 use crate::{Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
@@ -44,7 +44,7 @@ struct Batch {
     #[schemars(with = "serde_json::Value")]
     each: Body,
     /// An HTTP request with `{batch|json}` in its body, or a Redis command.
-    request: Ask,
+    request: Request,
 }
 
 /// A path below the data directory. Its file name may contain `*` and one of [`INDEX_PLACEHOLDERS`].
@@ -191,7 +191,11 @@ impl Batch {
     }
 
     /// Returns the Redis command for these writes.
-    fn command(&self, writes: &[Op], node: &dyn Names) -> std::result::Result<Vec<String>, String> {
+    fn command(
+        &self,
+        writes: &[Op],
+        node: &dyn Resolver,
+    ) -> std::result::Result<Vec<String>, String> {
         let mut command = fill_all(&self.request.redis, node)?;
         let Body::List(words) = &self.each else {
             return Ok(command);
@@ -214,8 +218,8 @@ impl Batch {
     }
 }
 
-fn names_of(write: &Op) -> impl Names {
-    move |name: &Name| operations::value(write, &name.name).map(Cow::into_owned)
+fn names_of(write: &Op) -> impl Resolver {
+    move |name: &Placeholder| operations::value(write, &name.name).map(Cow::into_owned)
 }
 
 #[async_trait]
@@ -242,7 +246,7 @@ impl Tunable for Described {
         let (node, request) = (self.deployment.on(id)?, &batch.request);
         let response = if request.redis.is_empty() {
             let json = batch.json(writes).map_err(failed)?;
-            let names = |name: &Name| match name.name.as_str() {
+            let names = |name: &Placeholder| match name.name.as_str() {
                 "batch" => Some(json.clone()),
                 _ => node.owned(name),
             };
@@ -254,7 +258,7 @@ impl Tunable for Described {
                 .map_err(|failure| failure.reason().to_string())
         };
         let response = response.map_err(failed)?;
-        if request.done(&response, &node) {
+        if request.is_success(&response, &node) {
             Ok(())
         } else {
             Err(failed(response.in_short()))
@@ -266,7 +270,7 @@ impl Tunable for Described {
 mod tests {
     use super::*;
     use crate::described::Description;
-    use crate::described::description::Nothing;
+    use crate::described::description::EmptyResolver;
 
     fn parse(section: &str) -> Result<Section> {
         let text = format!(
@@ -319,7 +323,7 @@ mod tests {
             .unwrap()
             .batch
             .unwrap()
-            .command(&writes, &Nothing);
+            .command(&writes, &EmptyResolver);
         assert_eq!(command.unwrap(), ["MSET", "1", "10", "2", "20"]);
     }
 

@@ -1,7 +1,7 @@
 //! Routine maintenance tasks (the section `maintenance`), such as compaction, defragmentation and vacuum.
 
-use super::ask::{Ask, Several};
-use super::description::Within;
+use super::ask::{OneOrMany, Request};
+use super::description::DurationField;
 use super::template::{Check, Template};
 use super::{Described, NodeContext, steps};
 use crate::{Result, Servers};
@@ -9,22 +9,24 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::described_upkeep::*;
+
 /// Minimum timeout of one step.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One maintenance task.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[schemars(rename = "MaintenanceTask")]
-pub struct Upkeep {
+pub struct MaintenanceTask {
     /// The interval between runs of the task. If unset, only the fault `maintenance` runs it.
-    pub every: Option<Within>,
+    pub every: Option<DurationField>,
     /// The servers on which the task runs.
     #[serde(default)]
-    pub servers: Where,
+    pub servers: MaintenanceScope,
     /// Requests to send in order. `{value}` is the value that the previous request read.
     #[serde(default)]
-    pub requests: Several<Ask>,
+    pub requests: OneOrMany<Request>,
     /// A command to run on the node after the requests.
     #[serde(default)]
     pub command: Vec<Template>,
@@ -34,7 +36,7 @@ pub struct Upkeep {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "Servers")]
-pub enum Where {
+pub enum MaintenanceScope {
     /// Runs on the first server where it succeeds.
     #[default]
     One,
@@ -42,7 +44,7 @@ pub enum Where {
     Each,
 }
 
-impl Upkeep {
+impl MaintenanceTask {
     pub(super) fn check(&self, known: Check<'_>) -> std::result::Result<(), String> {
         if self.requests.0.is_empty() && self.command.is_empty() {
             return Err("`requests` or a `command` is needed".into());
@@ -62,7 +64,7 @@ impl Upkeep {
         for node in system.deployment.env()?.nodes() {
             let names = system.deployment.on(node.id())?;
             match self.perform_on(system, names).await {
-                Ok(()) if self.servers == Where::One => return Ok(()),
+                Ok(()) if self.servers == MaintenanceScope::One => return Ok(()),
                 done => failed = failed.and(done),
             }
         }
@@ -70,9 +72,9 @@ impl Upkeep {
     }
 
     async fn perform_on(&self, system: &Described, node: NodeContext) -> Result<()> {
-        let command = (!self.command.is_empty()).then(|| Ask {
+        let command = (!self.command.is_empty()).then(|| Request {
             command: self.command.clone(),
-            ..Ask::default()
+            ..Request::default()
         });
         let steps = Vec::from_iter(self.requests.0.iter().cloned().chain(command));
         let timeout = TIMEOUT.max(system.answers_within());

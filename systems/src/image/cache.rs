@@ -41,7 +41,7 @@ impl Image {
     pub fn open(source: &Source, progress: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
         let stamp = source
             .path()
-            .map(|path| Tree::of(path)?.stamp())
+            .map(|path| Tree::from_path(path)?.stamp())
             .transpose()?;
         let cache = cache_dir()?;
         let name = cache.join(format!(
@@ -139,7 +139,7 @@ fn add(
         }
         Source::Folder(path) => {
             progress(&format!("copying it to {}", cache.display()));
-            let (files, packed) = (Tree::of(path)?, work.join("packed"));
+            let (files, packed) = (Tree::from_path(path)?, work.join("packed"));
             let configuration = format!(
                 r#"{{"rootfs":{{"diff_ids":["sha256:{}"]}}}}"#,
                 files.sha256()?
@@ -159,7 +159,7 @@ fn add(
                         let error = error.to_string();
                         io::Error::other(format!(
                             "it cannot be unpacked as a tar archive (plain, gzip or zstd): {}",
-                            text::shown::short(&error, 160)
+                            text::shown::abbreviate(&error, 160)
                         ))
                     },
                 )?;

@@ -61,7 +61,7 @@ pub struct Defaults {
 impl Source {
     /// Interprets the `image:` field of a description in the given directory. A name that looks like a path is never
     /// sent to a registry.
-    pub fn of(name: &str, dir: &Path) -> Self {
+    pub fn parse(name: &str, dir: &Path) -> Self {
         let (path, tag) = match name.split_once(':') {
             Some((path, tag)) if !dir.join(name).exists() => (path, Some(tag.to_owned())),
             _ => (name, None),
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_missing_file_is_not_mistaken_for_a_registry_name() {
-        let of = |name| Source::of(name, Path::new("/none"));
+        let of = |name| Source::parse(name, Path::new("/none"));
         assert_eq!(of("db.TAR"), Source::Saved("/none/db.TAR".into(), None));
         assert_eq!(
             of("./all:db:7"),

@@ -14,8 +14,11 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
+#[doc(hidden)]
+pub use crate::compat::maelstrom::*;
+
 /// The `shakedown` subcommand that runs [`node`], and the path with which a process re-executes itself.
-pub const CARRIED: (&str, &str) = ("maelstrom-node", "/proc/self/exe");
+pub const BUILT_IN: (&str, &str) = ("maelstrom-node", "/proc/self/exe");
 
 /// The port on which a node receives messages from clients and from other nodes.
 pub const PORT: u16 = 7000;
@@ -36,7 +39,7 @@ pub enum Workload {
 impl Workload {
     /// Returns the request body for an operation, or `None` if the workload does not support it.
     pub(crate) fn request(self, op: &Op) -> Option<Json> {
-        let encoded = format!("{{{}}}", single::asked(op));
+        let encoded = format!("{{{}}}", single::encode_request(op));
         let encoded: Json = serde_json::from_str(&encoded).ok()?;
         let (key, value) = (&encoded["key"], &encoded["value"]);
         let steps = |own: &str| {
@@ -70,7 +73,7 @@ impl Workload {
         if !kind.ends_with("_ok") {
             return Failure::bad_response(response).outcome(op);
         }
-        if op.gives_nothing() {
+        if op.has_no_result() {
             return Outcome::Ok(Ret::Done);
         }
         let result = match self {
@@ -84,7 +87,7 @@ impl Workload {
         };
         request::outcome(
             op,
-            single::given(op, &result).map_err(Failure::bad_response),
+            single::decode_result(op, &result).map_err(Failure::bad_response),
         )
     }
 }
@@ -92,7 +95,7 @@ impl Workload {
 fn error(op: &Op, response: &Json) -> Outcome {
     let code = response["code"].as_i64().unwrap_or_default();
     if let (NO_SUCH_KEY, Op::Read { key }) = (code, op) {
-        return Outcome::Ok(Ret::Value(store::unwritten(key)));
+        return Outcome::Ok(Ret::Value(store::initial_value(key)));
     }
     let text = response["text"].as_str().unwrap_or_default();
     let reason = Reason::new(format!("error-{code}: {text}"));

@@ -1,8 +1,8 @@
 //! Locates strata's archive in a run, and restores nodes from it.
 
 use super::settings::OWN_ARCHIVE;
-use super::{CARRIED, Member, Strata};
-use crate::{Archive, Error, Result, Servers, archive_folder, data_folder};
+use super::{BUILT_IN, Member, Strata};
+use crate::{Archive, Error, Result, Servers, archive_dir, data_dir};
 use async_trait::async_trait;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ impl Strata {
     pub(super) fn archive_url(&self, node: &dyn Node) -> Option<String> {
         let archive = self.settings.lock().archive()?.to_owned();
         match archive.as_str() {
-            OWN_ARCHIVE => Some(archive_folder(node)?.display().to_string()),
+            OWN_ARCHIVE => Some(archive_dir(node)?.display().to_string()),
             url => Some(url.to_owned()),
         }
     }
@@ -44,7 +44,7 @@ impl Strata {
     fn restore_program(&self, member: &Member, url: String) -> Program {
         let node = member.node.as_ref();
         let mut program = self.program(member);
-        let carried = self.binary.is_none().then(|| CARRIED.0.to_owned());
+        let carried = self.binary.is_none().then(|| BUILT_IN.0.to_owned());
         program.args = carried.into_iter().collect();
         program.args.extend([
             "restore".into(),
@@ -54,7 +54,7 @@ impl Strata {
             "--cluster".into(),
             "newest".into(),
             "--out".into(),
-            data_folder(node).display().to_string(),
+            data_dir(node).display().to_string(),
         ]);
         // The run's checks decide whether data loss is acceptable. Other builds may not know this flag.
         program
@@ -83,7 +83,7 @@ impl Archive for Strata {
         let url = url.ok_or_else(|| {
             Error::Failed("strata has no archive; enable one with --set archive=folder".into())
         })?;
-        node.remove_folder(&data_folder(node.as_ref())).await?;
+        node.remove_folder(&data_dir(node.as_ref())).await?;
         let began = Instant::now();
         let process = node.spawn(&self.restore_program(&member, url)).await?;
         node.await_state(&process, ProcessState::Gone, limit)

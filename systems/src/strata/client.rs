@@ -4,7 +4,7 @@
 //! failures. A dequeue or pop reads before it writes, and starts over if another client wins the race. This is safe
 //! because the write failed definitely.
 
-use super::operations::{Exchange, Turn};
+use super::operations::{Exchange, ExchangeStep};
 use super::shards::Shards;
 use crate::request::{Failure, classify, http};
 use crate::{Client, Result};
@@ -14,7 +14,7 @@ use reqwest::header::HeaderValue;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use strata::api::{Answer, ApiError, KvOp, Request};
+use strata::api::{ApiError, ApiResponse, KvOp, Request};
 use tokio::time::Instant;
 
 pub(super) struct StrataClient {
@@ -75,9 +75,9 @@ impl StrataClient {
                 )),
                 _ => self.send(kv, stale, left).await,
             };
-            match exchange.answered(response) {
-                Turn::Ask(next) => kv = next,
-                Turn::End(outcome) => return outcome,
+            match exchange.on_response(response) {
+                ExchangeStep::Ask(next) => kv = next,
+                ExchangeStep::End(outcome) => return outcome,
             }
         }
     }
@@ -87,7 +87,7 @@ impl StrataClient {
         op: KvOp,
         stale: bool,
         deadline: Duration,
-    ) -> std::result::Result<Answer, Failure> {
+    ) -> std::result::Result<ApiResponse, Failure> {
         let request = Request {
             op,
             session: None,

@@ -14,7 +14,7 @@ mod status;
 
 use crate::{
     Admin, Archive, Client, Error, Guarantees, IntervalSetting, Monitor, Processes, Releases,
-    Result, Servers, SettingDoc, System, data_folder,
+    Result, Servers, SettingDoc, System, data_dir,
 };
 use async_trait::async_trait;
 use checker::Op;
@@ -32,6 +32,9 @@ use std::time::Duration;
 use testbed::{Environment, Node, NodeId, Process, Program};
 use tokio::time::Instant;
 
+#[doc(hidden)]
+pub use crate::compat::strata::*;
+
 pub const NAME: &str = "strata";
 /// The port on which clients connect.
 pub const CLIENT_PORT: u16 = 7000;
@@ -43,7 +46,7 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The subcommand that runs the built-in strata, and the path of the running executable. That path stays valid if the
 /// file is replaced, so a rebuild during a run does not change the servers.
-pub const CARRIED: (&str, &str) = ("strata", "/proc/self/exe");
+pub const BUILT_IN: (&str, &str) = ("strata", "/proc/self/exe");
 
 /// The [`System`] adapter for strata.
 pub struct Strata {
@@ -87,7 +90,7 @@ impl Strata {
 
     /// Creates an adapter whose servers run the current executable, which must support `strata serve`, as `shakedown`
     /// does.
-    pub fn carried(settings: BTreeMap<String, String>) -> Result<Self> {
+    pub fn built_in(settings: BTreeMap<String, String>) -> Result<Self> {
         Self::with_binary(None, settings)
     }
 
@@ -99,8 +102,8 @@ impl Strata {
             shards: Arc::new(Shards::new(settings.shards())),
             settings: Mutex::new(settings),
             http: crate::request::http(0)?,
-            releases: Releases::of(NAME),
-            processes: Processes::of(NAME),
+            releases: Releases::new(NAME),
+            processes: Processes::new(NAME),
             deployment: Mutex::default(),
         })
     }
@@ -134,7 +137,7 @@ impl Strata {
             .filter(|(_, peer)| peer.id() != node.id())
             .map(|(i, peer)| format!("{}={}", i + 1, node.route(peer.id(), PEER_PORT)))
             .collect();
-        let (command, itself) = CARRIED;
+        let (command, itself) = BUILT_IN;
         let carried = self.binary.is_none().then(|| command.to_owned());
         let mut args: Vec<String> = carried.into_iter().collect();
         args.extend([
@@ -142,7 +145,7 @@ impl Strata {
             "--id".into(),
             number.to_string(),
             "--data".into(),
-            data_folder(node).display().to_string(),
+            data_dir(node).display().to_string(),
             "--client-listen".into(),
             std::net::SocketAddr::new(node.addr(), CLIENT_PORT).to_string(),
             "--peer-listen".into(),
@@ -220,7 +223,7 @@ impl System for Strata {
             ));
         }
         let deploying = env.nodes().iter().map(|node| async move {
-            node.make_folder(&data_folder(node.as_ref())).await?;
+            node.make_folder(&data_dir(node.as_ref())).await?;
             Ok::<_, Error>(match &self.binary {
                 Some(binary) => Some((node.id().clone(), node.install(binary).await?)),
                 None => None,
@@ -317,7 +320,7 @@ impl Servers for Strata {
     async fn wipe(&self, id: &NodeId) -> Result<()> {
         let node = self.member(id)?.node;
         self.processes.check_none(id, "removed")?;
-        let dir = data_folder(node.as_ref());
+        let dir = data_dir(node.as_ref());
         // Record this first: a server with a partly removed directory must not bootstrap a cluster either.
         self.deployment.lock().wiped.insert(id.clone());
         node.remove_folder(&dir).await?;

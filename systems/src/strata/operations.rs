@@ -22,11 +22,14 @@
 pub use crate::request::Failure;
 
 use crate::request::outcome;
-use checker::store::{self, Shape};
-use checker::{Key, Mop, Op, Outcome, Reason, Ret, Seen, Value};
+use checker::store::{self, ObjectType};
+use checker::{Key, Mop, MopResult, Op, Outcome, Reason, Ret, Value};
 use std::sync::Arc;
 use strata::api::limits::MAX_SCAN;
-use strata::api::{Answer, Condition, KvOp, Scan, Step, Transaction};
+use strata::api::{ApiResponse, Condition, KvOp, Scan, Step, Transaction};
+
+#[doc(hidden)]
+pub use crate::compat::strata_operations::*;
 
 /// The state of one operation in progress.
 #[derive(Clone, Debug)]
@@ -38,7 +41,7 @@ pub struct Exchange {
 
 /// The next step of an [`Exchange`]: another request, or the final outcome.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Turn {
+pub enum ExchangeStep {
     Ask(KvOp),
     End(Outcome),
 }
@@ -54,40 +57,40 @@ impl Exchange {
     }
 
     /// Consumes the result of a request, and returns the next step.
-    pub fn answered(&mut self, response: Result<Answer, Failure>) -> Turn {
+    pub fn on_response(&mut self, response: Result<ApiResponse, Failure>) -> ExchangeStep {
         let storage_key = match &self.op {
             Op::Dequeue { key } => queue(key),
             Op::Pop { key } => stack(key),
             op => {
                 // A malformed success response means that the operation took effect, but its result is unknown.
                 let result = |response| decode_response(op, response).map_err(Failure::Indefinite);
-                return Turn::End(outcome(op, response.and_then(result)));
+                return ExchangeStep::End(outcome(op, response.and_then(result)));
             }
         };
         match (self.taking.take(), response) {
             (None, Ok(response)) => self.after_read(storage_key, response),
             // The read had no effect, so the failure is definite.
-            (None, Err(failure)) => Turn::End(Outcome::Fail(failure.reason())),
+            (None, Err(failure)) => ExchangeStep::End(Outcome::Fail(failure.reason())),
             // Another client won the race, so read again.
             (Some(_), Err(Failure::Definite(reason))) if reason.code() == "cas-mismatch" => {
-                Turn::Ask(get(storage_key))
+                ExchangeStep::Ask(get(storage_key))
             }
             (Some(value), response) => {
-                Turn::End(outcome(&self.op, response.map(|_| Ret::Value(value))))
+                ExchangeStep::End(outcome(&self.op, response.map(|_| Ret::Value(value))))
             }
         }
     }
 
     /// Continues after reading a queue or stack: finishes if it is empty, and otherwise tries to remove a value.
-    fn after_read(&mut self, key: String, response: Answer) -> Turn {
+    fn after_read(&mut self, key: String, response: ApiResponse) -> ExchangeStep {
         let Some(contents) = response.value.filter(|contents| !contents.is_empty()) else {
-            return Turn::End(Outcome::Ok(Ret::Value(Value::Nil)));
+            return ExchangeStep::End(Outcome::Ok(Ret::Value(Value::Nil)));
         };
         let Some((value, rest)) = split(&self.op, &contents) else {
-            return Turn::End(Outcome::Fail(bad_response("no values", &contents)));
+            return ExchangeStep::End(Outcome::Fail(bad_response("no values", &contents)));
         };
         self.taking = Some(value);
-        Turn::Ask(KvOp::Cas {
+        ExchangeStep::Ask(KvOp::Cas {
             key,
             from: Some(contents),
             to: rest,
@@ -190,7 +193,7 @@ fn request(op: &Op) -> Option<KvOp> {
             key: list(key),
             value: format!("{value} "),
         },
-        Op::List { key } if store::shape(key) == Shape::Set => KvOp::Scan(Scan {
+        Op::List { key } if store::object_type(key) == ObjectType::Set => KvOp::Scan(Scan {
             from: format!("set/{key}/"),
             to: Some(format!("set/{key}0")),
             limit: MAX_SCAN,
@@ -200,7 +203,7 @@ fn request(op: &Op) -> Option<KvOp> {
             unconditional([append(key, *value), Step::Get { key: list(key) }])?
         }
         Op::Call { .. } => return None,
-        Op::Add { key, value } if store::shape(key) == Shape::Set => KvOp::Put {
+        Op::Add { key, value } if store::object_type(key) == ObjectType::Set => KvOp::Put {
             key: element(key, *value),
             value: String::new(),
         },
@@ -276,7 +279,9 @@ fn unconditional(steps: impl IntoIterator<Item = Step>) -> Option<KvOp> {
 
 fn step(op: &Mop) -> Step {
     match op {
-        Mop::Read { key } if store::shape(key) == Shape::List => Step::Get { key: list(key) },
+        Mop::Read { key } if store::object_type(key) == ObjectType::List => {
+            Step::Get { key: list(key) }
+        }
         Mop::Read { key } => Step::Get { key: register(key) },
         Mop::Write { key, value } => match text(value) {
             Some(value) => Step::Put {
@@ -297,8 +302,8 @@ fn holder(owner: &Value) -> String {
 /// A lock's key stores its owner. A semaphore's key counts the acquired permits as a negative number.
 fn acquire(key: &Key, owner: &Value) -> Transaction {
     let fence = add(format!("fence/{key}"), 1);
-    match store::shape(key) {
-        Shape::Semaphore(permits) => Transaction {
+    match store::object_type(key) {
+        ObjectType::Semaphore(permits) => Transaction {
             conditions: vec![at_least(format!("permits/{key}"), 1 - permits)],
             steps: vec![
                 fence,
@@ -320,8 +325,8 @@ fn acquire(key: &Key, owner: &Value) -> Transaction {
 }
 
 fn release(key: &Key, owner: &Value) -> Transaction {
-    match store::shape(key) {
-        Shape::Semaphore(_) => {
+    match store::object_type(key) {
+        ObjectType::Semaphore(_) => {
             let held = format!("held/{key}/{}", holder(owner));
             Transaction {
                 conditions: vec![at_least(held.clone(), 1)],
@@ -361,10 +366,10 @@ fn split(op: &Op, contents: &str) -> Option<(Value, String)> {
     Some((serde_json::from_str(taken).ok()?, rest.to_owned()))
 }
 
-fn decode_response(op: &Op, response: Answer) -> Result<Ret, Reason> {
+fn decode_response(op: &Op, response: ApiResponse) -> Result<Ret, Reason> {
     Ok(match op {
         Op::Read { key } => Ret::Value(seen(key, response.value)),
-        Op::List { key } if store::shape(key) == Shape::Set => {
+        Op::List { key } if store::object_type(key) == ObjectType::Set => {
             if response.next.is_some() {
                 let why = format!("too-many: a set of more than {MAX_SCAN} elements");
                 return Err(Reason::new(why));
@@ -399,16 +404,16 @@ fn decode_response(op: &Op, response: Answer) -> Result<Ret, Reason> {
         }
         Op::Txn { ops } => {
             let result = given(response, ops.len())?;
-            let seen: Result<Arc<[Seen]>, Reason> = ops
+            let seen: Result<Arc<[MopResult]>, Reason> = ops
                 .iter()
                 .zip(result)
                 .map(|(op, text)| {
                     Ok(match op {
-                        Mop::Read { key } if store::shape(key) == Shape::List => {
-                            Seen::List(numbers(text)?.into())
+                        Mop::Read { key } if store::object_type(key) == ObjectType::List => {
+                            MopResult::List(numbers(text)?.into())
                         }
-                        Mop::Read { key } => Seen::Value(self::seen(key, text)),
-                        Mop::Write { .. } | Mop::Append { .. } => Seen::Done,
+                        Mop::Read { key } => MopResult::Value(self::seen(key, text)),
+                        Mop::Write { .. } | Mop::Append { .. } => MopResult::Done,
                     })
                 })
                 .collect();
@@ -420,7 +425,7 @@ fn decode_response(op: &Op, response: Answer) -> Result<Ret, Reason> {
 
 fn seen(key: &Key, text: Option<String>) -> Value {
     match text {
-        None => store::unwritten(key),
+        None => store::initial_value(key),
         text => value(text),
     }
 }
@@ -432,7 +437,7 @@ fn numbers(text: Option<String>) -> Result<Vec<i64>, Reason> {
     numbers.map_err(|_| bad_response("not a list", &text))
 }
 
-fn given(response: Answer, count: usize) -> Result<Vec<Option<String>>, Reason> {
+fn given(response: ApiResponse, count: usize) -> Result<Vec<Option<String>>, Reason> {
     let steps = response.steps.unwrap_or_default();
     if steps.len() == count {
         Ok(steps)

@@ -11,7 +11,7 @@ struct Server {
 }
 
 impl Server {
-    fn send(&mut self, op: KvOp) -> Result<Answer, Failure> {
+    fn send(&mut self, op: KvOp) -> Result<ApiResponse, Failure> {
         limits::check(&op).unwrap();
         self.requests.push(serde_json::to_string(&op).unwrap());
         // Round-trip the request through its wire format.
@@ -20,17 +20,17 @@ impl Server {
         match &op {
             KvOp::Get { key } => {
                 let value = self.machine.get(key).map(|value| value.into_owned());
-                return Ok(Answer {
+                return Ok(ApiResponse {
                     value,
-                    ..Answer::default()
+                    ..ApiResponse::default()
                 });
             }
             KvOp::Scan(scan) => {
-                let (entries, next) = self.machine.scan(scan, limits::MAX_ANSWER);
-                return Ok(Answer {
+                let (entries, next) = self.machine.scan(scan, limits::MAX_RESPONSE_BYTES);
+                return Ok(ApiResponse {
                     entries: Some(entries),
                     next,
-                    ..Answer::default()
+                    ..ApiResponse::default()
                 });
             }
             _ => {}
@@ -43,14 +43,14 @@ impl Server {
         };
         let refused = |code: &str| Err(Failure::Definite(Reason::new(code)));
         match self.machine.apply(index, &command) {
-            Applied::Done { .. } => Ok(Answer::default()),
-            Applied::Sum { sum, .. } => Ok(Answer {
+            Applied::Done { .. } => Ok(ApiResponse::default()),
+            Applied::Sum { sum, .. } => Ok(ApiResponse {
                 value: Some(sum.to_string()),
-                ..Answer::default()
+                ..ApiResponse::default()
             }),
-            Applied::Steps { given: result, .. } => Ok(Answer {
+            Applied::Steps { given: result, .. } => Ok(ApiResponse {
                 steps: Some(result),
-                ..Answer::default()
+                ..ApiResponse::default()
             }),
             Applied::Mismatch { .. } => refused("cas-mismatch"),
             Applied::Unmet { .. } => refused("condition-failed"),
@@ -63,9 +63,9 @@ impl Server {
         let (mut exchange, mut request) = Exchange::begin(op).unwrap();
         loop {
             let response = self.send(request);
-            match exchange.answered(response) {
-                Turn::Ask(next) => request = next,
-                Turn::End(outcome) => return outcome,
+            match exchange.on_response(response) {
+                ExchangeStep::Ask(next) => request = next,
+                ExchangeStep::End(outcome) => return outcome,
             }
         }
     }
@@ -286,22 +286,22 @@ fn operations_become_requests_and_objects_of_different_kinds_stay_apart() {
 #[test]
 fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
     let lost = || Err(Failure::Indefinite(Reason::new("timeout")));
-    let after = |op: &Op, responses: Vec<Result<Answer, Failure>>| {
+    let after = |op: &Op, responses: Vec<Result<ApiResponse, Failure>>| {
         let (mut exchange, _) = Exchange::begin(op).unwrap();
         let turns = responses
             .into_iter()
-            .map(|response| exchange.answered(response));
+            .map(|response| exchange.on_response(response));
         turns.last().unwrap()
     };
     let dequeue = Op::Dequeue { key: key(1) };
     let held = || {
-        Ok(Answer {
+        Ok(ApiResponse {
             value: Some("4\n5\n".into()),
-            ..Answer::default()
+            ..ApiResponse::default()
         })
     };
-    let fail = |code: &str| Turn::End(Outcome::Fail(Reason::new(code)));
-    let info = Turn::End(Outcome::Info(Reason::new("timeout")));
+    let fail = |code: &str| ExchangeStep::End(Outcome::Fail(Reason::new(code)));
+    let info = ExchangeStep::End(Outcome::Info(Reason::new("timeout")));
     assert_eq!(after(&dequeue, vec![lost()]), fail("timeout"));
     assert_eq!(after(&dequeue, vec![held(), lost()]), info);
     let refused = |code: &str| Err(Failure::Definite(Reason::new(code)));
@@ -326,15 +326,15 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
 fn malformed_responses_are_rejected() {
     let answered = |op: Op, value: &str| {
         let (mut exchange, _) = Exchange::begin(&op).unwrap();
-        let response = Answer {
+        let response = ApiResponse {
             value: Some(value.into()),
-            ..Answer::default()
+            ..ApiResponse::default()
         };
-        match exchange.answered(Ok(response)) {
-            Turn::End(Outcome::Ok(ret)) => format!("ok {ret:?}"),
-            Turn::End(Outcome::Fail(reason)) => format!("fail {reason}"),
-            Turn::End(Outcome::Info(reason)) => format!("info {reason}"),
-            Turn::Ask(op) => format!("ask {op:?}"),
+        match exchange.on_response(Ok(response)) {
+            ExchangeStep::End(Outcome::Ok(ret)) => format!("ok {ret:?}"),
+            ExchangeStep::End(Outcome::Fail(reason)) => format!("fail {reason}"),
+            ExchangeStep::End(Outcome::Info(reason)) => format!("info {reason}"),
+            ExchangeStep::Ask(op) => format!("ask {op:?}"),
         }
     };
     let list = Op::List { key: key(1) };

@@ -288,7 +288,7 @@ pub fn docs() -> Vec<SettingDoc> {
         .map(|setting| SettingDoc {
             key: setting.key,
             default: if setting.default.is_empty() {
-                crate::SERVERS_OWN
+                crate::SERVER_DEFAULT
             } else {
                 setting.default
             },

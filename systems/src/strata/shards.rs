@@ -4,7 +4,7 @@
 //! transactions use together go to the same shard.
 
 use super::operations::register;
-use checker::store::{BLOCK, is_used_with_others};
+use checker::store::{BLOCK, is_multi_key};
 use checker::{Key, Mop, Op};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -72,7 +72,7 @@ impl Shards {
         }
         // Accounts that are never read together may be in different shards.
         if let Op::Transfer { from, to, amount } = op
-            && !is_used_with_others(from)
+            && !is_multi_key(from)
         {
             let account = |key: &Key| format!("{}{}", prefix(self.shard_of(key)), register(key));
             *kv = KvOp::Transfer {
@@ -90,7 +90,7 @@ impl Shards {
             op => op.key(),
         };
         let shard = key.map_or(0, |key| self.shard_of(key));
-        if key.is_some_and(is_used_with_others) {
+        if key.is_some_and(is_multi_key) {
             self.in_use.store(shard, Ordering::Relaxed);
         }
         prefix_keys(&prefix(shard), kv);
@@ -98,7 +98,7 @@ impl Shards {
 
     fn shard_of(&self, key: &Key) -> usize {
         let number = match key {
-            Key::Int(number) if is_used_with_others(key) => number.div_euclid(BLOCK) as usize,
+            Key::Int(number) if is_multi_key(key) => number.div_euclid(BLOCK) as usize,
             Key::Int(number) => number.rem_euclid(BLOCK) as usize,
             Key::Text(text) => text.bytes().map(usize::from).sum(),
         };
@@ -155,7 +155,7 @@ fn prefix_keys(prefix: &str, kv: &mut KvOp) {
 mod tests {
     use super::super::operations::Exchange;
     use super::*;
-    use strata::shards::{Layout, Place};
+    use strata::shards::{Layout, Route};
 
     /// Returns the shard that the first request of an operation goes to.
     fn shard(shards: &Shards, op: &Op) -> u16 {
@@ -163,8 +163,8 @@ mod tests {
         let layout = Layout::with_bounds(bounds.split(',').map(Into::into).collect()).unwrap();
         let (_, mut kv) = Exchange::begin(op).unwrap();
         shards.assign(op, &mut kv);
-        match layout.place(&kv) {
-            Place::One(ShardId(shard)) => shard,
+        match layout.route(&kv) {
+            Route::One(ShardId(shard)) => shard,
             other => panic!("{kv:?}: {other:?}"),
         }
     }

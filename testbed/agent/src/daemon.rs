@@ -2,7 +2,7 @@
 //!
 //! Servers and partitions belong to a run, not to a connection, so they survive a temporary disconnect. A controller
 //! that does not reconnect within the idle timeout (`--idle-timeout`) is presumed dead, and the daemon cleans up as if it
-//! had received [`Ask::Leave`].
+//! had received [`AgentCommand::Leave`].
 
 use crate::facts;
 use crate::host::Host;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::files::at;
 use testbed::remote::protocol::{
-    AgentAnswer, AnyRequest, Ask, LINE_MOST, Refusal, Reply, SILENCE_MOST,
+    AgentCommand, AgentResponse, AnyRequest, ErrorResponse, MAX_LINE_BYTES, MAX_SILENCE, Reply,
 };
 use testbed::{Error, Result};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -47,7 +47,7 @@ pub enum ExitReason {
     Terminated,
 }
 
-/// Serves requests until [`Ask::Leave`], SIGTERM or the idle timeout, and then cleans up.
+/// Serves requests until [`AgentCommand::Leave`], SIGTERM or the idle timeout, and then cleans up.
 pub async fn serve(dir: &Path, idle_timeout: Duration) -> Result<ExitReason> {
     let path = socket(dir);
     let listener = UnixListener::bind(&path).map_err(at(&path))?;
@@ -88,7 +88,7 @@ impl Daemon {
         {}
     }
 
-    /// Records a request. A connection counts as a controller once it has sent [`Ask::Hello`].
+    /// Records a request. A connection counts as a controller once it has sent [`AgentCommand::Hello`].
     fn record_request(&self, connection: u64, hello: bool) {
         let now = Instant::now();
         let mut last_request = self.last_request.lock();
@@ -102,7 +102,7 @@ impl Daemon {
         let last_request = self.last_request.lock();
         let present = last_request
             .values()
-            .filter(|last| last.elapsed() < SILENCE_MOST);
+            .filter(|last| last.elapsed() < MAX_SILENCE);
         present.count() as u64
     }
 }
@@ -133,7 +133,7 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
     let mut line = Vec::new();
     loop {
         line.clear();
-        let max_bytes = LINE_MOST as u64 + 1;
+        let max_bytes = MAX_LINE_BYTES as u64 + 1;
         match (&mut lines)
             .take(max_bytes)
             .read_until(b'\n', &mut line)
@@ -157,13 +157,13 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
             AnyRequest::Ask(request) => (request.id, Some(&request.ask)),
             other => (other.id(), None),
         };
-        daemon.record_request(connection, matches!(ask, Some(Ask::Hello { .. })));
-        let leave = matches!(ask, Some(Ask::Leave));
+        daemon.record_request(connection, matches!(ask, Some(AgentCommand::Hello { .. })));
+        let leave = matches!(ask, Some(AgentCommand::Leave));
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
             let answer = match request {
                 AnyRequest::Ask(request) => match request.ask {
-                    Ask::Controllers => Ok(AgentAnswer::Number(daemon.controllers())),
+                    AgentCommand::Controllers => Ok(AgentResponse::Number(daemon.controllers())),
                     ask => daemon.host.answer(ask).await,
                 },
                 AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
@@ -171,7 +171,7 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
                     "the agent does not support this request".into(),
                 )),
             };
-            let answer = answer.map_err(Refusal::from);
+            let answer = answer.map_err(ErrorResponse::from);
             let reply = Reply {
                 id,
                 at_ns: facts::clocks().monotonic_ns,

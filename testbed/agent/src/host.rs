@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use testbed::process::{self, Spawner, Workplace};
+use testbed::process::{self, LaunchContext, Spawner};
 use testbed::remote::Probes;
 use testbed::remote::disk::{AgentDisk, DiskRequest};
-use testbed::remote::protocol::{AgentAnswer, Ask, Links, Peers, READ_MOST, Start};
+use testbed::remote::protocol::{AgentCommand, AgentResponse, Links, MAX_READ_BYTES, Peers, Start};
 use testbed::{Error, Process, Program, Result, Signal, files};
 use tokio::sync::Mutex;
 
@@ -29,7 +29,7 @@ pub struct Host {
     started: Mutex<BTreeMap<u64, Process>>,
 }
 
-/// The network state that [`Ask::Join`] sets up.
+/// The network state that [`AgentCommand::Join`] sets up.
 struct Network {
     links: Links,
     shapes: Arc<Shaper>,
@@ -44,7 +44,7 @@ impl Host {
     pub fn new(dir: PathBuf) -> Result<Self> {
         Ok(Self {
             disk: Arc::new(AgentDisk::prepare()),
-            spawner: Spawner::among_others()?,
+            spawner: Spawner::with_orphan_cleanup()?,
             journal: Journal::open(&dir)?,
             dir,
             links: Mutex::default(),
@@ -52,84 +52,90 @@ impl Host {
         })
     }
 
-    pub async fn disk_request(&self, request: DiskRequest) -> Result<AgentAnswer> {
+    pub async fn disk_request(&self, request: DiskRequest) -> Result<AgentResponse> {
         let disk = self.disk.clone();
-        blocking(move || disk.execute(request).map(AgentAnswer::Disk)).await
+        blocking(move || disk.execute(request).map(AgentResponse::Disk)).await
     }
 
-    pub async fn answer(&self, ask: Ask) -> Result<AgentAnswer> {
+    pub async fn answer(&self, ask: AgentCommand) -> Result<AgentResponse> {
         match ask {
-            Ask::Hello { .. } => {
+            AgentCommand::Hello { .. } => {
                 let (dir, is_first) = (self.dir.clone(), self.journal.is_new);
-                blocking(move || Ok(AgentAnswer::Hello(facts::collect(&dir, is_first)?))).await
+                blocking(move || Ok(AgentResponse::Hello(facts::collect(&dir, is_first)?))).await
             }
             // The daemon handles this request itself.
-            Ask::Controllers => Ok(AgentAnswer::Number(0)),
-            Ask::Clock => Ok(AgentAnswer::Clock(facts::clocks())),
-            Ask::SetClock { ahead_ms } => {
+            AgentCommand::Controllers => Ok(AgentResponse::Number(0)),
+            AgentCommand::Clock => Ok(AgentResponse::Clock(facts::clocks())),
+            AgentCommand::SetClock { ahead_ms } => {
                 let dir = self.dir.clone();
                 done(move || clock::set(&dir, ahead_ms)).await
             }
-            Ask::Boot => Ok(AgentAnswer::Boot(process::boot())),
-            Ask::Reboot { boot } => {
+            AgentCommand::Boot => Ok(AgentResponse::Boot(process::boot())),
+            AgentCommand::Reboot { boot } => {
                 if boot == process::boot() {
                     std::thread::spawn(reset);
                 }
-                Ok(AgentAnswer::Done)
+                Ok(AgentResponse::Done)
             }
-            Ask::Spawn(start) => self.spawn(start).await,
-            Ask::Signal { process, signal } => {
+            AgentCommand::Spawn(start) => self.spawn(start).await,
+            AgentCommand::Signal { process, signal } => {
                 self.spawner.signal(&process, signal)?;
-                Ok(AgentAnswer::Done)
+                Ok(AgentResponse::Done)
             }
-            Ask::State { process } => Ok(AgentAnswer::State(process::state(&process))),
-            Ask::AwaitState {
+            AgentCommand::State { process } => Ok(AgentResponse::State(process::state(&process))),
+            AgentCommand::AwaitState {
                 process,
                 state,
                 limit,
             } => {
                 process::await_state(&process, state, limit).await?;
-                Ok(AgentAnswer::Done)
+                Ok(AgentResponse::Done)
             }
-            Ask::Resident { process } => Ok(AgentAnswer::Number(files::resident(&process))),
-            Ask::ProcessorTime { process } => {
-                let received = process::stat::processor_time(&process)?;
-                Ok(AgentAnswer::Number(received.as_nanos() as u64))
+            AgentCommand::Resident { process } => {
+                Ok(AgentResponse::Number(files::resident(&process)))
             }
-            Ask::Write { path, bytes } => {
+            AgentCommand::ProcessorTime { process } => {
+                let received = process::stat::cpu_time(&process)?;
+                Ok(AgentResponse::Number(received.as_nanos() as u64))
+            }
+            AgentCommand::Write { path, bytes } => {
                 let bytes = BASE64_STANDARD.decode(bytes);
                 let bytes = bytes.map_err(|error| Error::Failed(error.to_string()))?;
                 done(move || files::write_synced(&path, &bytes)).await
             }
-            Ask::MakeFolder { path } => done(move || files::make_folder(&path)).await,
-            Ask::RemoveFolder { path } => done(move || files::remove_folder(&path)).await,
-            Ask::Read { path, offset, most } => {
+            AgentCommand::MakeFolder { path } => done(move || files::create_dir(&path)).await,
+            AgentCommand::RemoveFolder { path } => done(move || files::remove_dir(&path)).await,
+            AgentCommand::Read { path, offset, most } => {
                 blocking(move || {
-                    let bytes = files::read(&path, offset, most.min(READ_MOST))?;
-                    Ok(AgentAnswer::Bytes(BASE64_STANDARD.encode(bytes)))
+                    let bytes = files::read(&path, offset, most.min(MAX_READ_BYTES))?;
+                    Ok(AgentResponse::Bytes(BASE64_STANDARD.encode(bytes)))
                 })
                 .await
             }
-            Ask::Bytes { path } => {
-                blocking(move || Ok(AgentAnswer::Number(files::bytes(&path)?))).await
+            AgentCommand::Bytes { path } => {
+                blocking(move || Ok(AgentResponse::Number(files::bytes(&path)?))).await
             }
-            Ask::Disk { folder, key, order } => {
+            AgentCommand::Disk { folder, key, order } => {
                 let disk = self.disk.clone();
-                blocking(move || disk.follow(folder, key, order).map(AgentAnswer::Disk)).await
+                blocking(move || {
+                    disk.execute_command(folder, key, order)
+                        .map(AgentResponse::Disk)
+                })
+                .await
             }
-            Ask::HasDisks => match &self.disk.obstacle {
-                None => Ok(AgentAnswer::Done),
+            AgentCommand::HasDisks => match &self.disk.obstacle {
+                None => Ok(AgentResponse::Done),
                 Some(why) => Err(Error::Unsupported(why.clone())),
             },
-            Ask::Join(links) => self.join(links).await,
-            Ask::Cut(peers) => self.change(&peers, rules::cut).await,
-            Ask::Mend(peers) => self.change(&peers, rules::unblock).await,
-            Ask::Shape { peer, quality } => {
+            AgentCommand::Join(links) => self.join(links).await,
+            AgentCommand::Cut(peers) => self.change(&peers, rules::cut).await,
+            AgentCommand::Mend(peers) => self.change(&peers, rules::unblock).await,
+            AgentCommand::Shape { peer, quality } => {
                 let links = self.links.lock().await;
                 let shapes = network(&links)?.shapes.clone();
                 done(move || shapes.set(&peer, quality)).await
             }
-            Ask::HealLinks => {
+            AgentCommand::HealLinks => {
                 // Hold the lock throughout, so that no link is blocked in the meantime.
                 let links = self.links.lock().await;
                 if let Some(network) = links.as_ref() {
@@ -137,20 +143,20 @@ impl Host {
                 }
                 done(shapes::heal).await
             }
-            Ask::Counters => self.counters().await,
-            Ask::Probe { peer, to, token } => {
+            AgentCommand::Counters => self.counters().await,
+            AgentCommand::Probe { peer, to, token } => {
                 let links = self.links.lock().await;
                 probes(&links)?.send(&peer, to, token).await?;
-                Ok(AgentAnswer::Done)
+                Ok(AgentResponse::Done)
             }
-            Ask::Arrived { token, limit } => {
+            AgentCommand::Arrived { token, limit } => {
                 let waiting = {
                     let links = self.links.lock().await;
                     probes(&links)?.arrival(token)
                 };
-                Ok(AgentAnswer::Yes(waiting.within(limit).await))
+                Ok(AgentResponse::Yes(waiting.within(limit).await))
             }
-            Ask::Leave => {
+            AgentCommand::Leave => {
                 self.undo().await?;
                 // Delete images and data before responding: it is slow, and the next run may start right after the
                 // response.
@@ -159,17 +165,17 @@ impl Host {
                     .flatten()
                     .map(|entry| entry.path())
                     .filter(|path| path.is_dir());
-                done(move || dirs.try_for_each(|dir| files::remove_folder(&dir))).await
+                done(move || dirs.try_for_each(|dir| files::remove_dir(&dir))).await
             }
         }
     }
 
-    async fn spawn(&self, start: Start) -> Result<AgentAnswer> {
+    async fn spawn(&self, start: Start) -> Result<AgentResponse> {
         let mut started = self.started.lock().await;
         if let Some(process) = started.get(&start.key) {
-            return Ok(AgentAnswer::Process(process.clone()));
+            return Ok(AgentResponse::Process(process.clone()));
         }
-        let workplace = Workplace::open(start.node, start.dir);
+        let workplace = LaunchContext::open(start.node, start.dir);
         let program = Program {
             path: start.path,
             args: start.args,
@@ -183,12 +189,12 @@ impl Host {
             return Err(error);
         }
         started.insert(start.key, process.clone());
-        Ok(AgentAnswer::Process(process))
+        Ok(AgentResponse::Process(process))
     }
 
     /// Sets up the links to the peers. A repeated request replaces them, since a reconnecting controller may have other
     /// peers.
-    async fn join(&self, links: Links) -> Result<AgentAnswer> {
+    async fn join(&self, links: Links) -> Result<AgentResponse> {
         let mut held = self.links.lock().await;
         // Close the previous socket first, because its port may be reused.
         if let Some(before) = held.as_mut() {
@@ -211,7 +217,7 @@ impl Host {
             lock: Some(rules_lock),
             rules,
         });
-        Ok(AgentAnswer::Port(port))
+        Ok(AgentResponse::Port(port))
     }
 
     /// Changes the rules for all given peers in one atomic script.
@@ -219,7 +225,7 @@ impl Host {
         &self,
         changed: &Peers,
         script: fn(Direction, &std::net::IpAddr) -> String,
-    ) -> Result<AgentAnswer> {
+    ) -> Result<AgentResponse> {
         let links = self.links.lock().await;
         let Network { links, rules, .. } = network(&links)?;
         let peers = &links.peers;
@@ -231,10 +237,10 @@ impl Host {
             Ok(script(direction, address.ok_or_else(unknown)?))
         });
         rules.change(lines.collect::<Result<String>>()?).await?;
-        Ok(AgentAnswer::Done)
+        Ok(AgentResponse::Done)
     }
 
-    async fn counters(&self) -> Result<AgentAnswer> {
+    async fn counters(&self) -> Result<AgentResponse> {
         let links = self.links.lock().await;
         let peers = &network(&links)?.links.peers;
         let listed = blocking(|| {
@@ -249,7 +255,7 @@ impl Host {
         for (peer, doubled) in doubled {
             from.entry(peer).or_default().doubled = doubled;
         }
-        Ok(AgentAnswer::Counters {
+        Ok(AgentResponse::Counters {
             from,
             to: counts.to,
         })
@@ -257,8 +263,8 @@ impl Host {
 
     /// Kills all started processes and reverts the disks, the clock and the network. Idempotent.
     pub async fn undo(&self) -> Result<()> {
-        self.disk.calm();
-        let ended = self.spawner.end(EXIT_TIMEOUT).await;
+        self.disk.clear_fault();
+        let ended = self.spawner.kill_all(EXIT_TIMEOUT).await;
         self.disk.unmount();
         let clock = clock::set(&self.dir, 0);
         let mut links = self.links.lock().await;
@@ -319,8 +325,8 @@ impl Rules {
     }
 }
 
-async fn done(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<AgentAnswer> {
-    blocking(work).await.map(|()| AgentAnswer::Done)
+async fn done(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<AgentResponse> {
+    blocking(work).await.map(|()| AgentResponse::Done)
 }
 
 /// Runs blocking work outside of the async runtime's thread.

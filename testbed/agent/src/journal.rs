@@ -73,7 +73,7 @@ pub fn kill_remaining(dir: &Path) -> Result<Vec<Process>> {
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok());
     for Line { boot, process } in lines {
-        if boot == current_boot && process::end_foreign(&process, Duration::ZERO)? {
+        if boot == current_boot && process::terminate_foreign(&process, Duration::ZERO)? {
             killed.push(process);
         }
     }

@@ -13,7 +13,7 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use testbed::process::{self, stat};
-use testbed::remote::protocol::{AgentAnswer, Ask, Reply, Request};
+use testbed::remote::protocol::{AgentCommand, AgentResponse, Reply, Request};
 use testbed::{NodeId, Process};
 
 /// The agent's log. It is the first file in every run directory.
@@ -257,7 +257,7 @@ impl Agent {
         })
     }
 
-    fn ask(&mut self, ask: Ask) -> Result<AgentAnswer> {
+    fn ask(&mut self, ask: AgentCommand) -> Result<AgentResponse> {
         let mut line = serde_json::to_vec(&Request { id: 0, ask })?;
         line.push(b'\n');
         self.lines.get_mut().write_all(&line)?;
@@ -275,15 +275,15 @@ impl Agent {
     fn leave(mut self, dir: &Path) -> Result<bool> {
         let pid = getsockopt(self.lines.get_ref(), PeerCredentials)?.pid();
         let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has exited")?;
-        let accepted = match self.ask(Ask::Controllers) {
-            Ok(AgentAnswer::Number(1..)) => return Ok(false),
-            Ok(_) => self.ask(Ask::Leave).is_ok(),
+        let accepted = match self.ask(AgentCommand::Controllers) {
+            Ok(AgentResponse::Number(1..)) => return Ok(false),
+            Ok(_) => self.ask(AgentCommand::Leave).is_ok(),
             // It does not respond, or its response is malformed.
             Err(_) => false,
         };
         let is_gone = || UnixStream::connect(daemon::socket(dir)).is_err();
         if !(accepted && process::within(SHUTDOWN_TIMEOUT, POLL_INTERVAL, is_gone)) {
-            process::end_foreign(&agent, Duration::ZERO)
+            process::terminate_foreign(&agent, Duration::ZERO)
                 .with_context(|| format!("cannot kill the agent (pid {pid})"))?;
         }
         Ok(true)

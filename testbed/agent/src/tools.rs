@@ -4,7 +4,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use testbed::remote::protocol::TOOL;
+use testbed::remote::protocol::TOOL_TIMEOUT;
 use testbed::{Error, Result};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -58,13 +58,13 @@ impl PendingCommand {
                 written => written.map_err(|error| failed(&error.to_string()))?,
             }
         }
-        let deadline = Instant::now() + TOOL;
+        let deadline = Instant::now() + TOOL_TIMEOUT;
         let status = loop {
             let exited = self.child.try_wait();
             match exited.map_err(|error| failed(&error.to_string()))? {
                 Some(status) => break status,
                 None if Instant::now() >= deadline => {
-                    return Err(failed(&format!("timed out after {TOOL:?}")));
+                    return Err(failed(&format!("timed out after {TOOL_TIMEOUT:?}")));
                 }
                 None => std::thread::sleep(POLL_INTERVAL),
             }

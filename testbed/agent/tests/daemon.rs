@@ -10,7 +10,8 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use testbed::process::stat;
 use testbed::remote::protocol::{
-    AgentAnswer, Ask, LINE_MOST, READ_MOST, Refusal, Reply, Request, Start, VERSION,
+    AgentCommand, AgentResponse, ErrorResponse, MAX_LINE_BYTES, MAX_READ_BYTES, Reply, Request,
+    Start, VERSION,
 };
 use testbed::{NodeId, Process, ProcessState, Signal};
 
@@ -48,15 +49,17 @@ impl Connection {
             from,
             next: 1,
         };
-        let hello = connection.ask(Ask::Hello { version: VERSION }).unwrap();
-        let AgentAnswer::Hello(facts) = hello else {
+        let hello = connection
+            .ask(AgentCommand::Hello { version: VERSION })
+            .unwrap();
+        let AgentResponse::Hello(facts) = hello else {
             panic!("{hello:?}")
         };
         assert_eq!(facts.version, VERSION);
         connection
     }
 
-    fn ask(&mut self, ask: Ask) -> Result<AgentAnswer, Refusal> {
+    fn ask(&mut self, ask: AgentCommand) -> Result<AgentResponse, ErrorResponse> {
         let id = self.next;
         self.next += 1;
         let mut line = serde_json::to_vec(&Request { id, ask }).unwrap();
@@ -71,7 +74,9 @@ impl Connection {
 
     /// Returns the daemon's process.
     fn agent(&mut self) -> Process {
-        let AgentAnswer::Hello(facts) = self.ask(Ask::Hello { version: VERSION }).unwrap() else {
+        let AgentResponse::Hello(facts) =
+            self.ask(AgentCommand::Hello { version: VERSION }).unwrap()
+        else {
             panic!("no facts")
         };
         Process {
@@ -91,8 +96,8 @@ impl Connection {
             dir: dir.to_owned(),
             log: dir.join("sleep.log"),
         };
-        match self.ask(Ask::Spawn(start)).unwrap() {
-            AgentAnswer::Process(process) => process,
+        match self.ask(AgentCommand::Spawn(start)).unwrap() {
+            AgentResponse::Process(process) => process,
             other => panic!("{other:?}"),
         }
     }
@@ -128,20 +133,20 @@ fn servers_outlive_a_connection_and_are_killed_on_request() {
     first.cut();
     let mut second = Connection::open(base.path(), "60s");
     let asked = process.clone();
-    let state = second.ask(Ask::State { process: asked }).unwrap();
-    assert!(matches!(state, AgentAnswer::State(ProcessState::Running)));
-    let signal = |signal| Ask::Signal {
+    let state = second.ask(AgentCommand::State { process: asked }).unwrap();
+    assert!(matches!(state, AgentResponse::State(ProcessState::Running)));
+    let signal = |signal| AgentCommand::Signal {
         process: process.clone(),
         signal,
     };
     second.ask(signal(Signal::Stop)).unwrap();
-    let stopped = Ask::AwaitState {
+    let stopped = AgentCommand::AwaitState {
         process: process.clone(),
         state: ProcessState::Stopped,
         limit: TIMEOUT,
     };
     second.ask(stopped).unwrap();
-    second.ask(Ask::Leave).unwrap();
+    second.ask(AgentCommand::Leave).unwrap();
     assert!(gone_within(&process, TIMEOUT));
     let socket = base.path().join("runs/a-run/agent.sock");
     assert!(
@@ -151,8 +156,11 @@ fn servers_outlive_a_connection_and_are_killed_on_request() {
     // A new agent starts with no state.
     let mut third = Connection::open(base.path(), "60s");
     let refused = third.ask(signal(Signal::Kill));
-    assert!(matches!(refused, Err(Refusal::Gone(_))), "{refused:?}");
-    third.ask(Ask::Leave).unwrap();
+    assert!(
+        matches!(refused, Err(ErrorResponse::Gone(_))),
+        "{refused:?}"
+    );
+    third.ask(AgentCommand::Leave).unwrap();
 }
 
 #[test]
@@ -173,7 +181,7 @@ fn servers_die_with_a_killed_agent_and_heal_removes_the_rest() {
     let mut connection = Connection::open(base.path(), "60s");
     let process = connection.sleeper(&base.path().join("runs/a-run/n1"));
     let agent = connection.agent();
-    testbed::process::end_foreign(&agent, Duration::ZERO).unwrap();
+    testbed::process::terminate_foreign(&agent, Duration::ZERO).unwrap();
     assert!(gone_within(&process, TIMEOUT));
     if !nix::unistd::geteuid().is_root() {
         tools::skip_unavailable("`heal` looks for firewall rules, which takes root");
@@ -210,25 +218,25 @@ fn a_host_serves_only_one_run() {
     let stderr = String::from_utf8(other.stderr).unwrap();
     assert!(!other.status.success());
     assert!(stderr.contains("run a-run is using this host"), "{stderr}");
-    connection.ask(Ask::Leave).unwrap();
+    connection.ask(AgentCommand::Leave).unwrap();
 }
 
 #[test]
 fn files_are_read_in_chunks_that_fit_into_a_line() {
     let _host = lock_host();
-    assert!((READ_MOST as usize).div_ceil(3) * 4 + 100 < LINE_MOST);
+    assert!((MAX_READ_BYTES as usize).div_ceil(3) * 4 + 100 < MAX_LINE_BYTES);
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "60s");
     let path = base.path().join("log");
-    std::fs::write(&path, vec![b'x'; 2 * READ_MOST as usize]).unwrap();
-    let ask = Ask::Read {
+    std::fs::write(&path, vec![b'x'; 2 * MAX_READ_BYTES as usize]).unwrap();
+    let ask = AgentCommand::Read {
         path,
         offset: Some(5),
         most: u64::MAX,
     };
-    let AgentAnswer::Bytes(text) = connection.ask(ask).unwrap() else {
+    let AgentResponse::Bytes(text) = connection.ask(ask).unwrap() else {
         panic!("no bytes")
     };
-    assert_eq!(text.len(), (READ_MOST as usize).div_ceil(3) * 4);
-    connection.ask(Ask::Leave).unwrap();
+    assert_eq!(text.len(), (MAX_READ_BYTES as usize).div_ceil(3) * 4);
+    connection.ask(AgentCommand::Leave).unwrap();
 }

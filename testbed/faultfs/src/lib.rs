@@ -22,6 +22,8 @@
 //! namespace, which is destroyed with the process.
 
 mod activity;
+#[doc(hidden)]
+mod compat;
 mod corrupt;
 mod names;
 mod points;
@@ -37,7 +39,7 @@ pub use corrupt::Flip;
 pub use names::Filesystem;
 pub use points::gate::{Freeze, PointAction};
 pub use points::{ParsePointError, Point};
-pub use unsynced::Tear;
+pub use unsynced::TornWrite;
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
 use serve::{DiskState, Server};
@@ -48,6 +50,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Number of FUSE threads, so that a request that waits for the real disk does not block the others.
 const THREADS: usize = 4;
@@ -69,7 +74,7 @@ pub struct Error {
 
 /// A disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub enum Trouble {
+pub enum DiskFault {
     #[default]
     None,
     /// Creating a file, or growing one beyond its reserved space, fails.
@@ -125,7 +130,7 @@ impl Disk {
     }
 
     /// Sets the disk fault, which lasts until the next call.
-    pub fn set_trouble(&self, trouble: Trouble) {
+    pub fn set_trouble(&self, trouble: DiskFault) {
         self.state.set_fault(trouble);
     }
 
@@ -231,7 +236,7 @@ impl Disk {
         let path = self
             .dir
             .join(format!("{PROBE_PREFIX}{}", std::process::id()));
-        if matches!(self.state.fault(), Trouble::Slow(_)) {
+        if matches!(self.state.fault(), DiskFault::Slow(_)) {
             // Use a child process. A process that waits for its own file system cannot be killed, because the threads
             // that would respond exit first.
             let script =
@@ -261,11 +266,11 @@ impl Disk {
 
     /// Like [`Disk::lose_power`], but part of the unsynced data survives. Returns the numbers of lost and surviving
     /// bytes.
-    pub fn tear(&self, tear: Tear) -> Result<(u64, u64), Error> {
+    pub fn tear(&self, tear: TornWrite) -> Result<(u64, u64), Error> {
         self.lose(Some(tear))
     }
 
-    fn lose(&self, tear: Option<Tear>) -> Result<(u64, u64), Error> {
+    fn lose(&self, tear: Option<TornWrite>) -> Result<(u64, u64), Error> {
         self.state.ignore_writes(true);
         self.invalidate_cache();
         let changed = self.state.dirty_files();
@@ -293,7 +298,7 @@ impl Disk {
     /// waits for writes in progress and then replaces it.
     fn refresh_lengths(&self, paths: &[PathBuf]) {
         // The `chmod` would also wait for a sync that hangs.
-        if matches!(self.state.fault(), Trouble::Slow(_)) {
+        if matches!(self.state.fault(), DiskFault::Slow(_)) {
             return;
         }
         for path in paths.iter().map(|path| self.dir.join(path)) {
@@ -350,7 +355,7 @@ impl Disk {
 impl Drop for Disk {
     /// Releases all blocked requests.
     fn drop(&mut self) {
-        self.set_trouble(Trouble::None);
+        self.set_trouble(DiskFault::None);
         self.act(PointAction::Resume);
     }
 }

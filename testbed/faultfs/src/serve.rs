@@ -11,7 +11,7 @@ use crate::names::Journal;
 use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
 use crate::tree::{Content, FileState, Tree};
-use crate::{Tear, Trouble, WRITEBACK_DELAY};
+use crate::{DiskFault, TornWrite, WRITEBACK_DELAY};
 use fuser::{FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, TimeOrNow};
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
@@ -39,7 +39,7 @@ pub struct DiskState {
     open: Mutex<HashMap<u64, Arc<OpenFile>>>,
     listings: Mutex<HashMap<u64, Listing>>,
     handles: AtomicU64,
-    fault: Mutex<Trouble>,
+    fault: Mutex<DiskFault>,
     fault_changed: Condvar,
     fault_hits: AtomicU64,
     ignores_writes: AtomicBool,
@@ -116,13 +116,13 @@ impl DiskState {
         self.tree.lock().numbers()
     }
 
-    pub fn set_fault(&self, fault: Trouble) {
+    pub fn set_fault(&self, fault: DiskFault) {
         self.fault_hits.store(0, Ordering::Relaxed);
         *self.fault.lock() = fault;
         self.fault_changed.notify_all();
     }
 
-    pub fn fault(&self) -> Trouble {
+    pub fn fault(&self) -> DiskFault {
         *self.fault.lock()
     }
 
@@ -198,7 +198,7 @@ impl DiskState {
     }
 
     /// Discards unsynced data, and returns the numbers of lost and surviving bytes.
-    pub fn lose_unsynced(&self, tear: Option<Tear>) -> io::Result<(u64, u64)> {
+    pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
         let (mut lost, mut kept) = (0, 0);
         for number in self.files() {
             let content = self.tree.lock().content(number);
@@ -292,7 +292,7 @@ impl DiskState {
     /// Fails if the disk is full. Called by operations that create or extend files.
     fn check_space(&self) -> io::Result<()> {
         match *self.fault.lock() {
-            Trouble::Full => {
+            DiskFault::Full => {
                 self.fault_hits.fetch_add(1, Ordering::Relaxed);
                 Err(io::Error::from_raw_os_error(libc::ENOSPC))
             }
@@ -303,13 +303,13 @@ impl DiskState {
     /// Applies the disk fault to a read or a sync: returns the delay to add, or an error.
     fn access(&self) -> io::Result<Duration> {
         let fault = *self.fault.lock();
-        if matches!(fault, Trouble::Errors | Trouble::Slow(_)) {
+        if matches!(fault, DiskFault::Errors | DiskFault::Slow(_)) {
             self.fault_hits.fetch_add(1, Ordering::Relaxed);
         }
         match fault {
-            Trouble::Errors => Err(io::Error::from_raw_os_error(libc::EIO)),
-            Trouble::Slow(by) => Ok(by),
-            Trouble::None | Trouble::Full => Ok(Duration::ZERO),
+            DiskFault::Errors => Err(io::Error::from_raw_os_error(libc::EIO)),
+            DiskFault::Slow(by) => Ok(by),
+            DiskFault::None | DiskFault::Full => Ok(Duration::ZERO),
         }
     }
 

@@ -100,7 +100,7 @@ impl Extent {
 
 /// Parameters of a torn write, which decide what part of the unsynced data survives a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Tear {
+pub struct TornWrite {
     pub seed: u64,
     /// Sector size: the number of bytes that are written atomically. It is the page size or a divisor of it.
     pub piece: u64,
@@ -238,7 +238,7 @@ impl Unsynced {
     }
 
     /// Reverts some of the changed sectors. Returns the numbers of lost and surviving bytes.
-    pub fn tear(&mut self, file: &File, tear: Tear) -> io::Result<(u64, u64)> {
+    pub fn tear(&mut self, file: &File, tear: TornWrite) -> io::Result<(u64, u64)> {
         let disk_len = self.pending(file)?.disk_len;
         let (mut lost, mut kept) = (0, 0);
         // Data whose sync failed is not on its way to the disk, so no part of it survives.
@@ -400,7 +400,7 @@ mod tests {
                 let (lost, kept) = unsynced
                     .tear(
                         &file,
-                        Tear {
+                        TornWrite {
                             seed,
                             piece,
                             reorders,

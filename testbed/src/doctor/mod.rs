@@ -6,13 +6,16 @@
 mod attempts;
 mod child;
 
-pub use crate::environments::Wanted;
+pub use crate::environments::EnvironmentKind;
 
 use crate::environments::{self, Description};
 use crate::{Error, Result, netns};
 use nix::unistd::geteuid;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+
+#[doc(hidden)]
+pub use crate::compat::doctor::*;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -68,16 +71,16 @@ pub fn examine() -> Vec<Capability> {
 }
 
 /// Chooses an environment. An error names what the requested one is missing and how to get it.
-pub fn choose(wanted: Wanted) -> Result<Choice> {
+pub fn choose(wanted: EnvironmentKind) -> Result<Choice> {
     // This machine's capabilities matter only if the nodes run on it.
-    if netns::is_inside() || wanted.elsewhere() {
+    if netns::is_inside() || wanted.is_remote() {
         return decide(wanted, &[]);
     }
     decide(wanted, &examine())
 }
 
 /// Chooses an environment from test results. A capability that is not listed counts as working.
-fn decide(wanted: Wanted, found: &[Capability]) -> Result<Choice> {
+fn decide(wanted: EnvironmentKind, found: &[Capability]) -> Result<Choice> {
     let Some(known) = wanted.description() else {
         return choose_automatically(found);
     };
@@ -241,8 +244,8 @@ mod tests {
 
     #[test]
     fn auto_prefers_netns_and_falls_back_with_the_reason() {
-        assert_eq!(decide(Wanted::Auto, &[]).unwrap().name, "netns");
-        let fallback = decide(Wanted::Auto, &[missing(Ability::ProcMount)]).unwrap();
+        assert_eq!(decide(EnvironmentKind::Auto, &[]).unwrap().name, "netns");
+        let fallback = decide(EnvironmentKind::Auto, &[missing(Ability::ProcMount)]).unwrap();
         assert_eq!(fallback.name, "loopback");
         assert!(
             fallback.why.contains("proc-mount: Operation not permitted"),
@@ -253,18 +256,23 @@ mod tests {
     #[test]
     fn user_namespaces_alone_are_not_needed_by_root() {
         let found = [missing(Ability::UserNamespaces)];
-        assert_eq!(decide(Wanted::Auto, &found).unwrap().name, "netns");
+        assert_eq!(decide(EnvironmentKind::Auto, &found).unwrap().name, "netns");
     }
 
     #[test]
     fn a_wanted_environment_that_does_not_work_is_refused_with_the_remedy() {
         let found = [missing(Ability::PacketSockets)];
-        let error = decide(Wanted::Netns, &found).unwrap_err().to_string();
+        let error = decide(EnvironmentKind::Netns, &found)
+            .unwrap_err()
+            .to_string();
         assert!(
             error.contains("packet-sockets") && error.contains("CONFIG_PACKET"),
             "{error}"
         );
-        assert_eq!(decide(Wanted::Loopback, &found).unwrap().name, "loopback");
+        assert_eq!(
+            decide(EnvironmentKind::Loopback, &found).unwrap().name,
+            "loopback"
+        );
     }
 
     #[test]
@@ -284,7 +292,7 @@ mod tests {
 
     #[test]
     fn an_unknown_environment_is_rejected_with_the_known_ones() {
-        let error = "docker".parse::<Wanted>().unwrap_err().to_string();
+        let error = "docker".parse::<EnvironmentKind>().unwrap_err().to_string();
         assert!(
             error.contains("auto, netns, loopback, ssh, vagrant"),
             "{error}"

@@ -13,7 +13,7 @@ mod probe;
 mod proxy;
 
 use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
-use crate::process::{Spawner, Workplace, lock};
+use crate::process::{LaunchContext, Spawner, lock};
 use crate::{
     Environment, Error, LinkCounters, Network, Node, NodeId, Process, Program, Result, Signal,
 };
@@ -59,7 +59,7 @@ struct Block {
 
 struct Host {
     endpoint: Endpoint,
-    workplace: Workplace,
+    workplace: LaunchContext,
     fabric: Arc<Fabric>,
     spawner: Arc<Spawner>,
 }
@@ -69,14 +69,14 @@ impl Loopback {
     pub async fn new(nodes: usize, dir: &Path) -> Result<Arc<Self>> {
         let endpoints = Endpoints::new(nodes)?;
         let fabric = Fabric::new(endpoints.clone()).await?;
-        let spawner = Arc::new(Spawner::among_others()?);
+        let spawner = Arc::new(Spawner::with_orphan_cleanup()?);
         let mut hosts: Vec<Arc<dyn Node>> = Vec::new();
         for endpoint in endpoints.nodes() {
             let node = endpoints.name(endpoint).clone();
             let node_dir = crate::create_node_dir(dir, &node)?;
             hosts.push(Arc::new(Host {
                 endpoint,
-                workplace: Workplace::open(node, node_dir),
+                workplace: LaunchContext::open(node, node_dir),
                 fabric: fabric.clone(),
                 spawner: spawner.clone(),
             }));
@@ -109,7 +109,7 @@ impl Environment for Loopback {
 
     async fn teardown(&self) -> Result<()> {
         self.fabric.close();
-        self.spawner.end(TEARDOWN_TIMEOUT).await
+        self.spawner.kill_all(TEARDOWN_TIMEOUT).await
     }
 }
 

@@ -7,6 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+#[doc(hidden)]
+pub use crate::compat::netns_clock::*;
+
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 /// libfaketime leaves files in this directory when its program is killed.
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -31,7 +34,7 @@ pub fn unavailable() -> Option<String> {
 }
 
 /// Returns why libfaketime does not work with this program, if its executable shows that.
-pub fn unfit(program: &Path) -> Option<String> {
+pub fn incompatibility(program: &Path) -> Option<String> {
     let head = files::read(program, Some(0), HEAD_BYTES).ok()?;
     let has = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).any(|found| found == part);
     let notes = &head[..head.len().min(NOTES_BYTES)];
@@ -60,7 +63,7 @@ pub(super) fn check(process: &Process) -> Result<()> {
     let maps = fs::read_to_string(dir.join("maps")).unwrap_or_default();
     // A process that has just exited has no mappings.
     let lacks = !maps.is_empty() && !maps.contains("libfaketime");
-    let why = unfit(&fs::read_link(dir.join("exe")).unwrap_or_default())
+    let why = incompatibility(&fs::read_link(dir.join("exe")).unwrap_or_default())
         .or(lacks.then(|| "its server has not loaded libfaketime".into()));
     why.map_or(Ok(()), |why| {
         Err(Error::Unsupported(format!("{}: {why}", process.node)))
@@ -143,14 +146,14 @@ mod tests {
 
     #[test]
     fn programs_that_bypass_libfaketime_are_rejected_by_name() {
-        assert_eq!(unfit("/bin/sh".as_ref()), None);
+        assert_eq!(incompatibility("/bin/sh".as_ref()), None);
         let file = tempfile::NamedTempFile::new().unwrap();
         for (head, why) in [
             ("\x7fELF", "statically"),
             ("\x7fELF/lib/ld-linux\x04\0\0\0Go\0\0", "in Go"),
         ] {
             fs::write(&file, head).unwrap();
-            assert!(unfit(file.path()).unwrap().contains(why));
+            assert!(incompatibility(file.path()).unwrap().contains(why));
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) use packet::open as open_packet_socket;
 
 use crate::disk::{self, Disk};
 use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
-use crate::process::{Confinement, Spawner, Workplace, lock};
+use crate::process::{Confinement, LaunchContext, Spawner, lock};
 use crate::{
     ClockOffset, Environment, Error, LinkCounters, LinkQuality, Network, Node, NodeId, Process,
     Program, Result, Signal,
@@ -71,7 +71,7 @@ struct Fabric {
 
 struct Host {
     endpoint: Endpoint,
-    workplace: Workplace,
+    workplace: LaunchContext,
     spawner: Arc<Spawner>,
     endpoints: Endpoints,
     disk: Slot,
@@ -133,14 +133,14 @@ fn workplace(
     endpoint: Endpoint,
     namespaces: &Namespaces,
     dir: &Path,
-) -> Result<Workplace> {
+) -> Result<LaunchContext> {
     let node = endpoints.name(endpoint).clone();
     let node_dir = crate::create_node_dir(dir, &node)?;
     let network = namespaces
         .for_endpoint(endpoint)
         .try_clone()
         .map_err(Error::io(format!("{node}: keep the network namespace")))?;
-    Ok(Workplace {
+    Ok(LaunchContext {
         confinement: Some(Arc::new(Confinement {
             network,
             hostname: node.to_string(),
@@ -173,7 +173,7 @@ fn hosts_file(endpoints: &Endpoints, node_dir: &Path) -> Result<Option<CString>>
 fn mount(slot: &Slot, node_dir: &Path) -> Result<()> {
     let mut disk = lock(slot);
     if disk.is_none() {
-        crate::files::make_folder(node_dir)?;
+        crate::files::create_dir(node_dir)?;
         *disk = Some(disk::mount(node_dir)?);
     }
     Ok(())
@@ -214,7 +214,7 @@ impl Environment for Netns {
     }
 
     async fn teardown(&self) -> Result<()> {
-        let ended = self.spawner.end(TEARDOWN_TIMEOUT).await;
+        let ended = self.spawner.kill_all(TEARDOWN_TIMEOUT).await;
         let disks: Vec<_> = self.disks.iter().map(|disk| lock(disk).take()).collect();
         // Unmounting blocks.
         let unmounted = tokio::task::spawn_blocking(move || drop(disks)).await;

@@ -98,7 +98,7 @@ fn children(pid: i32) -> Vec<i32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::{Spawner, Workplace, await_state};
+    use crate::process::{LaunchContext, Spawner, await_state};
     use crate::{NodeId, Program, Signal as Order};
     use std::time::Instant;
 
@@ -107,7 +107,7 @@ mod tests {
     /// Starts a program with a child in a new session and an orphaned grandchild.
     async fn family() -> (Spawner, Process, Vec<Process>, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
-        let workplace = Workplace::open(NodeId::new("n1"), dir.path().to_owned());
+        let workplace = LaunchContext::open(NodeId::new("n1"), dir.path().to_owned());
         let script = "setsid sleep 61 & sh -c 'setsid sleep 62 &'; echo up; wait; sleep 63";
         let program = Program {
             path: "/bin/sh".into(),
@@ -164,13 +164,13 @@ mod tests {
                 .await
                 .unwrap();
         }
-        spawner.end(TIMEOUT).await.unwrap();
+        spawner.kill_all(TIMEOUT).await.unwrap();
     }
 
     #[tokio::test]
     async fn teardown_kills_detached_descendants() {
         let (spawner, _root, members, _dir) = family().await;
-        spawner.end(TIMEOUT).await.unwrap();
+        spawner.kill_all(TIMEOUT).await.unwrap();
         for member in &members {
             await_state(member, ProcessState::Gone, TIMEOUT)
                 .await

@@ -17,7 +17,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Terminates a process that is not a child of this one. Sends SIGTERM and waits for `grace`, unless that is zero, and
 /// then kills the process and its group. Returns whether it was still running. A process that has reused the pid is
 /// left alone. Blocks.
-pub fn end_foreign(process: &Process, grace: Duration) -> Result<bool> {
+pub fn terminate_foreign(process: &Process, grace: Duration) -> Result<bool> {
     let gone = || stat::state(process) == ProcessState::Gone;
     if gone() {
         return Ok(false);
@@ -84,10 +84,10 @@ mod tests {
                 started: left.started + 1,
                 ..left.clone()
             };
-            assert!(!end_foreign(&another, Duration::ZERO).unwrap());
+            assert!(!terminate_foreign(&another, Duration::ZERO).unwrap());
             assert_eq!(stat::state(&left), ProcessState::Running);
-            assert!(end_foreign(&left, Duration::ZERO).unwrap());
-            assert!(!end_foreign(&left, Duration::ZERO).unwrap());
+            assert!(terminate_foreign(&left, Duration::ZERO).unwrap());
+            assert!(!terminate_foreign(&left, Duration::ZERO).unwrap());
             assert_eq!(child.wait().unwrap().signal(), Some(9));
         }
     }
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn a_grace_period_sends_sigterm_first() {
         let (mut child, left) = started(Command::new("sleep").arg("60"));
-        assert!(end_foreign(&left, Duration::from_secs(5)).unwrap());
+        assert!(terminate_foreign(&left, Duration::from_secs(5)).unwrap());
         assert_eq!(child.wait().unwrap().signal(), Some(15));
     }
 }

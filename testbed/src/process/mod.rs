@@ -22,12 +22,12 @@ pub mod stat;
 pub mod usage;
 
 pub(crate) use confine::Confinement;
-pub use foreign::end_foreign;
+pub use foreign::terminate_foreign;
 pub use inherit::close_files_on_exec;
 pub use output::log_pipe;
 pub use stat::boot;
 
-use crate::files::{at, make_folder};
+use crate::files::{at, create_dir};
 use crate::{Error, NodeId, Process, ProcessState, Program, Result, Signal};
 use nix::errno::Errno;
 use nix::sys::signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM, killpg};
@@ -42,6 +42,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
+#[doc(hidden)]
+pub use crate::compat::process::*;
+
 /// Interval at which `/proc` is polled while waiting for a state.
 const STATE_POLL: Duration = Duration::from_millis(2);
 
@@ -54,7 +57,7 @@ pub struct Spawner {
 }
 
 /// Where a program is started: its working directory and, with namespaces, its confinement.
-pub struct Workplace {
+pub struct LaunchContext {
     pub node: NodeId,
     pub dir: PathBuf,
     pub(crate) confinement: Option<Arc<Confinement>>,
@@ -73,7 +76,7 @@ struct Children {
     live: Mutex<BTreeMap<i32, Process>>,
 }
 
-impl Workplace {
+impl LaunchContext {
     /// Creates a workplace on this machine, without confinement.
     pub fn open(node: NodeId, dir: PathBuf) -> Self {
         Self {
@@ -107,13 +110,13 @@ impl Spawner {
     }
 
     /// Creates a spawner that cleans up after its programs without a pid namespace.
-    pub fn among_others() -> Result<Self> {
+    pub fn with_orphan_cleanup() -> Result<Self> {
         let mut spawner = Self::new()?;
         spawner.orphans = Some(Orphans::watch()?);
         Ok(spawner)
     }
 
-    pub async fn spawn(&self, workplace: &Workplace, program: &Program) -> Result<Process> {
+    pub async fn spawn(&self, workplace: &LaunchContext, program: &Program) -> Result<Process> {
         let mut command = command(workplace, program)?;
         if let Some(orphans) = &self.orphans {
             orphans.mark(&mut command);
@@ -173,7 +176,7 @@ impl Spawner {
     }
 
     /// Kills every program and waits until all are reaped. No program can be started afterwards. Idempotent.
-    pub async fn end(&self, limit: Duration) -> Result<()> {
+    pub async fn kill_all(&self, limit: Duration) -> Result<()> {
         // Keep the thread until all programs are gone. When it exits, the kernel kills each program, after which their
         // detached descendants could not be found.
         let _thread = lock(&self.jobs).take();
@@ -273,8 +276,8 @@ pub fn within(limit: Duration, pause: Duration, mut condition: impl FnMut() -> b
     true
 }
 
-fn command(workplace: &Workplace, program: &Program) -> Result<Command> {
-    make_folder(&workplace.dir)?;
+fn command(workplace: &LaunchContext, program: &Program) -> Result<Command> {
+    create_dir(&workplace.dir)?;
     // The program has a different working directory than this process.
     let path = std::path::absolute(&program.path).map_err(at(&program.path))?;
     let log = log_pipe(&program.log)?;
@@ -319,9 +322,6 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
         .unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-#[deprecated(note = "renamed to `Workplace`")]
-pub type Place = Workplace;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -329,7 +329,7 @@ mod tests {
     #[tokio::test]
     async fn the_children_of_a_program_are_killed_when_it_exits() {
         let temp = tempfile::tempdir().unwrap();
-        let workplace = Workplace {
+        let workplace = LaunchContext {
             node: NodeId::new("n1"),
             dir: temp.path().to_owned(),
             confinement: None,
@@ -356,7 +356,7 @@ mod tests {
             assert!(Instant::now() < deadline, "{sleeper} is still running");
             tokio::time::sleep(STATE_POLL).await;
         }
-        spawner.end(limit).await.unwrap();
+        spawner.kill_all(limit).await.unwrap();
         assert!(spawner.spawn(&workplace, &program).await.is_err());
     }
 }

@@ -5,7 +5,7 @@
 
 use super::lock;
 use crate::Result;
-use crate::files::{at, make_folder};
+use crate::files::{at, create_dir};
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use std::fs::File;
@@ -29,7 +29,7 @@ struct Relay {
 /// Returns a pipe whose content is appended to the file at `path`.
 pub fn log_pipe(path: &Path) -> Result<PipeWriter> {
     if let Some(directory) = path.parent() {
-        make_folder(directory)?;
+        create_dir(directory)?;
     }
     let open = || {
         let log = Mutex::new(File::options().create(true).append(true).open(path)?);
@@ -83,14 +83,14 @@ impl Relay {
 
 #[cfg(test)]
 mod tests {
-    use crate::process::{Spawner, Workplace, await_state};
+    use crate::process::{LaunchContext, Spawner, await_state};
     use crate::{NodeId, ProcessState, Program};
     use std::time::Duration;
 
     #[tokio::test]
     async fn redirecting_to_dev_stdout_keeps_the_log_of_earlier_starts() {
         let directory = tempfile::tempdir().unwrap();
-        let workplace = Workplace::open(NodeId::new("n1"), directory.path().to_owned());
+        let workplace = LaunchContext::open(NodeId::new("n1"), directory.path().to_owned());
         let script = "echo a; echo b > /dev/stdout; echo c > /dev/stderr; seq 30000; kill -9 $$";
         let program = Program {
             path: "/bin/sh".into(),

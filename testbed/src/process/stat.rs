@@ -5,6 +5,9 @@ use nix::unistd::{SysconfVar, sysconf};
 use std::time::Duration;
 use std::{fs, io};
 
+#[doc(hidden)]
+pub use crate::compat::process_stat::*;
+
 /// The relevant fields, documented by their numbers in proc(5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
@@ -75,7 +78,7 @@ pub fn state(process: &Process) -> ProcessState {
 }
 
 /// Returns the total CPU time of all threads of a process.
-pub fn processor_time(process: &Process) -> Result<Duration> {
+pub fn cpu_time(process: &Process) -> Result<Duration> {
     match read(process.pid) {
         Ok(stat) if stat.started == process.started => {
             let per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten();
@@ -113,16 +116,16 @@ mod tests {
         let started = read(pid).unwrap().started;
         let node = NodeId::new("n1");
         let own = Process { node, pid, started };
-        let before = processor_time(&own).unwrap();
+        let before = cpu_time(&own).unwrap();
         let mut sum = 0_u64;
-        while processor_time(&own).unwrap() < before + Duration::from_millis(20) {
+        while cpu_time(&own).unwrap() < before + Duration::from_millis(20) {
             sum = std::hint::black_box(sum.wrapping_mul(31) + 7);
         }
         let gone = Process {
             started: started + 1,
             ..own
         };
-        assert!(processor_time(&gone).is_err());
+        assert!(cpu_time(&gone).is_err());
     }
 
     #[test]

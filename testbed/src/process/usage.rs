@@ -12,7 +12,7 @@ pub struct Usage {
 }
 
 impl Usage {
-    pub fn of(process: &Process) -> Self {
+    pub fn measure(process: &Process) -> Self {
         let all = super::family::members(process);
         let others: u64 = all.iter().filter_map(written).sum();
         Self {

@@ -3,13 +3,13 @@
 use super::clocks::{Readings, RequestTime};
 use super::disk::DiskRequest;
 use super::protocol::{
-    AgentAnswer, AnyRequest, Ask, Facts, HEARTBEAT, LINE_MOST, Refusal, Reply, Request,
-    SILENCE_MOST, VERSION,
+    AgentCommand, AgentResponse, AnyRequest, ErrorResponse, Facts, HEARTBEAT, MAX_LINE_BYTES,
+    MAX_SILENCE, Reply, Request, VERSION,
 };
 use super::{ClockOffset, RESPONSE_TIMEOUT};
 use crate::process::lock;
 use crate::tree::Tree;
-use crate::{Error, Gap, NodeId, Result, Signal};
+use crate::{ConnectionOutage, Error, NodeId, Result, Signal};
 use async_trait::async_trait;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub struct Stream {
     pub from: Box<dyn AsyncRead + Send + Unpin>,
     pub to: Box<dyn AsyncWrite + Send + Unpin>,
     /// The agent's standard error. It is complete once `from` has reached its end.
-    pub said: Said,
+    pub said: RemoteStderr,
 }
 
 /// Sends a request, and unwraps the expected variant of the response.
@@ -61,7 +61,7 @@ macro_rules! request_as {
 pub(super) use request_as;
 
 /// The remote command's standard error, which explains for example why the agent did not start.
-pub type Said = Arc<Mutex<String>>;
+pub type RemoteStderr = Arc<Mutex<String>>;
 
 /// Number of samples for one measurement of a clock offset.
 const CLOCK_SAMPLES: u32 = 10;
@@ -110,13 +110,13 @@ struct Shared {
     awaited: Mutex<HashMap<u64, oneshot::Sender<Reply>>>,
     /// The queue of outgoing requests, or `None` while there is no connection.
     out: watch::Sender<Option<mpsc::UnboundedSender<Vec<u8>>>>,
-    gaps: Mutex<Vec<Gap>>,
+    gaps: Mutex<Vec<ConnectionOutage>>,
     /// When data was last received.
     last_received: Mutex<Option<Instant>>,
     /// The current agent. After a reconnect it may be a different one, which has none of the previous one's state.
     agent: Mutex<Option<AgentId>>,
     /// The request that a replacement agent is sent first.
-    first: Mutex<Option<Ask>>,
+    first: Mutex<Option<AgentCommand>>,
     clocks: Mutex<Readings>,
     /// Whether a reboot has been requested, so that the connection is about to be lost.
     resetting: AtomicBool,
@@ -164,15 +164,15 @@ impl Channel {
     }
 
     /// Returns the intervals without a connection so far.
-    pub fn gaps(&self) -> Vec<Gap> {
+    pub fn gaps(&self) -> Vec<ConnectionOutage> {
         lock(&self.shared.gaps).clone()
     }
 
     /// Like [`Channel::ask`], for a request without a result. Returns its completion time on the controller's clock.
-    pub async fn done(&self, ask: Ask, limit: Duration) -> Result<Instant> {
+    pub async fn done(&self, ask: AgentCommand, limit: Duration) -> Result<Instant> {
         let sent_at = Instant::now();
         match self.reply(Message::Ask(ask), limit).await? {
-            (AgentAnswer::Done, at_ns) => {
+            (AgentResponse::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
                 Ok(moment.map_or(now, |moment| moment.clamp(sent_at, now)))
@@ -186,7 +186,12 @@ impl Channel {
         let mut best: Option<ClockOffset> = None;
         for _ in 0..CLOCK_SAMPLES {
             let sent_at = RequestTime::now();
-            let clocks = request_as!(AgentAnswer::Clock, *self, Ask::Clock, RESPONSE_TIMEOUT)?;
+            let clocks = request_as!(
+                AgentResponse::Clock,
+                *self,
+                AgentCommand::Clock,
+                RESPONSE_TIMEOUT
+            )?;
             let offset = lock(&self.shared.clocks).add(sent_at, &clocks);
             if best.is_none_or(|best| offset.uncertainty_ns < best.uncertainty_ns) {
                 best = Some(offset);
@@ -202,7 +207,7 @@ impl Channel {
 
     /// Sends a request and waits up to `limit` for the response. If the connection is lost, waits up to `RECONNECT_TIMEOUT` from
     /// the loss and resends the request, which is safe because all requests are idempotent.
-    pub async fn ask(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
+    pub async fn ask(&self, ask: AgentCommand, limit: Duration) -> Result<AgentResponse> {
         Ok(self.reply(Message::Ask(ask), limit).await?.0)
     }
 
@@ -211,17 +216,17 @@ impl Channel {
         &self,
         request: DiskRequest,
         limit: Duration,
-    ) -> Result<AgentAnswer> {
+    ) -> Result<AgentResponse> {
         Ok(self.reply(Message::Disk(request), limit).await?.0)
     }
 
     /// Returns the response, and its time on the machine's monotonic clock.
-    async fn reply(&self, ask: Message, limit: Duration) -> Result<(AgentAnswer, u64)> {
+    async fn reply(&self, ask: Message, limit: Duration) -> Result<(AgentResponse, u64)> {
         let latest = Instant::now() + limit + RECONNECT_TIMEOUT;
         for attempt in 0.. {
             let began = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
-                && !matches!(ask, Message::Ask(Ask::Leave))
+                && !matches!(ask, Message::Ask(AgentCommand::Leave))
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
@@ -235,7 +240,9 @@ impl Channel {
                 Ok(Some(reply)) => {
                     let answer = match reply.answer {
                         // An earlier attempt, whose response was lost, has already killed the process.
-                        Err(Refusal::Gone(_)) if attempt > 0 && ask.ends() => AgentAnswer::Done,
+                        Err(ErrorResponse::Gone(_)) if attempt > 0 && ask.ends() => {
+                            AgentResponse::Done
+                        }
                         answer => answer.map_err(|refusal| refusal.at(&self.node))?,
                     };
                     return Ok((answer, reply.at_ns));
@@ -265,7 +272,7 @@ impl Channel {
     }
 
     /// Sends a request once, without waiting beyond `limit` for a reconnect.
-    pub async fn try_request(&self, ask: Ask, limit: Duration) -> Result<AgentAnswer> {
+    pub async fn try_request(&self, ask: AgentCommand, limit: Duration) -> Result<AgentResponse> {
         match tokio::time::timeout(limit, self.once(&Message::Ask(ask))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
@@ -273,7 +280,7 @@ impl Channel {
     }
 
     /// Sends a final request, after which the channel no longer reconnects.
-    pub async fn close(&self, last: Ask, limit: Duration) -> Result<()> {
+    pub async fn close(&self, last: AgentCommand, limit: Duration) -> Result<()> {
         let answer = if self.is_closed() {
             return Ok(());
         } else {
@@ -295,7 +302,7 @@ impl Channel {
     }
 
     /// Sets the request that a replacement agent is sent first.
-    pub fn set_init_request(&self, ask: Ask) {
+    pub fn set_init_request(&self, ask: AgentCommand) {
         *lock(&self.shared.first) = Some(ask);
     }
 
@@ -310,7 +317,7 @@ impl Channel {
     fn silence(&self) -> String {
         let node = &self.node;
         match lock(&self.shared.gaps).last() {
-            Some(Gap {
+            Some(ConnectionOutage {
                 back: None, why, ..
             }) => format!("{node}: there is no connection to its agent ({why})"),
             _ => format!("{node}: its agent does not respond"),
@@ -359,14 +366,14 @@ impl Drop for Channel {
 /// A request that has no id yet.
 #[derive(Clone)]
 enum Message {
-    Ask(Ask),
+    Ask(AgentCommand),
     Disk(DiskRequest),
 }
 
 impl Message {
     /// Returns whether the request normally terminates a process.
     fn ends(&self) -> bool {
-        let Self::Ask(Ask::Signal { signal, .. }) = self else {
+        let Self::Ask(AgentCommand::Signal { signal, .. }) = self else {
             return false;
         };
         matches!(signal, Signal::Kill | Signal::Terminate)
@@ -377,7 +384,7 @@ impl Message {
 struct Connection {
     lines: Lines,
     to: Box<dyn AsyncWrite + Send + Unpin>,
-    said: Said,
+    said: RemoteStderr,
 }
 
 /// Reads replies, one per line.
@@ -404,7 +411,7 @@ impl Lines {
             let count = end.map_or(chunk.len(), |at| at + 1);
             line.extend(&chunk[..count]);
             self.0.consume(count);
-            if line.len() > LINE_MOST {
+            if line.len() > MAX_LINE_BYTES {
                 return Err("a reply is too long".to_owned());
             }
             if end.is_some() {
@@ -430,10 +437,10 @@ async fn greet(
     let lines = Lines(BufReader::new(from));
     let mut connection = Connection { lines, to, said };
     let greeting = async {
-        let hello = Ask::Hello { version: VERSION };
+        let hello = AgentCommand::Hello { version: VERSION };
         let facts = match handshake_request(&mut connection, &hello, shared, limit).await? {
-            AgentAnswer::Hello(facts) if facts.version == VERSION => facts,
-            AgentAnswer::Hello(facts) => {
+            AgentResponse::Hello(facts) if facts.version == VERSION => facts,
+            AgentResponse::Hello(facts) => {
                 return Err(format!(
                     "the running agent uses version {} of the protocol, not {VERSION}: stop it with shakedown heal",
                     facts.version
@@ -484,23 +491,23 @@ fn add_to_gap(shared: &Shared, what: &str) {
 /// Sends a request during the handshake, while no other request is in flight.
 async fn handshake_request(
     connection: &mut Connection,
-    ask: &Ask,
+    ask: &AgentCommand,
     shared: &Shared,
     limit: Duration,
-) -> std::result::Result<AgentAnswer, String> {
+) -> std::result::Result<AgentResponse, String> {
     let line = request_line(0, &Message::Ask(ask.clone())).ok_or("cannot serialize the request")?;
     // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
     let reply = reply.map_err(|why| sent.err().map_or(why, |error| error.to_string()));
     reply?.answer.map_err(|refusal| match refusal {
-        Refusal::Gone(process) => format!("process {} is gone", process.pid),
-        Refusal::Unsupported(text) | Refusal::Failed(text) => text,
+        ErrorResponse::Gone(process) => format!("process {} is gone", process.pid),
+        ErrorResponse::Unsupported(text) | ErrorResponse::Failed(text) => text,
     })
 }
 
 /// Returns the agent's standard error if there is any, since it is more informative than `why`.
-fn prefer_stderr(why: String, said: &Said) -> String {
+fn prefer_stderr(why: String, said: &RemoteStderr) -> String {
     let said = lock(said);
     match said.trim() {
         "" => why,
@@ -519,7 +526,7 @@ async fn maintain_connection(
         let why = serve_connection(greeted, &shared).await;
         shared.out.send_replace(None);
         tracing::warn!(%node, why, "lost the connection to the agent");
-        lock(&shared.gaps).push(Gap {
+        lock(&shared.gaps).push(ConnectionOutage {
             node: node.clone(),
             lost: Instant::now(),
             back: None,
@@ -591,11 +598,11 @@ async fn serve_connection(mut connection: Connection, shared: &Shared) -> String
     };
     let reading = async {
         loop {
-            let reply = match connection.lines.next(shared, SILENCE_MOST).await {
+            let reply = match connection.lines.next(shared, MAX_SILENCE).await {
                 Ok(reply) => reply,
                 Err(why) => return why,
             };
-            if let (0, Ok(AgentAnswer::Clock(clocks))) = (reply.id, &reply.answer)
+            if let (0, Ok(AgentResponse::Clock(clocks))) = (reply.id, &reply.answer)
                 && let Some(sent_at) = lock(&beat).take()
             {
                 lock(&shared.clocks).add(sent_at, clocks);

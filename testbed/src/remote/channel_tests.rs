@@ -48,7 +48,7 @@ impl Agent {
 
     async fn greet_as(&mut self, pid: i32, is_first: bool) {
         let hello = self.next().await;
-        assert!(matches!(hello.ask, Ask::Hello { .. }), "{hello:?}");
+        assert!(matches!(hello.ask, AgentCommand::Hello { .. }), "{hello:?}");
         let facts = Facts {
             version: VERSION,
             pid,
@@ -65,7 +65,7 @@ impl Agent {
             no_clock: None,
             is_first,
         };
-        self.reply(0, Ok(AgentAnswer::Hello(facts))).await;
+        self.reply(0, Ok(AgentResponse::Hello(facts))).await;
     }
 
     async fn next(&mut self) -> Request {
@@ -74,7 +74,7 @@ impl Agent {
         serde_json::from_str(&line).unwrap()
     }
 
-    async fn reply(&mut self, id: u64, answer: std::result::Result<AgentAnswer, Refusal>) {
+    async fn reply(&mut self, id: u64, answer: std::result::Result<AgentResponse, ErrorResponse>) {
         let at_ns = 1;
         let mut line = serde_json::to_vec(&Reply { id, at_ns, answer }).unwrap();
         line.push(b'\n');
@@ -103,20 +103,20 @@ async fn replies_are_matched_to_requests_in_any_order() {
     let answering = async {
         // The two requests may be sent in either order.
         let (mut clock, mut counters) = (agent.request().await, agent.request().await);
-        if matches!(clock.ask, Ask::Counters) {
+        if matches!(clock.ask, AgentCommand::Counters) {
             (clock, counters) = (counters, clock);
         }
-        agent.reply(counters.id, Ok(AgentAnswer::Number(2))).await;
-        let refusal = Refusal::Failed("no room".into());
+        agent.reply(counters.id, Ok(AgentResponse::Number(2))).await;
+        let refusal = ErrorResponse::Failed("no room".into());
         agent.reply(clock.id, Err(refusal)).await;
     };
     let (one, two, ()) = tokio::join!(
-        channel.ask(Ask::Clock, LIMIT),
-        channel.ask(Ask::Counters, LIMIT),
+        channel.ask(AgentCommand::Clock, LIMIT),
+        channel.ask(AgentCommand::Counters, LIMIT),
         answering
     );
     assert_eq!(one.unwrap_err().to_string(), "n1: no room");
-    assert!(matches!(two.unwrap(), AgentAnswer::Number(2)));
+    assert!(matches!(two.unwrap(), AgentResponse::Number(2)));
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
     let opening = Channel::open(NodeId::numbered(1), fake);
     let (channel, ()) = tokio::join!(opening, first.greet(7));
     let channel = channel.unwrap();
-    channel.set_init_request(Ask::HealLinks);
+    channel.set_init_request(AgentCommand::HealLinks);
     let breaking = async {
         first.request().await;
         drop(first);
@@ -138,14 +138,14 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
         // A replacement agent is initialized before it receives any other request.
         second.greet(8).await;
         let value = second.next().await;
-        assert!(matches!(value.ask, Ask::HealLinks), "{value:?}");
-        second.reply(0, Ok(AgentAnswer::Done)).await;
+        assert!(matches!(value.ask, AgentCommand::HealLinks), "{value:?}");
+        second.reply(0, Ok(AgentResponse::Done)).await;
         let again = second.request().await;
-        second.reply(again.id, Ok(AgentAnswer::Number(5))).await;
+        second.reply(again.id, Ok(AgentResponse::Number(5))).await;
         second
     };
-    let (answer, mut second) = tokio::join!(channel.ask(Ask::Clock, LIMIT), breaking);
-    assert!(matches!(answer.unwrap(), AgentAnswer::Number(5)));
+    let (answer, mut second) = tokio::join!(channel.ask(AgentCommand::Clock, LIMIT), breaking);
+    assert!(matches!(answer.unwrap(), AgentResponse::Number(5)));
     let gaps = channel.gaps();
     assert!(gaps.len() == 1 && gaps[0].back.is_some(), "{gaps:?}");
     assert!(gaps[0].why.ends_with(AGENT_REPLACED), "{gaps:?}");
@@ -155,7 +155,7 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
         second.request().await;
         drop(second);
     };
-    let try_request = channel.try_request(Ask::Clock, Duration::from_millis(300));
+    let try_request = channel.try_request(AgentCommand::Clock, Duration::from_millis(300));
     let (answer, ()) = tokio::join!(try_request, breaking);
     let error = answer.unwrap_err().to_string();
     assert!(error.starts_with("n1: there is no connection"), "{error}");
@@ -172,12 +172,12 @@ async fn closing_a_closed_channel_returns_immediately() {
     let channel = channel.unwrap();
     let answering = async {
         let last = agent.request().await;
-        agent.reply(last.id, Ok(AgentAnswer::Done)).await;
+        agent.reply(last.id, Ok(AgentResponse::Done)).await;
     };
-    let (closed, ()) = tokio::join!(channel.close(Ask::HealLinks, LIMIT), answering);
+    let (closed, ()) = tokio::join!(channel.close(AgentCommand::HealLinks, LIMIT), answering);
     closed.unwrap();
     // The agent no longer responds, so this succeeds only if it sends no request.
-    channel.close(Ask::HealLinks, LIMIT).await.unwrap();
+    channel.close(AgentCommand::HealLinks, LIMIT).await.unwrap();
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn the_reconnect_timeout_counts_from_the_loss_of_the_connection() {
     tokio::time::sleep(INITIAL_BACKOFF).await;
     lock(&channel.shared.gaps)[0].lost -= RECONNECT_TIMEOUT;
     let sent_at = tokio::time::Instant::now();
-    let error = channel.ask(Ask::Clock, LIMIT).await.unwrap_err();
+    let error = channel.ask(AgentCommand::Clock, LIMIT).await.unwrap_err();
     assert!(error.to_string().contains("there is no connection"));
     assert!(sent_at.elapsed() < LIMIT);
 }
@@ -231,14 +231,14 @@ async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
     while lock(&channel.shared.lost).is_none() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let error = channel.ask(Ask::Clock, LIMIT).await.unwrap_err();
+    let error = channel.ask(AgentCommand::Clock, LIMIT).await.unwrap_err();
     assert_eq!(error.to_string(), format!("n1: {RUN_DISCARDED}"));
     assert!(channel.gaps()[0].why.ends_with(RUN_DISCARDED));
     // The request to shut down is still allowed.
     let answering = async {
         let last = second.request().await;
-        second.reply(last.id, Ok(AgentAnswer::Done)).await;
+        second.reply(last.id, Ok(AgentResponse::Done)).await;
     };
-    let (closed, ()) = tokio::join!(channel.close(Ask::Leave, LIMIT), answering);
+    let (closed, ()) = tokio::join!(channel.close(AgentCommand::Leave, LIMIT), answering);
     closed.unwrap();
 }

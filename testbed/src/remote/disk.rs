@@ -1,8 +1,10 @@
 //! A fault-injecting disk on a remote machine: its requests, the agent's side and the controller's side.
 
 use super::channel::{Channel, request_as};
-use super::protocol::{AgentAnswer, Ask};
-use crate::disk::{Activity, Disk, Filesystem, Flip, Freeze, Point, PointAction, Tear, Trouble};
+use super::protocol::{AgentCommand, AgentResponse};
+use crate::disk::{
+    Activity, Disk, DiskFault, Filesystem, Flip, Freeze, Point, PointAction, TornWrite,
+};
 use crate::process::lock;
 use crate::{Error, Result, files};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
@@ -18,18 +20,21 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
+#[doc(hidden)]
+pub use crate::compat::remote_disk::*;
+
 /// Timeout of a disk request, which may block on file I/O.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A call of a method of [`Disk`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Order {
-    Trouble(Trouble),
+pub enum DiskCommand {
+    Trouble(DiskFault),
     Met,
     Probe,
     LosePower,
-    Tear(Tear),
+    Tear(TornWrite),
     /// Lists the files that can be corrupted.
     Files,
     Corrupt {
@@ -40,7 +45,7 @@ pub enum Order {
     Repair(Vec<Flip>),
 }
 
-/// A call of a method of [`Disk`] that [`Order`] lacks. Repeating it after a lost reply is harmless.
+/// A call of a method of [`Disk`] that [`DiskCommand`] lacks. Repeating it after a lost reply is harmless.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DiskRequest {
     folder: PathBuf,
@@ -94,9 +99,9 @@ impl AgentDisk {
     }
 
     /// Mounts the disk over the directory if necessary, and executes the request. Blocks.
-    pub fn follow(&self, folder: PathBuf, key: u64, order: Order) -> Result<Json> {
+    pub fn execute_command(&self, folder: PathBuf, key: u64, order: DiskCommand) -> Result<Json> {
         let disk = self.mounted(folder)?;
-        if let Order::Probe = order {
+        if let DiskCommand::Probe = order {
             return Ok(json!(
                 disk.probe()
                     .map_err(|error| error.raw_os_error().unwrap_or(nix::libc::EIO))
@@ -107,23 +112,23 @@ impl AgentDisk {
             return Ok(answer.clone());
         }
         let answer = match order {
-            Order::Trouble(trouble) => json!(disk.set_trouble(trouble)),
-            Order::Met | Order::Probe => json!(disk.met()),
-            Order::LosePower => json!(disk.lose_power()?),
-            Order::Tear(tear) => json!(disk.tear(tear)?),
-            Order::Files => {
+            DiskCommand::Trouble(trouble) => json!(disk.set_trouble(trouble)),
+            DiskCommand::Met | DiskCommand::Probe => json!(disk.met()),
+            DiskCommand::LosePower => json!(disk.lose_power()?),
+            DiskCommand::Tear(tear) => json!(disk.tear(tear)?),
+            DiskCommand::Files => {
                 let files = Mutex::new(BTreeSet::new());
                 disk.corrupt_among(0, 0, &|file| {
                     lock(&files).insert(file.display().to_string())
                 })?;
                 json!(files)
             }
-            Order::Corrupt {
+            DiskCommand::Corrupt {
                 seed,
                 places,
                 files,
             } => json!(disk.corrupt_among(seed, places, &|file| files.contains(file))?),
-            Order::Repair(flips) => json!(disk.repair(&flips)?),
+            DiskCommand::Repair(flips) => json!(disk.repair(&flips)?),
         };
         responses.insert(key, answer.clone());
         Ok(answer)
@@ -159,16 +164,16 @@ impl AgentDisk {
         if let Some((_, disk)) = mounted.as_ref() {
             return Ok(disk.clone());
         }
-        files::make_folder(&folder)?;
+        files::create_dir(&folder)?;
         let disk = crate::disk::mount(&folder)?;
         *mounted = Some((folder, disk.clone()));
         Ok(disk)
     }
 
     /// Clears the disk fault, so that processes that are blocked on the disk can exit.
-    pub fn calm(&self) {
+    pub fn clear_fault(&self) {
         if let Some((_, disk)) = lock(&self.mounted).as_ref() {
-            disk.set_trouble(Trouble::None);
+            disk.set_trouble(DiskFault::None);
         }
     }
 
@@ -204,7 +209,7 @@ impl RemoteDisk {
 
     /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
     pub async fn mount(&self) -> Result<()> {
-        self.ask(Order::Met).await?;
+        self.ask(DiskCommand::Met).await?;
         let filesystem = lock(&self.filesystem).clone();
         if let Some(method) = filesystem {
             let folder = self.folder.clone();
@@ -215,20 +220,20 @@ impl RemoteDisk {
         Ok(())
     }
 
-    async fn ask(&self, order: Order) -> Result<Json> {
+    async fn ask(&self, order: DiskCommand) -> Result<Json> {
         let (folder, key) = (
             self.folder.clone(),
             self.next_key.fetch_add(1, Ordering::Relaxed),
         );
         request_as!(
-            AgentAnswer::Disk,
+            AgentResponse::Disk,
             self.channel,
-            Ask::Disk { folder, key, order },
+            AgentCommand::Disk { folder, key, order },
             TIMEOUT
         )
     }
 
-    fn order<T: DeserializeOwned>(&self, order: Order) -> Result<T> {
+    fn order<T: DeserializeOwned>(&self, order: DiskCommand) -> Result<T> {
         let answer = tokio::task::block_in_place(|| self.runtime.block_on(self.ask(order)))?;
         serde_json::from_value(answer).map_err(|_| self.channel.unexpected_response())
     }
@@ -239,7 +244,7 @@ impl RemoteDisk {
             .channel
             .request_disk(DiskRequest { folder, method }, TIMEOUT);
         match tokio::task::block_in_place(|| self.runtime.block_on(response))? {
-            AgentAnswer::Disk(value) => serde_json::from_value(value).ok(),
+            AgentResponse::Disk(value) => serde_json::from_value(value).ok(),
             _ => None,
         }
         .ok_or_else(|| self.channel.unexpected_response())
@@ -247,30 +252,30 @@ impl RemoteDisk {
 }
 
 impl Disk for RemoteDisk {
-    fn set_trouble(&self, trouble: Trouble) {
+    fn set_trouble(&self, trouble: DiskFault) {
         // The probe that follows detects a failure.
-        if let Err(error) = self.order::<()>(Order::Trouble(trouble)) {
+        if let Err(error) = self.order::<()>(DiskCommand::Trouble(trouble)) {
             tracing::warn!(%error, ?trouble, "cannot set the fault of a remote disk");
         }
     }
 
     fn met(&self) -> u64 {
-        self.order(Order::Met).unwrap_or_default()
+        self.order(DiskCommand::Met).unwrap_or_default()
     }
 
     fn probe(&self) -> io::Result<Duration> {
-        match self.order::<std::result::Result<_, i32>>(Order::Probe) {
+        match self.order::<std::result::Result<_, i32>>(DiskCommand::Probe) {
             Ok(probed) => probed.map_err(io::Error::from_raw_os_error),
             Err(error) => Err(io::Error::new(io::ErrorKind::NotConnected, error)),
         }
     }
 
     fn lose_power(&self) -> Result<u64> {
-        self.order(Order::LosePower)
+        self.order(DiskCommand::LosePower)
     }
 
-    fn tear(&self, tear: Tear) -> Result<(u64, u64)> {
-        self.order(Order::Tear(tear))
+    fn tear(&self, tear: TornWrite) -> Result<(u64, u64)> {
+        self.order(DiskCommand::Tear(tear))
     }
 
     fn corrupt_among(
@@ -279,9 +284,9 @@ impl Disk for RemoteDisk {
         places: usize,
         among: &dyn Fn(&Path) -> bool,
     ) -> Result<Vec<Flip>> {
-        let mut files: BTreeSet<PathBuf> = self.order(Order::Files)?;
+        let mut files: BTreeSet<PathBuf> = self.order(DiskCommand::Files)?;
         files.retain(|file| among(file));
-        self.order(Order::Corrupt {
+        self.order(DiskCommand::Corrupt {
             seed,
             places,
             files,
@@ -289,7 +294,7 @@ impl Disk for RemoteDisk {
     }
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {
-        self.order(Order::Repair(flips.to_vec()))
+        self.order(DiskCommand::Repair(flips.to_vec()))
     }
 
     fn finish_setup(&self) -> Result<()> {

@@ -14,27 +14,30 @@ mod probes;
 pub mod protocol;
 pub mod requirements;
 
-pub use channel::{Host, Said, Stream};
+pub use channel::{Host, RemoteStderr, Stream};
 pub use clocks::ClockOffset;
 pub use probes::Probes;
 
-use crate::{Environment, Error, Gap, Network, Node, NodeId, Result, process};
+use crate::{ConnectionOutage, Environment, Error, Network, Node, NodeId, Result, process};
 use async_trait::async_trait;
 use channel::Channel;
 use futures::future::{join_all, try_join_all};
 use network::RemoteNetwork;
 use node::RemoteNode;
-use protocol::{Ask, Facts};
+use protocol::{AgentCommand, Facts};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+#[doc(hidden)]
+pub use crate::compat::remote::*;
+
 /// Timeout of a request that the agent can serve immediately.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of a request that changes or reads firewall rules. The agent runs several programs in sequence for that, and
 /// on a slow machine under load each may use most of its own timeout.
-const RULES_TIMEOUT: Duration = protocol::TOOL.saturating_mul(4);
+const RULES_TIMEOUT: Duration = protocol::TOOL_TIMEOUT.saturating_mul(4);
 /// Timeout for an agent to kill all processes and delete a container image.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(40);
 
@@ -96,7 +99,7 @@ impl Remote {
         });
         let queries = channels
             .iter()
-            .map(|channel| channel.ask(Ask::HasDisks, RULES_TIMEOUT));
+            .map(|channel| channel.ask(AgentCommand::HasDisks, RULES_TIMEOUT));
         let (_, refusals) = partition_results(join_all(queries).await);
         let no_disks = (!refusals.is_empty()).then(|| refusals.join("; "));
         Ok(Arc::new(Self {
@@ -131,7 +134,7 @@ impl Remote {
 async fn leave(channels: &[Arc<Channel>]) -> Vec<String> {
     let leaving = channels
         .iter()
-        .map(|to| to.close(Ask::Leave, SHUTDOWN_TIMEOUT));
+        .map(|to| to.close(AgentCommand::Leave, SHUTDOWN_TIMEOUT));
     partition_results(join_all(leaving).await).1
 }
 
@@ -219,7 +222,7 @@ impl Environment for Remote {
         })
     }
 
-    fn gaps(&self) -> Vec<Gap> {
+    fn gaps(&self) -> Vec<ConnectionOutage> {
         let all = self.channels.iter();
         all.flat_map(|channel| channel.gaps()).collect()
     }

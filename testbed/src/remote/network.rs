@@ -5,7 +5,7 @@
 
 use super::channel::{Channel, request_as};
 use super::probes::Probes;
-use super::protocol::{AgentAnswer, Ask, Links, Peers};
+use super::protocol::{AgentCommand, AgentResponse, Links, Peers};
 use super::{Member, RULES_TIMEOUT};
 use crate::{Error, Link, LinkCounters, LinkQuality, Network, NodeId, Result};
 use async_trait::async_trait;
@@ -52,9 +52,9 @@ impl RemoteNetwork {
                     peers,
                     spared: member.spared.clone(),
                 };
-                let join = Ask::Join(links.clone());
-                let port = request_as!(AgentAnswer::Port, channel, join, RULES_TIMEOUT)?;
-                channel.set_init_request(Ask::Join(Links { port, ..links }));
+                let join = AgentCommand::Join(links.clone());
+                let port = request_as!(AgentResponse::Port, channel, join, RULES_TIMEOUT)?;
+                channel.set_init_request(AgentCommand::Join(Links { port, ..links }));
                 let (channel, sink) = (channel.clone(), SocketAddr::new(member.address, port));
                 Ok::<_, Error>((member.node.clone(), Endpoint { channel, sink }))
             }
@@ -108,7 +108,11 @@ impl RemoteNetwork {
     }
 
     /// Sends one request to each affected node, and returns when the last one completed it.
-    async fn change(&self, links: &[Link], ask: fn(Peers) -> Ask) -> Result<Option<Instant>> {
+    async fn change(
+        &self,
+        links: &[Link],
+        ask: fn(Peers) -> AgentCommand,
+    ) -> Result<Option<Instant>> {
         let mut changes: BTreeMap<&NodeId, Peers> = BTreeMap::new();
         for link in links {
             let peers = changes.entry(filtering_node(link)).or_default();
@@ -127,7 +131,7 @@ impl RemoteNetwork {
         Ok(try_join_all(changing).await?.into_iter().max())
     }
 
-    async fn done(&self, at: &NodeId, ask: Ask) -> Result<()> {
+    async fn done(&self, at: &NodeId, ask: AgentCommand) -> Result<()> {
         self.end(at)?
             .channel
             .done(ask, RULES_TIMEOUT)
@@ -182,12 +186,12 @@ impl Network for RemoteNetwork {
     }
 
     async fn cut_all(&self, links: &[Link]) -> Result<Instant> {
-        let last = self.change(links, Ask::Cut).await?;
+        let last = self.change(links, AgentCommand::Cut).await?;
         Ok(last.unwrap_or_else(Instant::now))
     }
 
     async fn mend_all(&self, links: &[Link]) -> Result<()> {
-        self.change(links, Ask::Mend).await.map(drop)
+        self.change(links, AgentCommand::Mend).await.map(drop)
     }
 
     fn no_shapes(&self) -> Option<String> {
@@ -203,11 +207,14 @@ impl Network for RemoteNetwork {
             return Err(Error::Unsupported(format!("{from}: {why}")));
         }
         let peer = to.clone();
-        self.done(from, Ask::Shape { peer, quality }).await
+        self.done(from, AgentCommand::Shape { peer, quality }).await
     }
 
     async fn heal(&self) -> Result<()> {
-        let healing = self.ends.keys().map(|node| self.done(node, Ask::HealLinks));
+        let healing = self
+            .ends
+            .keys()
+            .map(|node| self.done(node, AgentCommand::HealLinks));
         // Heal all nodes even if one fails.
         join_all(healing).await.into_iter().collect()
     }
@@ -221,8 +228,8 @@ impl Network for RemoteNetwork {
         let nodes: BTreeSet<&NodeId> = links.iter().map(filtering_node).collect();
         let queries = nodes.into_iter().map(|node| async move {
             let channel = &self.end(node)?.channel;
-            match channel.ask(Ask::Counters, RULES_TIMEOUT).await? {
-                AgentAnswer::Counters { from, to } => Ok((node, (from, to))),
+            match channel.ask(AgentCommand::Counters, RULES_TIMEOUT).await? {
+                AgentResponse::Counters { from, to } => Ok((node, (from, to))),
                 _ => Err(channel.unexpected_response()),
             }
         });
@@ -247,13 +254,14 @@ impl Network for RemoteNetwork {
         } else {
             let peer = to.clone();
             let to = target;
-            self.done(from, Ask::Probe { peer, to, token }).await?;
+            self.done(from, AgentCommand::Probe { peer, to, token })
+                .await?;
         }
         if *to == controller {
             return Ok(self.probes.arrival(token).within(limit).await);
         }
         let channel = &self.end(to)?.channel;
-        let ask = Ask::Arrived { token, limit };
-        request_as!(AgentAnswer::Yes, channel, ask, limit + RULES_TIMEOUT)
+        let ask = AgentCommand::Arrived { token, limit };
+        request_as!(AgentResponse::Yes, channel, ask, limit + RULES_TIMEOUT)
     }
 }

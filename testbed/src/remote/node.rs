@@ -2,7 +2,7 @@
 
 use super::channel::{AgentId, Channel, request_as};
 use super::disk::RemoteDisk;
-use super::protocol::{AgentAnswer, Ask, READ_MOST, Start};
+use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start};
 use super::{ClockOffset, Member, RESPONSE_TIMEOUT, RemoteNetwork};
 use crate::disk::Disk;
 use crate::process::{self, lock};
@@ -48,12 +48,12 @@ impl RemoteNode {
         }
     }
 
-    async fn done(&self, ask: Ask, limit: Duration) -> Result<()> {
+    async fn done(&self, ask: AgentCommand, limit: Duration) -> Result<()> {
         self.channel.done(ask, limit).await.map(drop)
     }
 
-    async fn number(&self, ask: Ask, limit: Duration) -> Result<u64> {
-        request_as!(AgentAnswer::Number, self.channel, ask, limit)
+    async fn number(&self, ask: AgentCommand, limit: Duration) -> Result<u64> {
+        request_as!(AgentResponse::Number, self.channel, ask, limit)
     }
 }
 
@@ -110,9 +110,9 @@ impl Node for RemoteNode {
             log: program.log.clone(),
         };
         let process = request_as!(
-            AgentAnswer::Process,
+            AgentResponse::Process,
             self.channel,
-            Ask::Spawn(start),
+            AgentCommand::Spawn(start),
             RESPONSE_TIMEOUT
         )?;
         lock(&self.starters).push((process.clone(), self.channel.agent()));
@@ -135,16 +135,16 @@ impl Node for RemoteNode {
 
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
         let process = process.clone();
-        self.done(Ask::Signal { process, signal }, RESPONSE_TIMEOUT)
+        self.done(AgentCommand::Signal { process, signal }, RESPONSE_TIMEOUT)
             .await
     }
 
     async fn state(&self, process: &Process) -> Result<ProcessState> {
         let process = process.clone();
         request_as!(
-            AgentAnswer::State,
+            AgentResponse::State,
             self.channel,
-            Ask::State { process },
+            AgentCommand::State { process },
             RESPONSE_TIMEOUT
         )
     }
@@ -155,7 +155,7 @@ impl Node for RemoteNode {
         state: ProcessState,
         limit: Duration,
     ) -> Result<Instant> {
-        let ask = Ask::AwaitState {
+        let ask = AgentCommand::AwaitState {
             process: process.clone(),
             state,
             limit,
@@ -168,12 +168,17 @@ impl Node for RemoteNode {
     }
 
     async fn set_clock(&self, ahead_ms: i64) -> Result<()> {
-        self.done(Ask::SetClock { ahead_ms }, RESPONSE_TIMEOUT)
+        self.done(AgentCommand::SetClock { ahead_ms }, RESPONSE_TIMEOUT)
             .await
     }
 
     async fn boot(&self) -> Result<String> {
-        request_as!(AgentAnswer::Boot, self.channel, Ask::Boot, RESPONSE_TIMEOUT)
+        request_as!(
+            AgentResponse::Boot,
+            self.channel,
+            AgentCommand::Boot,
+            RESPONSE_TIMEOUT
+        )
     }
 
     async fn reboot(&self, boot: &str) -> Result<()> {
@@ -184,12 +189,16 @@ impl Node for RemoteNode {
             )));
         }
         self.channel.resetting(true);
-        let ask = Ask::Reboot { boot: boot.into() };
+        let ask = AgentCommand::Reboot { boot: boot.into() };
         self.done(ask, RESPONSE_TIMEOUT).await?;
         let end = Instant::now() + RESET_TIMEOUT;
         loop {
-            match self.channel.try_request(Ask::Boot, QUICK_TIMEOUT).await {
-                Ok(AgentAnswer::Boot(same)) if same == boot => {}
+            match self
+                .channel
+                .try_request(AgentCommand::Boot, QUICK_TIMEOUT)
+                .await
+            {
+                Ok(AgentResponse::Boot(same)) if same == boot => {}
                 _ => return Ok(()),
             }
             if Instant::now() >= end {
@@ -205,24 +214,26 @@ impl Node for RemoteNode {
 
     async fn make_folder(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(Ask::MakeFolder { path }, RESPONSE_TIMEOUT).await
+        self.done(AgentCommand::MakeFolder { path }, RESPONSE_TIMEOUT)
+            .await
     }
 
     async fn remove_folder(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(Ask::RemoveFolder { path }, FILE_TIMEOUT).await
+        self.done(AgentCommand::RemoveFolder { path }, FILE_TIMEOUT)
+            .await
     }
 
     async fn read(&self, path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         loop {
             let left = max_bytes - bytes.len() as u64;
-            let ask = Ask::Read {
+            let ask = AgentCommand::Read {
                 path: path.to_owned(),
                 offset: offset.map(|offset| offset + bytes.len() as u64),
-                most: left.min(READ_MOST),
+                most: left.min(MAX_READ_BYTES),
             };
-            let text = request_as!(AgentAnswer::Bytes, self.channel, ask, FILE_TIMEOUT)?;
+            let text = request_as!(AgentResponse::Bytes, self.channel, ask, FILE_TIMEOUT)?;
             let chunk = BASE64_STANDARD
                 .decode(text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", self.member.node)))?;
@@ -235,14 +246,14 @@ impl Node for RemoteNode {
     }
 
     async fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        if bytes.len() as u64 > READ_MOST {
+        if bytes.len() as u64 > MAX_READ_BYTES {
             return Err(Error::Failed(format!(
-                "{}: {}: cannot write more than {READ_MOST} bytes; upload larger files as programs",
+                "{}: {}: cannot write more than {MAX_READ_BYTES} bytes; upload larger files as programs",
                 self.member.node,
                 path.display()
             )));
         }
-        let write = Ask::Write {
+        let write = AgentCommand::Write {
             path: path.to_owned(),
             bytes: BASE64_STANDARD.encode(bytes),
         };
@@ -251,17 +262,18 @@ impl Node for RemoteNode {
 
     async fn bytes(&self, path: &Path) -> Result<u64> {
         let path = path.to_owned();
-        self.number(Ask::Bytes { path }, FILE_TIMEOUT).await
+        self.number(AgentCommand::Bytes { path }, FILE_TIMEOUT)
+            .await
     }
 
     async fn resident(&self, process: &Process) -> Result<u64> {
         let process = process.clone();
         match self
             .channel
-            .try_request(Ask::Resident { process }, QUICK_TIMEOUT)
+            .try_request(AgentCommand::Resident { process }, QUICK_TIMEOUT)
             .await?
         {
-            AgentAnswer::Number(bytes) => Ok(bytes),
+            AgentResponse::Number(bytes) => Ok(bytes),
             _ => Err(self.channel.unexpected_response()),
         }
     }
@@ -269,7 +281,7 @@ impl Node for RemoteNode {
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
         let process = process.clone();
         let nanoseconds = self
-            .number(Ask::ProcessorTime { process }, QUICK_TIMEOUT)
+            .number(AgentCommand::ProcessorTime { process }, QUICK_TIMEOUT)
             .await?;
         Ok(Duration::from_nanos(nanoseconds))
     }

@@ -8,36 +8,40 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::remote_protocol::*;
+
 /// The protocol version. Both sides must have the same one.
 pub const VERSION: u32 = 3;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
-/// [`SILENCE_MOST`] is considered dead, even if the connection stays open.
+/// [`MAX_SILENCE`] is considered dead, even if the connection stays open.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
-pub const SILENCE_MOST: Duration = Duration::from_secs(15);
+pub const MAX_SILENCE: Duration = Duration::from_secs(15);
 
 /// Timeout of an external program that an agent runs, such as `nft`, so that one that hangs does not block the rest.
-pub const TOOL: Duration = Duration::from_secs(15);
+pub const TOOL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Maximum length of a line in bytes.
-pub const LINE_MOST: usize = 1 << 20;
+pub const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// Maximum number of bytes in one read of a file. They fit into a line when encoded in Base64.
-pub const READ_MOST: u64 = 512 << 10;
+pub const MAX_READ_BYTES: u64 = 512 << 10;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Request {
     pub id: u64,
-    pub ask: Ask,
+    pub ask: AgentCommand,
 }
 
-/// Any line that a controller sends. [`Ask`] is exhaustive and released, so new kinds of request are added here.
+/// Any line that a controller sends. [`AgentCommand`] is exhaustive and released, so new kinds of request are added
+/// here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum AnyRequest {
     Ask(Request),
-    /// A disk request, whose response is [`AgentAnswer::Disk`].
+    /// A disk request, whose response is [`AgentResponse::Disk`].
     Disk {
         id: u64,
         disk: super::disk::DiskRequest,
@@ -59,12 +63,12 @@ pub struct Reply {
     pub id: u64,
     /// Completion time on the machine's monotonic clock.
     pub at_ns: u64,
-    pub answer: Result<AgentAnswer, Refusal>,
+    pub answer: Result<AgentResponse, ErrorResponse>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Ask {
+pub enum AgentCommand {
     /// Returns the agent's [`Facts`]. This is the first request on every connection.
     Hello {
         version: u32,
@@ -81,7 +85,7 @@ pub enum Ask {
     Reboot {
         boot: String,
     },
-    /// Returns the number of controllers: connections that have sent [`Ask::Hello`] and were recently active.
+    /// Returns the number of controllers: connections that have sent [`AgentCommand::Hello`] and were recently active.
     Controllers,
     Spawn(Start),
     Signal {
@@ -127,7 +131,7 @@ pub enum Ask {
     Disk {
         folder: PathBuf,
         key: u64,
-        order: super::disk::Order,
+        order: super::disk::DiskCommand,
     },
     /// Fails with the reason if this machine cannot have a fault-injecting disk.
     HasDisks,
@@ -196,7 +200,7 @@ pub struct Links {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum AgentAnswer {
+pub enum AgentResponse {
     Done,
     Hello(Facts),
     Clock(Clocks),
@@ -256,29 +260,29 @@ pub struct Clocks {
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Refusal {
+pub enum ErrorResponse {
     Gone(Process),
     Unsupported(String),
     Failed(String),
 }
 
-impl From<Error> for Refusal {
+impl From<Error> for ErrorResponse {
     fn from(error: Error) -> Self {
         match error {
-            Error::Gone(process) => Refusal::Gone(process),
-            Error::Unsupported(text) => Refusal::Unsupported(text),
-            other => Refusal::Failed(other.to_string()),
+            Error::Gone(process) => ErrorResponse::Gone(process),
+            Error::Unsupported(text) => ErrorResponse::Unsupported(text),
+            other => ErrorResponse::Failed(other.to_string()),
         }
     }
 }
 
-impl Refusal {
+impl ErrorResponse {
     /// Converts the response to an error that names the node.
     pub fn at(self, node: &NodeId) -> Error {
         match self {
-            Refusal::Gone(process) => Error::Gone(process),
-            Refusal::Unsupported(text) => Error::Unsupported(format!("{node}: {text}")),
-            Refusal::Failed(text) => Error::Failed(format!("{node}: {text}")),
+            ErrorResponse::Gone(process) => Error::Gone(process),
+            ErrorResponse::Unsupported(text) => Error::Unsupported(format!("{node}: {text}")),
+            ErrorResponse::Failed(text) => Error::Failed(format!("{node}: {text}")),
         }
     }
 }
@@ -297,9 +301,6 @@ pub fn token(datagram: &[u8]) -> Option<(NodeId, u64)> {
     Some((NodeId::new(name), u64::from_be_bytes(*token)))
 }
 
-#[deprecated(note = "renamed to `AgentAnswer`")]
-pub type Answer = AgentAnswer;
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -313,7 +314,7 @@ mod tests {
         };
         let request = Request {
             id: 3,
-            ask: Ask::AwaitState {
+            ask: AgentCommand::AwaitState {
                 process,
                 state: ProcessState::Gone,
                 limit: Duration::from_millis(1500),

@@ -1,6 +1,6 @@
 //! Uploads programs to remote machines, skipping those whose content is already there, and runs the agent's commands.
 
-use super::PATIENCE;
+use super::AGENT_IDLE_TIMEOUT;
 use super::session::Shell;
 use super::upload::Upload;
 use crate::Result;
@@ -72,7 +72,7 @@ impl Shell {
             quoted(agent),
             quoted(&self.login.dir),
             shell::quoted(run),
-            PATIENCE.as_secs(),
+            AGENT_IDLE_TIMEOUT.as_secs(),
             keep_flag(&self.login)
         );
         let failed = |error| self.failed("cannot start the agent", error);

@@ -14,7 +14,7 @@ mod upload;
 use crate::process::lock;
 use crate::remote::inventory::Login;
 use crate::remote::requirements::Requirements;
-use crate::remote::{Host, Member, Remote, Said, Stream};
+use crate::remote::{Host, Member, Remote, RemoteStderr, Stream};
 use crate::tree::Tree;
 use crate::{Error, Result};
 use async_trait::async_trait;
@@ -29,8 +29,11 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use upload::UploadCache;
 
+#[doc(hidden)]
+pub use crate::compat::ssh::*;
+
 /// The agents' idle timeout: a machine is cleaned up when no controller has been connected for this long.
-pub const PATIENCE: Duration = Duration::from_secs(45);
+pub const AGENT_IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Timeout for logging in and the work that follows, such as uploading a program over a slow connection.
 const WORK_TIMEOUT: Duration = Duration::from_secs(600);
@@ -153,7 +156,7 @@ impl Host for SshHost {
             Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))
         });
         let (channel, shell) = attached.await?;
-        let said = Said::default();
+        let said = RemoteStderr::default();
         let stderr = said.clone();
         std::thread::Builder::new()
             .name(format!("ssh-{}", self.login.node))
@@ -298,6 +301,3 @@ async fn blocking<T: Send + 'static>(
         ))),
     }
 }
-
-#[deprecated(note = "renamed to `SshRun`")]
-pub type Plan = SshRun;

@@ -5,7 +5,7 @@
 
 use super::session::Shell;
 use crate::process::lock;
-use crate::remote::Said;
+use crate::remote::RemoteStderr;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::{BlockDirections, Channel};
@@ -20,7 +20,12 @@ const MAX_STDERR_BYTES: usize = 4_000;
 
 /// Relays bytes until either side closes. `program` is this thread's end of the socket pair. `stderr` receives the
 /// command's standard error.
-pub(super) fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, stderr: &Said) {
+pub(super) fn run(
+    shell: &Shell,
+    mut channel: Channel,
+    mut program: UnixStream,
+    stderr: &RemoteStderr,
+) {
     shell.session.set_blocking(false);
     let mut errors = Vec::new();
     let ended = program

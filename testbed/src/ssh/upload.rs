@@ -27,7 +27,7 @@ impl UploadCache {
             return Ok(upload.clone());
         }
         let pack = || {
-            let sha256 = content::of(program)?.sha256;
+            let sha256 = content::from_file(program)?.sha256;
             // The fastest level achieves most of the reduction, and a local network transfers the rest faster than it
             // would compress.
             let mut packing = GzEncoder::new(Vec::new(), Compression::fast());

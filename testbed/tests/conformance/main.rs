@@ -16,7 +16,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use suite::Suite;
-use testbed::doctor::{self, Wanted};
+use testbed::doctor::{self, EnvironmentKind};
 use testbed::netns::{self, Entered};
 
 /// Number of nodes in every environment.
@@ -30,7 +30,9 @@ fn main() -> ExitCode {
     let arguments: Vec<&str> = args.iter().map(String::as_str).collect();
     let outcome = match arguments[..] {
         ["part", ..] => programs::run_program(&args[1..]).map_err(Into::into),
-        ["able"] => doctor::choose(Wanted::Netns).map(drop).map_err(Into::into),
+        ["able"] => doctor::choose(EnvironmentKind::Netns)
+            .map(drop)
+            .map_err(Into::into),
         ["suite", "netns", ..] | ["controller", "netns", ..] => match netns::enter() {
             Ok(Entered::Inside) => inner(&arguments),
             Ok(Entered::Done(code)) => return ExitCode::from(code),

@@ -1,19 +1,22 @@
 //! Escapes untrusted text for display, so that it cannot inject markup, terminal escapes or CI commands.
 //!
-//! There is a function for each destination: [`word`] and [`lines`] for terminals and logs, [`xml`], [`markdown`] and
+//! There is a function for each destination: [`inline`] and [`lines`] for terminals and logs, [`xml`], [`markdown`] and
 //! [`markdown_code`], and [`annotation`] for GitHub Actions. HTML pages use templates that escape automatically.
 
 use std::borrow::Cow;
 use std::fmt::Write;
 
+#[doc(hidden)]
+pub use crate::compat::shown::*;
+
 /// Escapes text for use within a line, such as a key or a server's response. Invisible characters, including newlines,
 /// become escape sequences.
-pub fn word(text: &str) -> Cow<'_, str> {
+pub fn inline(text: &str) -> Cow<'_, str> {
     visible(text, is_hidden)
 }
 
 /// Abbreviates text longer than `max_chars` to its start, its end, and the number of characters omitted.
-pub fn short(text: &str, max_chars: usize) -> Cow<'_, str> {
+pub fn abbreviate(text: &str, max_chars: usize) -> Cow<'_, str> {
     // Fast path: a string never has more characters than bytes.
     let length = if text.len() <= max_chars {
         return Cow::Borrowed(text);
@@ -34,7 +37,7 @@ pub fn short(text: &str, max_chars: usize) -> Cow<'_, str> {
 }
 
 /// Capitalizes the first letter.
-pub fn capital(text: &str) -> String {
+pub fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     match chars.next() {
         Some(first) => first.to_uppercase().chain(chars).collect(),
@@ -110,7 +113,7 @@ pub fn xml(text: &str) -> String {
 /// emphasis.
 pub fn markdown(text: &str) -> String {
     let text = text.replace(['\n', '\r'], " ");
-    let text = word(&text);
+    let text = inline(&text);
     let mut safe = String::with_capacity(text.len());
     for (at, c) in text.char_indices() {
         let is_within_word = || {
@@ -131,7 +134,7 @@ pub fn markdown(text: &str) -> String {
 
 /// Escapes text for a Markdown code span. Backslash escapes do not work there, so backticks become single quotes.
 pub fn markdown_code(text: &str) -> String {
-    word(text).replace('`', "'")
+    inline(text).replace('`', "'")
 }
 
 /// Formats a GitHub workflow command that annotates a build. `level` is `error`, `warning` or `notice`.
@@ -165,15 +168,21 @@ mod tests {
 
     #[test]
     fn word_escapes_newlines_and_control_characters() {
-        assert_eq!(word(NASTY), "a\\n::error::b\\u{1b}[31m\\u{202e}c|<d>\"&`%");
-        assert!(matches!(word("größe 😀 x"), Cow::Borrowed(_)));
+        assert_eq!(
+            inline(NASTY),
+            "a\\n::error::b\\u{1b}[31m\\u{202e}c|<d>\"&`%"
+        );
+        assert!(matches!(inline("größe 😀 x"), Cow::Borrowed(_)));
     }
 
     #[test]
     fn short_keeps_the_start_and_the_end_of_long_text() {
-        assert!(matches!(short(&"ä".repeat(120), 120), Cow::Borrowed(_)));
+        assert!(matches!(
+            abbreviate(&"ä".repeat(120), 120),
+            Cow::Borrowed(_)
+        ));
         let long = format!("begin{}end", "ä".repeat(1_000_000));
-        let shown = short(&long, 120);
+        let shown = abbreviate(&long, 120);
         assert!(
             shown.starts_with("beginä") && shown.ends_with("äend"),
             "{shown}"

@@ -1,10 +1,13 @@
 //! "Did you mean" suggestions for misspelled names.
 
+#[doc(hidden)]
+pub use crate::compat::similar::*;
+
 /// Maximum length of a name to find a suggestion for.
 const MAX_NAME_LEN: usize = 64;
 
 /// Returns the known name that differs from `name` only in case, punctuation or a typo.
-pub fn to<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
+pub fn closest<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'k str> {
     let letters = letters(name);
     if letters.is_empty() || letters.len() > MAX_NAME_LEN {
         return None;
@@ -19,7 +22,7 @@ pub fn to<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> Option<&'
 
 /// Returns `; did you mean ...?`, or an empty string if no known name is similar.
 pub fn hint<'k>(name: &str, known: impl IntoIterator<Item = &'k str>) -> String {
-    to(name, known).map_or_else(String::new, |known| format!("; did you mean `{known}`?"))
+    closest(name, known).map_or_else(String::new, |known| format!("; did you mean `{known}`?"))
 }
 
 fn letters(name: &str) -> String {
@@ -39,7 +42,7 @@ fn distance(one: &str, other: &str) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
-    use super::{hint, to};
+    use super::{closest, hint};
 
     #[test]
     fn a_typo_is_recognized_and_an_unrelated_word_is_not() {
@@ -57,10 +60,13 @@ mod tests {
             ("k", None),
             ("", None),
         ] {
-            assert_eq!(to(name, known), meant, "{name}");
+            assert_eq!(closest(name, known), meant, "{name}");
         }
         let settings = ["checkpoint.every", "log.retention", "sync"];
-        assert_eq!(to("checkpont.every", settings), Some("checkpoint.every"));
+        assert_eq!(
+            closest("checkpont.every", settings),
+            Some("checkpoint.every")
+        );
         for slip in ["syn", "snyc"] {
             assert_eq!(hint(slip, settings), "; did you mean `sync`?");
         }

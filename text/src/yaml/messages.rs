@@ -70,7 +70,7 @@ fn unknown(what: &str, name: &str, known: &[&'static str], renamed: Renamed) -> 
         [one, other] => format!("expected {one} or {other}"),
         all => format!("expected one of {}", all.join(", ")),
     };
-    let hint = similar::to(name, known.iter().copied())
+    let hint = similar::closest(name, known.iter().copied())
         .map(|meant| format!("; did you mean `{}`?", current(meant)));
     format!(
         "unknown {what} `{name}`, {expected}{}",

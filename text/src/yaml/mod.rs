@@ -89,7 +89,7 @@ impl<'a> Document<'a> {
         };
         limits::check(text).map_err(|(position, problem)| Error {
             position,
-            ..document.refuse(&[], problem)
+            ..document.error_at(&[], problem)
         })?;
         duplicates::check(text).map_err(|error| document.error(&error, None))?;
         Ok(document)
@@ -137,7 +137,7 @@ impl<'a> Document<'a> {
     }
 
     /// Creates an error located at the first of `paths` that exists, such as `tests[2].settings.sync`.
-    pub fn refuse(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
+    pub fn error_at(&self, paths: &[&str], problem: impl fmt::Display) -> Error {
         Error {
             origin: self.origin.to_owned(),
             position: self.position(paths),
@@ -194,7 +194,7 @@ impl<'a> Document<'a> {
 
 impl Error {
     /// Adds the human-readable name of the section that the error belongs to.
-    pub fn of(self, part: impl Into<String>) -> Self {
+    pub fn in_section(self, part: impl Into<String>) -> Self {
         Self {
             part: part.into(),
             ..self

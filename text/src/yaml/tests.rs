@@ -135,7 +135,7 @@ fn the_position_of_a_value_is_found_by_its_path() {
     ] {
         let document = Document::new(text, "s").unwrap();
         assert_eq!(
-            document.refuse(&[path], "?").to_string(),
+            document.error_at(&[path], "?").to_string(),
             expected,
             "{path}"
         );
@@ -152,7 +152,7 @@ fn an_error_in_a_merged_value_points_to_its_source() {
         let error = document
             .read_merged::<Settings>(&value, &parts)
             .unwrap_err();
-        error.of("test a").to_string()
+        error.in_section("test a").to_string()
     };
     assert_eq!(
         merged("{nodes: many, fast: true}"),
@@ -243,7 +243,7 @@ fn a_former_name_is_located_but_not_recommended() {
     }
     let renamed = Renamed::new(&[("timeout", "patience")]);
     let document = |text| Document::new(text, "s").unwrap().with_renamed(renamed);
-    let error = document("patience: 1").refuse(&["timeout"], "?");
+    let error = document("patience: 1").error_at(&["timeout"], "?");
     assert_eq!(error.to_string(), "s:1:11: ?");
     assert_eq!(
         document("patiense: 1")

@@ -2,7 +2,7 @@
 //! the beginning.
 
 use crate::keys;
-use crate::objects::{Finale, Object, ObjectKind, Supply};
+use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::{Event, Key, Op, Phase, Ret};
 use rand::RngExt;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub(crate) const KAFKA: ObjectKind = ObjectKind {
             next: BTreeMap::new(),
         })
     },
-    finale: Finale::Drain(|key| Op::Poll {
+    finale: FinalReads::Drain(|key| Op::Poll {
         key: key.clone(),
         from: 0,
     }),
@@ -24,7 +24,7 @@ pub(crate) const KAFKA: ObjectKind = ObjectKind {
 };
 
 struct Partition {
-    supply: Supply,
+    supply: ObjectContext,
     /// The next poll of each thread.
     next: BTreeMap<u64, Op>,
 }

@@ -4,12 +4,12 @@
 //! acquired. A successful release shows that it did hold the lock.
 
 use crate::keys;
-use crate::objects::{Finale, Object, ObjectKind, Supply};
+use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::store::BLOCK;
 use checker::{Event, Op, Phase, Value};
 use std::collections::HashMap;
 
-pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, Finale::None, |supply| {
+pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, FinalReads::None, |supply| {
     Box::new(Lock {
         supply,
         believed: HashMap::new(),
@@ -30,7 +30,7 @@ pub(crate) fn semaphore(permits: i64) -> ObjectKind {
 }
 
 struct Lock {
-    supply: Supply,
+    supply: ObjectContext,
     /// What each thread believes. A thread without an entry does not hold the lock.
     believed: HashMap<u64, Belief>,
 }

@@ -16,8 +16,8 @@ mod values;
 mod watch;
 
 use crate::keys::Blocks;
-use crate::registry::{Choice, Definition, Description, Settings, verify};
-use crate::transactions::{Shape, Transactions, Write};
+use crate::registry::{Definition, Description, Settings, WorkloadOption, verify};
+use crate::transactions::{TransactionLimits, Transactions, Write};
 use crate::{Bank, Ledger, Register, Transfers, Workload};
 use checker::store::{BLOCK, BlockType};
 
@@ -193,8 +193,8 @@ const fn choice(
     default: u64,
     [least, most]: [u64; 2],
     about: &'static str,
-) -> Choice {
-    Choice {
+) -> WorkloadOption {
+    WorkloadOption {
         name,
         default,
         least,
@@ -204,7 +204,7 @@ const fn choice(
 }
 
 /// Returns the options for objects that several threads share for a while before they are replaced.
-const fn shared(ops: u64, most: u64, threads: u64) -> [Choice; 2] {
+const fn shared(ops: u64, most: u64, threads: u64) -> [WorkloadOption; 2] {
     [
         choice(
             "ops-per-key",
@@ -221,8 +221,8 @@ const fn shared(ops: u64, most: u64, threads: u64) -> [Choice; 2] {
     ]
 }
 
-const SHORT: &[Choice] = &shared(200, 1_000_000, 5);
-const REGISTER: &[Choice] = &[
+const SHORT: &[WorkloadOption] = &shared(200, 1_000_000, 5);
+const REGISTER: &[WorkloadOption] = &[
     LONG[0],
     LONG[1],
     choice(
@@ -234,13 +234,13 @@ const REGISTER: &[Choice] = &[
 ];
 const DEFAULT_CAS: u64 = 2;
 /// Options for objects whose check must search many orders.
-const SHORTEST: &[Choice] = &shared(60, 1_000_000, 3);
-const LONG: &[Choice] = &shared(1_000, 1_000_000, 5);
+const SHORTEST: &[WorkloadOption] = &shared(60, 1_000_000, 3);
+const LONG: &[WorkloadOption] = &shared(1_000, 1_000_000, 5);
 /// Options for sets, where a read returns at most 1,000 elements.
-const SETS: &[Choice] = &shared(400, 1_000, 5);
+const SETS: &[WorkloadOption] = &shared(400, 1_000, 5);
 /// Options for a single object that all threads share.
-const ONE: &[Choice] = &shared(1_000_000, 1_000_000, 1_024);
-const SEMAPHORE: &[Choice] = &[
+const ONE: &[WorkloadOption] = &shared(1_000_000, 1_000_000, 1_024);
+const SEMAPHORE: &[WorkloadOption] = &[
     SHORT[0],
     SHORT[1],
     choice(
@@ -250,7 +250,7 @@ const SEMAPHORE: &[Choice] = &[
         "how many owners may hold the semaphore at once",
     ),
 ];
-const BANK: &[Choice] = &[
+const BANK: &[WorkloadOption] = &[
     choice("accounts", 8, [2, 100], "number of accounts"),
     choice(
         "balance",
@@ -259,7 +259,7 @@ const BANK: &[Choice] = &[
         "initial balance of each account",
     ),
 ];
-const WATCH: &[Choice] = &[
+const WATCH: &[WorkloadOption] = &[
     choice(
         "resumes",
         5,
@@ -273,7 +273,7 @@ const WATCH: &[Choice] = &[
         "percentage of published values that are removed again",
     ),
 ];
-const TRANSACTIONS: &[Choice] = &[
+const TRANSACTIONS: &[WorkloadOption] = &[
     choice("keys", 8, [1, 64], "number of keys in use at a time"),
     choice(
         "steps",
@@ -310,7 +310,7 @@ fn new_semaphore(settings: &Settings) -> Box<dyn Workload> {
 }
 
 fn new_transactions(write: Write, settings: &Settings) -> Box<dyn Workload> {
-    let shape = Shape {
+    let shape = TransactionLimits {
         keys: settings.get("keys"),
         steps: settings.get("steps"),
         writes: settings.get("writes-per-key"),
@@ -320,5 +320,5 @@ fn new_transactions(write: Write, settings: &Settings) -> Box<dyn Workload> {
 
 fn new_watch(settings: &Settings) -> Box<dyn Workload> {
     let [resumes, removes] = ["resumes", "removes"].map(|name| settings.get(name) as u32);
-    Box::new(watch::Watch { resumes, removes })
+    Box::new(watch::WatchWorkload { resumes, removes })
 }

@@ -1,12 +1,12 @@
 //! Queues and stacks. Clients insert unique values and remove them, and the final reads drain what is left.
 
 use crate::keys;
-use crate::objects::{Finale, Object, ObjectKind, Supply};
+use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::{Key, Op, Value};
 use rand::RngExt;
 
 pub(crate) const FIFO_QUEUE: ObjectKind =
-    ObjectKind::single(keys::FIFO_QUEUE, Finale::Drain(dequeue), |supply| {
+    ObjectKind::single(keys::FIFO_QUEUE, FinalReads::Drain(dequeue), |supply| {
         in_and_out(supply, |key, value| Op::Enqueue { key, value }, dequeue)
     });
 
@@ -16,7 +16,7 @@ pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
 };
 
 pub(crate) const STACK: ObjectKind =
-    ObjectKind::single(keys::STACK, Finale::Drain(pop), |supply| {
+    ObjectKind::single(keys::STACK, FinalReads::Drain(pop), |supply| {
         in_and_out(supply, |key, value| Op::Push { key, value }, pop)
     });
 
@@ -29,7 +29,7 @@ fn pop(key: &Key) -> Op {
 }
 
 fn in_and_out(
-    mut supply: Supply,
+    mut supply: ObjectContext,
     put: fn(Key, Value) -> Op,
     take: fn(&Key) -> Op,
 ) -> Box<dyn Object> {

@@ -1,7 +1,7 @@
 //! Workloads over groups of registers: transactions, multi-key reads, and causal consistency.
 
 use crate::keys;
-use crate::objects::{Finale, Object, ObjectKind, Supply};
+use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::{Key, Mop, Op, Value};
 use rand::RngExt;
 
@@ -9,7 +9,7 @@ pub(crate) const MULTI_REGISTER: ObjectKind = ObjectKind {
     first_key: keys::MULTI_REGISTER,
     width: 3,
     make: transactions,
-    finale: Finale::Read(|keys| vec![transaction(keys)]),
+    finale: FinalReads::Read(|keys| vec![transaction(keys)]),
     one_by_one: true,
 };
 
@@ -22,7 +22,7 @@ pub(crate) const LONG_FORK: ObjectKind = ObjectKind {
         };
         once_each(supply, write, transaction)
     },
-    finale: Finale::Read(|keys| vec![transaction(keys)]),
+    finale: FinalReads::Read(|keys| vec![transaction(keys)]),
     one_by_one: false,
 };
 
@@ -38,7 +38,7 @@ pub(crate) const CAUSAL_REVERSE: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL_REVERSE,
     width: 10,
     make: |supply| once_each(supply, |key, value| Op::Write { key, value }, read_all),
-    finale: Finale::Read(|keys| vec![read_all(keys)]),
+    finale: FinalReads::Read(|keys| vec![read_all(keys)]),
     one_by_one: false,
 };
 
@@ -55,7 +55,7 @@ fn transaction(keys: &[Key]) -> Op {
 }
 
 /// Generates transactions of one to three reads and writes, with unique values.
-fn transactions(mut supply: Supply) -> Box<dyn Object> {
+fn transactions(mut supply: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
         let length = supply.rng.random_range(1..=3);
         let ops = (0..length).map(|_| {
@@ -75,7 +75,7 @@ fn transactions(mut supply: Supply) -> Box<dyn Object> {
 
 /// Generates single-register reads and writes, with unique values. The threads use different servers, and a thread's
 /// write causally depends on everything that it has read before.
-fn one_at_a_time(mut supply: Supply) -> Box<dyn Object> {
+fn one_at_a_time(mut supply: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
         let key = supply.any_key();
         if supply.rng.random_ratio(2, 3) {
@@ -91,7 +91,7 @@ fn one_at_a_time(mut supply: Supply) -> Box<dyn Object> {
 
 /// Writes each register once, in order, interleaved with reads of all registers at once.
 fn once_each(
-    mut supply: Supply,
+    mut supply: ObjectContext,
     write: fn(Key, Value) -> Op,
     read: fn(&[Key]) -> Op,
 ) -> Box<dyn Object> {

@@ -16,6 +16,9 @@ use rand_pcg::Pcg64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+#[doc(hidden)]
+pub use crate::compat::transactions::*;
+
 /// Number of keys that each final read transaction covers.
 const FINAL_READS: usize = 8;
 
@@ -32,14 +35,14 @@ pub enum Write {
 /// used.
 pub struct Transactions {
     write: Write,
-    shape: Shape,
+    shape: TransactionLimits,
     /// Number of keys used so far.
     used: Arc<AtomicI64>,
 }
 
 /// Limits on the size of transactions and the lifetime of keys.
 #[derive(Clone, Copy, Debug)]
-pub struct Shape {
+pub struct TransactionLimits {
     /// Number of keys in use at a time.
     pub keys: u64,
     /// Maximum number of steps in a transaction.
@@ -50,7 +53,7 @@ pub struct Shape {
 
 struct Mix {
     write: Write,
-    shape: Shape,
+    shape: TransactionLimits,
     rng: Pcg64,
     live: Vec<Live>,
     used: Arc<AtomicI64>,
@@ -65,7 +68,7 @@ struct Live {
 }
 
 impl Transactions {
-    pub fn new(write: Write, shape: Shape) -> Self {
+    pub fn new(write: Write, shape: TransactionLimits) -> Self {
         Self {
             write,
             shape,

@@ -1,7 +1,7 @@
 //! Single-key objects: strings that support delete and append, counters, sets, logs and id generators.
 
 use crate::keys;
-use crate::objects::{Finale, Object, ObjectKind, Supply};
+use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::{Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 
@@ -21,10 +21,11 @@ pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |supply| 
 pub(crate) const SET_FULL: ObjectKind =
     ObjectKind::single(keys::SET_FULL, LIST, |supply| set(supply, false));
 pub(crate) const LOG: ObjectKind = ObjectKind::single(keys::LOG, LIST, log);
-pub(crate) const UNIQUE_IDS: ObjectKind = ObjectKind::single(keys::UNIQUE_IDS, Finale::None, ids);
+pub(crate) const UNIQUE_IDS: ObjectKind =
+    ObjectKind::single(keys::UNIQUE_IDS, FinalReads::None, ids);
 
-pub(crate) const READ: Finale = Finale::Read(read_each);
-const LIST: Finale = Finale::Read(list_each);
+pub(crate) const READ: FinalReads = FinalReads::Read(read_each);
+const LIST: FinalReads = FinalReads::Read(list_each);
 
 fn read_each(keys: &[Key]) -> Vec<Op> {
     let read = |key: &Key| Op::Read { key: key.clone() };
@@ -38,7 +39,7 @@ fn list_each(keys: &[Key]) -> Vec<Op> {
 
 /// Generates gets, puts, deletes, cas and appends of strings. No string is written or appended twice.
 struct KeyValue {
-    supply: Supply,
+    supply: ObjectContext,
     /// The last observed value of the key.
     seen: Value,
 }
@@ -84,7 +85,7 @@ pub(crate) fn note_value(seen: &mut Value, event: &Event) {
 }
 
 /// Generates adds and reads of a counter. It never adds 0.
-fn counter(mut supply: Supply, min: i64, max: i64) -> Box<dyn Object> {
+fn counter(mut supply: ObjectContext, min: i64, max: i64) -> Box<dyn Object> {
     Box::new(move |_| {
         let key = supply.key();
         if supply.rng.random_bool(0.5) {
@@ -99,7 +100,7 @@ fn counter(mut supply: Supply, min: i64, max: i64) -> Box<dyn Object> {
 }
 
 /// Generates adds of new elements, reads of the whole set, and removals if `removes` is set.
-fn set(mut supply: Supply, removes: bool) -> Box<dyn Object> {
+fn set(mut supply: ObjectContext, removes: bool) -> Box<dyn Object> {
     let mut added = Vec::new();
     Box::new(move |_| {
         let key = supply.key();
@@ -118,7 +119,7 @@ fn set(mut supply: Supply, removes: bool) -> Box<dyn Object> {
 }
 
 /// Generates appends of unique numbers, and reads of the whole list.
-fn log(mut supply: Supply) -> Box<dyn Object> {
+fn log(mut supply: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
         if supply.rng.random_ratio(1, 3) {
             Op::List { key: supply.key() }
@@ -131,6 +132,6 @@ fn log(mut supply: Supply) -> Box<dyn Object> {
     })
 }
 
-fn ids(supply: Supply) -> Box<dyn Object> {
+fn ids(supply: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| Op::Generate { key: supply.key() })
 }

@@ -20,7 +20,7 @@ const RECENT: usize = 256;
 const FINAL: i64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Watch {
+pub(crate) struct WatchWorkload {
     /// Percentage of watches that resume at another position.
     pub resumes: u32,
     /// Percentage of published values that are removed again.
@@ -28,7 +28,7 @@ pub(crate) struct Watch {
 }
 
 struct Load {
-    shares: Watch,
+    shares: WatchWorkload,
     rng: Pcg64,
     threads: u64,
     published: i64,
@@ -45,7 +45,7 @@ struct Finale {
     tries: u32,
 }
 
-impl Workload for Watch {
+impl Workload for WatchWorkload {
     fn name(&self) -> &str {
         "watch"
     }

@@ -52,7 +52,7 @@ impl EveryServer {
     }
 
     /// Returns the indexes of the servers that have not completed all of their reads.
-    pub fn unheard(&self) -> impl Iterator<Item = usize> {
+    pub fn incomplete_servers(&self) -> impl Iterator<Item = usize> {
         (0..self.due.len()).filter(|server| {
             self.round == Round::Inner
                 || self.given_up.contains(server)
@@ -185,6 +185,6 @@ mod tests {
             }
         }
         assert_eq!(invoked, [0, 1, 2, 3, 2, 2, 1]);
-        assert_eq!(Vec::from_iter(reads.unheard()), [2]);
+        assert_eq!(Vec::from_iter(reads.incomplete_servers()), [2]);
     }
 }

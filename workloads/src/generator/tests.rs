@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::seed;
-use crate::simulate::{Mood, Simulation};
+use crate::simulate::{FailureModel, Simulation};
 use checker::{History, Key, Op, Reason, Ret, Value};
 use std::time::Duration;
 
@@ -178,7 +178,7 @@ fn keys_are_used_by_their_group_and_replaced() {
 #[test]
 fn a_crashed_process_is_replaced_and_keeps_its_thread() {
     let mut simulation = simulation(3);
-    simulation.mood = Mood::Imperfect { fail: 10, info: 30 };
+    simulation.mood = FailureModel::Imperfect { fail: 10, info: 30 };
     let history = simulation.run(&mut OnThreads::new(1..2, reads(1)));
     let processes: std::collections::BTreeSet<u64> =
         history.events.iter().map(|event| event.process.0).collect();

@@ -1,7 +1,7 @@
 //! Compares the outcomes that clients observed with the final contents of the lists.
 
 use super::lists::{Append, AppendOutcome, List, Read};
-use super::{Judgement, LedgerFigures, LostAppend, MAX_LISTED};
+use super::{LedgerReport, LedgerStats, LostAppend, MAX_LISTED};
 use crate::Key;
 use crate::explain::words::ms;
 use crate::history::Event;
@@ -45,8 +45,8 @@ struct Cases {
     events: Vec<u64>,
 }
 
-pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judgement {
-    let mut stats = LedgerFigures::default();
+pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> LedgerReport {
+    let mut stats = LedgerStats::default();
     let mut cases = AllCases::default();
     let mut by_ledger: BTreeMap<Key, LedgerAcks<'_>> = BTreeMap::new();
     let mut unread = None;
@@ -87,7 +87,7 @@ pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judg
         None if stats.acknowledged == 0 => Some("no append was acknowledged".to_owned()),
         None => None,
     };
-    Judgement {
+    LedgerReport {
         figures: stats,
         violations,
         operations,
@@ -96,7 +96,7 @@ pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Judg
     }
 }
 
-fn count_outcomes(list: &List<'_>, stats: &mut LedgerFigures) {
+fn count_outcomes(list: &List<'_>, stats: &mut LedgerStats) {
     for append in list.appends.values() {
         match append.outcome {
             AppendOutcome::Acknowledged { .. } => stats.acknowledged += 1,
@@ -111,7 +111,7 @@ fn check_final_read(
     key: &Key,
     list: &List<'_>,
     last: &Read<'_>,
-    stats: &mut LedgerFigures,
+    stats: &mut LedgerStats,
     cases: &mut AllCases,
 ) {
     let mut seen = HashSet::with_capacity(last.items.len());
@@ -199,7 +199,7 @@ fn record_acks<'a>(
 /// of the final read that misses the first one.
 fn measure_losses(
     by_ledger: BTreeMap<Key, LedgerAcks<'_>>,
-    stats: &mut LedgerFigures,
+    stats: &mut LedgerStats,
 ) -> (Vec<LostAppend>, Option<u64>) {
     let mut lost = Vec::new();
     for mut ledger in by_ledger.into_values() {
@@ -376,7 +376,7 @@ fn check_read(
 /// Returns a description of each kind of violation, and the events of the first one. `read` is the index of the final
 /// read that misses the first of `lost`.
 fn violations(
-    stats: &LedgerFigures,
+    stats: &LedgerStats,
     lost: &[LostAppend],
     read: Option<u64>,
     cases: AllCases,

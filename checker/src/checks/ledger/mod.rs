@@ -25,6 +25,9 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Op, Ret};
 use serde::Serialize;
 
+#[doc(hidden)]
+pub use crate::compat::ledger::*;
+
 pub(super) static DEFINITION: Definition = Definition {
     name: "ledger",
     help: "append and list; every acknowledged append must be in the final list, once and in order",
@@ -47,7 +50,7 @@ pub struct Ledger {
 
 /// Durability statistics. Counts refer to appends unless stated otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct LedgerFigures {
+pub struct LedgerStats {
     pub ledgers: u64,
     pub lists: u64,
     /// Lists without a successful final read, which cannot be checked.
@@ -80,8 +83,8 @@ pub struct LedgerFigures {
 
 /// The result of a durability check: statistics and violations.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Judgement {
-    pub figures: LedgerFigures,
+pub struct LedgerReport {
+    pub figures: LedgerStats,
     /// One sentence for each kind of violation with its first cases, most severe first.
     pub violations: Vec<String>,
     /// Event indices of the operations involved in the first violation.
@@ -129,12 +132,12 @@ impl Ledger {
     }
 
     /// Checks a history and returns typed results. [`check`](Checker::check) converts them to a verdict.
-    pub fn judge(&self, history: &History) -> Judgement {
+    pub fn analyze(&self, history: &History) -> LedgerReport {
         match lists::collect(history, self.wanted) {
             Ok(lists) => analysis::analyze(&lists, self.group),
-            Err(reason) => Judgement {
+            Err(reason) => LedgerReport {
                 unknown: Some(reason),
-                ..Judgement::default()
+                ..LedgerReport::default()
             },
         }
     }
@@ -151,7 +154,7 @@ impl Checker for Ledger {
 
     /// Ignores the budget: apart from sorting, the check is linear in the length of the history.
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
-        let judgement = self.judge(history);
+        let judgement = self.analyze(history);
         let mut verdict = match (judgement.violations.first(), judgement.unknown) {
             (Some(worst), _) => {
                 Verdict::invalid(worst.clone()).with("operations", judgement.operations)

@@ -7,7 +7,7 @@
 //! It first tries the operations that completed just before the deadline that no search got past. It then tries each
 //! operation on its own, moving outward from there in both directions.
 
-use super::entries::NEVER;
+use super::entries::NO_DEADLINE;
 use super::search::{Answer, Limits};
 use super::{Linearizable, Object};
 use crate::explain::traces::Traces;
@@ -44,7 +44,7 @@ impl<M: Model> Linearizable<M> {
             let members = traces.open(some, max_size)?;
             let part: Vec<Operation<'_>> =
                 members.iter().map(|at| operations[*at as usize]).collect();
-            let answer = self.check_object(&part, NEVER, limits).answer;
+            let answer = self.check_object(&part, NO_DEADLINE, limits).answer;
             Some((answer == Answer::NotLinearizable, members))
         };
         let end = operations.get(stuck as usize)?.completed_at;

@@ -3,7 +3,7 @@
 //! This is the algorithm of Wing and Gong (1993) with memoization (Lowe 2017). It uses an explicit stack, so a long
 //! history cannot overflow the call stack.
 
-use super::entries::NEVER;
+use super::entries::NO_DEADLINE;
 use super::memo::Memo;
 use super::moves::{Configuration, Move, Moves};
 use super::search::{Answer, Limit, Limiter, Limits, SearchResult};
@@ -102,7 +102,7 @@ fn beginning<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame
     moves.settle(&mut configuration, true, log);
     Frame {
         configuration,
-        entry: NEVER,
+        entry: NO_DEADLINE,
         tried: 0,
         optional: None,
     }

@@ -9,8 +9,8 @@ use super::look_ahead;
 use super::schedule::Schedule;
 use super::search::Answer;
 use crate::history::Operation;
-use crate::model::{Alike, Footprint, Model};
-pub use crate::special::NEVER;
+use crate::model::{Footprint, Model, OperationClass};
+pub use crate::special::NO_DEADLINE;
 use crate::special::each_span;
 pub(crate) use crate::special::position;
 use crate::{Op, Ret, Value};
@@ -121,7 +121,7 @@ impl<'a, M: Model> Entries<'a, M> {
         let initial = states
             .first()
             .expect("a segment has at least one starting state");
-        let mut entries = Self::collect(operations, NEVER, initial.clone());
+        let mut entries = Self::collect(operations, NO_DEADLINE, initial.clone());
         let (values, numbers) = entries
             .footprints_alone()
             .and_then(|footprints| entries.number_values(footprints, states))
@@ -174,8 +174,8 @@ impl<'a, M: Model> Entries<'a, M> {
             counts[entry.class as usize] += 1;
         }
         let classes = self.classes.iter().zip(counts);
-        let classes: Vec<Alike<'_>> = classes
-            .map(|(class, count)| Alike {
+        let classes: Vec<OperationClass<'_>> = classes
+            .map(|(class, count)| OperationClass {
                 op: class.op,
                 ret: class.ret,
                 count,

@@ -25,7 +25,7 @@
 //! history without a search.
 
 use super::chains;
-use super::entries::{Entry, NEVER, Values};
+use super::entries::{Entry, NO_DEADLINE, Values};
 use super::{overwritten, zones};
 
 /// A linearization, or some entries that are involved in a contradiction. Each of these may stand for further entries
@@ -57,7 +57,9 @@ pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof>
         0 => value != values.initial,
         _ => users.observers == 0,
     };
-    if (0..).zip(&users).any(lacks_users) && entries.iter().any(|entry| entry.deadline == NEVER) {
+    if (0..).zip(&users).any(lacks_users)
+        && entries.iter().any(|entry| entry.deadline == NO_DEADLINE)
+    {
         drop_optional(entries, values, users);
         users = count(entries, values);
     }
@@ -70,7 +72,7 @@ pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof>
         .collect();
     let in_chains = |entry: &Entry<'_>| {
         let effect = values.effects[entry.class as usize];
-        entry.deadline != NEVER && (effect.observes.is_some() || effect.installs.is_some())
+        entry.deadline != NO_DEADLINE && (effect.observes.is_some() || effect.installs.is_some())
     };
     if unique.iter().all(|unique| *unique) && entries.iter().all(in_chains) {
         return Some(chains::order(entries, values));
@@ -107,7 +109,7 @@ fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<U
     let mut installers: Vec<Vec<u32>> = vec![Vec::new(); values.count as usize];
     let mut observers = installers.clone();
     for (at, entry) in (0..).zip(&*entries) {
-        if entry.deadline == NEVER {
+        if entry.deadline == NO_DEADLINE {
             if let Some(value) = effect(entry).installs {
                 installers[value as usize].push(at);
             }
@@ -156,7 +158,7 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
             continue;
         };
         let users = &users[value as usize];
-        if deadline == NEVER {
+        if deadline == NO_DEADLINE {
             continue;
         }
         if users.installers == 0 {
@@ -209,7 +211,7 @@ fn mark(entries: &mut [Entry<'_>], values: &mut Values, users: &[Users]) -> Resu
         let Some(value) = effect.observes else {
             continue;
         };
-        if !is_unique(users, value, values.initial) || entry.deadline == NEVER {
+        if !is_unique(users, value, values.initial) || entry.deadline == NO_DEADLINE {
             continue;
         }
         let rule = &mut values.overwrite_rules[value as usize];

@@ -15,7 +15,7 @@
 //! | `counterexample` | finds a small subset of the operations that is not linearizable |
 //! | `confirm` | verifies the linearizations that were found |
 //! | `explain` | explains a violation |
-//! | [`Online`] | checks a history while it is being recorded |
+//! | [`OnlineLinearizable`] | checks a history while it is being recorded |
 
 mod breadth;
 mod chains;
@@ -40,21 +40,24 @@ mod zones;
 #[cfg(test)]
 mod tests;
 
-pub use online::Online;
+pub use online::OnlineLinearizable;
 
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
 use crate::model::{Model, Register, is_register_op};
 use crate::special::Decision;
-use crate::verdict::{Budget, Checker, Validity, Verdict, Watch};
+use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, stats};
-use entries::{Entries, NEVER, position};
+use entries::{Entries, NO_DEADLINE, position};
 use rustc_hash::FxHashMap;
 use search::{Answer, GROWTH_FACTOR, Limit, Limits, SearchResult, first_try, search};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::linearizability::*;
 
 /// The name of the verdict, which is the same for all models.
 pub(crate) const NAME: &str = "linearizable";
@@ -136,8 +139,8 @@ impl<M: Model> Linearizable<M> {
     }
 
     /// Returns a checker that processes a history while it is being recorded.
-    pub fn online(&self, budget: Budget) -> Online<M> {
-        Online::new(self.clone(), budget)
+    pub fn online(&self, budget: Budget) -> OnlineLinearizable<M> {
+        OnlineLinearizable::new(self.clone(), budget)
     }
 
     /// Checks the objects with growing limits until all are decided, one is refuted, or the budget runs out. The
@@ -233,7 +236,7 @@ impl<M: Model> Linearizable<M> {
             let found = self.try_heuristic(operations, limits);
             (
                 at,
-                found.unwrap_or_else(|| self.check_object(operations, NEVER, limits)),
+                found.unwrap_or_else(|| self.check_object(operations, NO_DEADLINE, limits)),
             )
         };
         if threads == 1 {
@@ -270,7 +273,7 @@ impl<M: Model> Linearizable<M> {
             configurations: 0,
             tried: 0,
         };
-        let found = self.check_object(operations, NEVER, limits);
+        let found = self.check_object(operations, NO_DEADLINE, limits);
         match found.answer {
             Answer::Linearizable(order) => Some(Ok(order)),
             Answer::NotLinearizable => Some(Err(found.near)),
@@ -328,7 +331,7 @@ impl<M: Model + 'static> Checker for Linearizable<M> {
         Some(self)
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn Watch>> {
+    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         Some(Box::new(self.online(budget)))
     }
 

@@ -27,7 +27,7 @@
 //!   tried first, with x and all other open unobserved writes just before it. In their original positions they would
 //!   have been overwritten unseen as well.
 
-use super::entries::NEVER;
+use super::entries::NO_DEADLINE;
 use super::schedule::{ClassView, OptionalClass, Schedule};
 use super::slots::Slots;
 use super::states::Transitions;
@@ -333,7 +333,7 @@ impl<'s> Moves<'s> {
             }
         }
         log(step.entry);
-        if item.deadline != NEVER {
+        if item.deadline != NO_DEADLINE {
             to.done.insert(item.slot);
         } else if !self.relaxed {
             to.used.insert(item.slot);

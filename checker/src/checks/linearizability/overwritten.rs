@@ -5,7 +5,7 @@
 //! if that applies to every write of v. This test is sound for any history and takes two passes, whereas the search
 //! would try every interleaving before such a read.
 
-use super::entries::{Effect, Entry, NEVER, Values};
+use super::entries::{Effect, Entry, NO_DEADLINE, Values};
 
 /// Finds an entry that observes a definitely overwritten value, together with the entry that overwrote it. `entries`
 /// must be in call order.
@@ -14,8 +14,8 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
     // For each entry: the last-called write among those that completed since the previous entry's call.
     let mut ended = vec![None; entries.len()];
     // For each value: the latest deadline of its installers called so far, and the call of its next installer.
-    let mut installers = vec![(None, NEVER); values.count as usize];
-    let mut next_call = vec![NEVER; entries.len()];
+    let mut installers = vec![(None, NO_DEADLINE); values.count as usize];
+    let mut next_call = vec![NO_DEADLINE; entries.len()];
     for (at, entry) in entries.iter().enumerate().rev() {
         if let Some(value) = effect(entry).installs {
             next_call[at] = std::mem::replace(&mut installers[value as usize].1, entry.call);
@@ -28,7 +28,7 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
         if let (Some(value), Some(by)) = (observes, last_ended) {
             let (deadline, next) = installers[value as usize];
             let may_be_there = next < entry.deadline || deadline >= Some(entries[by as usize].call);
-            if entry.deadline != NEVER && !may_be_there {
+            if entry.deadline != NO_DEADLINE && !may_be_there {
                 return Some(vec![by, at]);
             }
         }

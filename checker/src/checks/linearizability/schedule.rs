@@ -4,7 +4,7 @@
 //! entries that are *open* at rank r are those of rank r or higher that were called before the deadline of rank r. The
 //! next entry to linearize is chosen among them. An open entry occupies a *slot*, a small integer that is reused later.
 
-use super::entries::{Entry, NEVER, Values, position};
+use super::entries::{Entry, NO_DEADLINE, Values, position};
 use crate::graph::Rows;
 
 /// The open entries of each rank are stored explicitly if the lists need at most this many elements per entry, or at
@@ -130,7 +130,7 @@ impl Schedule {
         };
         let optional = entries
             .iter()
-            .filter(|entry| entry.deadline == NEVER)
+            .filter(|entry| entry.deadline == NO_DEADLINE)
             .count();
         schedule.optional.reserve_exact(optional);
         schedule
@@ -139,7 +139,7 @@ impl Schedule {
         schedule.order.reserve_exact(entries.len() - optional);
         for (at, entry) in (0..).zip(entries) {
             match entry.deadline {
-                NEVER => schedule.optional.push(at),
+                NO_DEADLINE => schedule.optional.push(at),
                 _ => schedule.order.push(at),
             }
         }

@@ -18,7 +18,7 @@
 //! start from each observed value and from one unobserved value.
 
 use super::breadth::Breadth;
-use super::entries::{Entry, NEVER, Values};
+use super::entries::{Entry, NO_DEADLINE, Values};
 use super::moves::{Configuration, Moves};
 use super::schedule::Schedule;
 use super::search::{Limit, Limiter, Limits};
@@ -114,7 +114,7 @@ pub fn cut_out(
                 (true, ..) | (_, false, false) => None,
                 (_, true, _) => Some(entry.clone()),
                 (..) => Some(Entry {
-                    deadline: NEVER,
+                    deadline: NO_DEADLINE,
                     ..entry.clone()
                 }),
             }

@@ -12,7 +12,7 @@
 //! This test needs only a sort, whereas the search would try every order of the operations concurrent with the
 //! conflict.
 
-use super::entries::{Entry, NEVER, Values};
+use super::entries::{Entry, NO_DEADLINE, Values};
 
 /// The bounds of a zone, as positions in the history. Those of the initial value start out negative.
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +37,7 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values, unique: &[bool]) ->
         });
     }
     let certain = (0..).zip(entries);
-    for (at, entry) in certain.filter(|(_, entry)| entry.deadline != NEVER) {
+    for (at, entry) in certain.filter(|(_, entry)| entry.deadline != NO_DEADLINE) {
         let effect = values.effects[entry.class as usize];
         let touched = [effect.observes, effect.installs];
         for value in touched

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 /// The class of a dependency cycle, determined by the kinds of its edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Shape {
+pub enum CycleClass {
     /// Only ww edges.
     G0,
     /// Only ww and wr edges, with at least one wr.
@@ -35,7 +35,7 @@ pub enum Scope {
 /// The name of an anomaly. Names are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub enum Name {
+pub enum AnomalyKind {
     /// A read returned a value that was never written.
     GarbageRead,
     /// A list contains two copies of an element that was appended once.
@@ -64,27 +64,27 @@ pub enum Name {
     CausalityViolation,
     /// Transactions observed the writes of other transactions in conflicting orders.
     LongFork,
-    Cycle(Shape, Scope),
+    Cycle(CycleClass, Scope),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown anomaly {0:?}")]
 pub struct UnknownAnomaly(pub String);
 
-impl Shape {
-    pub const ALL: [Shape; 6] = [
-        Shape::G0,
-        Shape::G1c,
-        Shape::GSingle,
-        Shape::GNonadjacent,
-        Shape::G2Item,
-        Shape::G2,
+impl CycleClass {
+    pub const ALL: [CycleClass; 6] = [
+        CycleClass::G0,
+        CycleClass::G1c,
+        CycleClass::GSingle,
+        CycleClass::GNonadjacent,
+        CycleClass::G2Item,
+        CycleClass::G2,
     ];
 
     /// Returns whether every cycle of this shape also counts as a cycle of shape `other`.
-    fn implies(self, other: Shape) -> bool {
+    fn implies(self, other: CycleClass) -> bool {
         match self {
-            Shape::G0 | Shape::G1c => other == self || other == Shape::G1c,
+            CycleClass::G0 | CycleClass::G1c => other == self || other == CycleClass::G1c,
             _ => other >= self,
         }
     }
@@ -94,58 +94,62 @@ impl Scope {
     pub const ALL: [Scope; 3] = [Scope::Data, Scope::Process, Scope::Realtime];
 }
 
-impl Name {
-    const PLAIN: [(Name, &str); 14] = [
-        (Name::GarbageRead, "garbage-read"),
-        (Name::DuplicateElements, "duplicate-elements"),
-        (Name::IncompatibleOrder, "incompatible-order"),
-        (Name::DirtyUpdate, "dirty-update"),
-        (Name::G1a, "G1a"),
-        (Name::G1b, "G1b"),
-        (Name::FutureRead, "future-read"),
-        (Name::Internal, "internal"),
-        (Name::LostUpdate, "lost-update"),
-        (Name::StaleOverwrite, "stale-overwrite"),
+impl AnomalyKind {
+    const PLAIN: [(AnomalyKind, &str); 14] = [
+        (AnomalyKind::GarbageRead, "garbage-read"),
+        (AnomalyKind::DuplicateElements, "duplicate-elements"),
+        (AnomalyKind::IncompatibleOrder, "incompatible-order"),
+        (AnomalyKind::DirtyUpdate, "dirty-update"),
+        (AnomalyKind::G1a, "G1a"),
+        (AnomalyKind::G1b, "G1b"),
+        (AnomalyKind::FutureRead, "future-read"),
+        (AnomalyKind::Internal, "internal"),
+        (AnomalyKind::LostUpdate, "lost-update"),
+        (AnomalyKind::StaleOverwrite, "stale-overwrite"),
         (
-            Name::ObservedTransactionVanishes,
+            AnomalyKind::ObservedTransactionVanishes,
             "observed-transaction-vanishes",
         ),
-        (Name::FracturedRead, "fractured-read"),
-        (Name::CausalityViolation, "causality-violation"),
-        (Name::LongFork, "long-fork"),
+        (AnomalyKind::FracturedRead, "fractured-read"),
+        (AnomalyKind::CausalityViolation, "causality-violation"),
+        (AnomalyKind::LongFork, "long-fork"),
     ];
 
     /// Returns all names, most severe first.
-    pub fn all() -> impl Iterator<Item = Name> {
+    pub fn all() -> impl Iterator<Item = AnomalyKind> {
         let plain = Self::PLAIN.into_iter().map(|(name, _)| name);
         let cycles = Scope::ALL
             .into_iter()
-            .flat_map(|scope| Shape::ALL.map(|shape| Name::Cycle(shape, scope)));
+            .flat_map(|scope| CycleClass::ALL.map(|shape| AnomalyKind::Cycle(shape, scope)));
         plain.chain(cycles)
     }
 
     /// Returns whether a history with this anomaly also counts as having the anomaly `other`.
-    pub fn implies(self, other: Name) -> bool {
+    pub fn implies(self, other: AnomalyKind) -> bool {
         if self == other {
             return true;
         }
         match (self, other) {
-            (Name::Cycle(shape, scope), Name::Cycle(other, wider)) => {
+            (AnomalyKind::Cycle(shape, scope), AnomalyKind::Cycle(other, wider)) => {
                 shape.implies(other) && wider >= scope
             }
-            (Name::IncompatibleOrder | Name::DirtyUpdate, Name::G1a) => true,
-            (Name::FutureRead, Name::Internal) => true,
+            (AnomalyKind::IncompatibleOrder | AnomalyKind::DirtyUpdate, AnomalyKind::G1a) => true,
+            (AnomalyKind::FutureRead, AnomalyKind::Internal) => true,
             // Whichever transaction wrote first, the other one missed that write and then overwrote it.
-            (Name::LostUpdate, Name::StaleOverwrite) => true,
+            (AnomalyKind::LostUpdate, AnomalyKind::StaleOverwrite) => true,
             (
-                Name::LostUpdate | Name::StaleOverwrite | Name::CausalityViolation,
-                Name::Cycle(..),
-            ) => Name::Cycle(Shape::GSingle, Scope::Data).implies(other),
-            (Name::LongFork, Name::Cycle(..)) => {
-                Name::Cycle(Shape::GNonadjacent, Scope::Data).implies(other)
+                AnomalyKind::LostUpdate
+                | AnomalyKind::StaleOverwrite
+                | AnomalyKind::CausalityViolation,
+                AnomalyKind::Cycle(..),
+            ) => AnomalyKind::Cycle(CycleClass::GSingle, Scope::Data).implies(other),
+            (AnomalyKind::LongFork, AnomalyKind::Cycle(..)) => {
+                AnomalyKind::Cycle(CycleClass::GNonadjacent, Scope::Data).implies(other)
             }
-            (Name::ObservedTransactionVanishes, _) => Name::FracturedRead.implies(other),
-            (Name::FracturedRead, _) => Name::CausalityViolation.implies(other),
+            (AnomalyKind::ObservedTransactionVanishes, _) => {
+                AnomalyKind::FracturedRead.implies(other)
+            }
+            (AnomalyKind::FracturedRead, _) => AnomalyKind::CausalityViolation.implies(other),
             _ => false,
         }
     }
@@ -158,37 +162,37 @@ impl Name {
     }
 }
 
-impl PartialOrd for Name {
+impl PartialOrd for AnomalyKind {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Name {
+impl Ord for AnomalyKind {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         self.rank().cmp(&other.rank())
     }
 }
 
-impl fmt::Display for Shape {
+impl fmt::Display for CycleClass {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Shape::G0 => "G0",
-            Shape::G1c => "G1c",
-            Shape::GSingle => "G-single",
-            Shape::GNonadjacent => "G-nonadjacent",
-            Shape::G2Item => "G2-item",
-            Shape::G2 => "G2",
+            CycleClass::G0 => "G0",
+            CycleClass::G1c => "G1c",
+            CycleClass::GSingle => "G-single",
+            CycleClass::GNonadjacent => "G-nonadjacent",
+            CycleClass::G2Item => "G2-item",
+            CycleClass::G2 => "G2",
         })
     }
 }
 
-impl fmt::Display for Name {
+impl fmt::Display for AnomalyKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Name::Cycle(shape, Scope::Data) => shape.fmt(f),
-            Name::Cycle(shape, Scope::Process) => write!(f, "{shape}-process"),
-            Name::Cycle(shape, Scope::Realtime) => write!(f, "{shape}-realtime"),
+            AnomalyKind::Cycle(shape, Scope::Data) => shape.fmt(f),
+            AnomalyKind::Cycle(shape, Scope::Process) => write!(f, "{shape}-process"),
+            AnomalyKind::Cycle(shape, Scope::Realtime) => write!(f, "{shape}-realtime"),
             plain => {
                 let text = Self::PLAIN.iter().find(|(name, _)| name == plain);
                 f.write_str(text.map_or("", |(_, text)| text))
@@ -197,7 +201,7 @@ impl fmt::Display for Name {
     }
 }
 
-impl FromStr for Name {
+impl FromStr for AnomalyKind {
     type Err = UnknownAnomaly;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -207,7 +211,7 @@ impl FromStr for Name {
     }
 }
 
-impl TryFrom<String> for Name {
+impl TryFrom<String> for AnomalyKind {
     type Error = UnknownAnomaly;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -215,8 +219,8 @@ impl TryFrom<String> for Name {
     }
 }
 
-impl From<Name> for String {
-    fn from(name: Name) -> Self {
+impl From<AnomalyKind> for String {
+    fn from(name: AnomalyKind) -> Self {
         name.to_string()
     }
 }
@@ -227,17 +231,17 @@ mod tests {
 
     #[test]
     fn every_name_round_trips() {
-        let names: Vec<Name> = Name::all().collect();
+        let names: Vec<AnomalyKind> = AnomalyKind::all().collect();
         assert_eq!(names.len(), 32);
         for name in names {
             assert_eq!(name.to_string().parse(), Ok(name));
         }
-        assert!("G3".parse::<Name>().is_err());
+        assert!("G3".parse::<AnomalyKind>().is_err());
     }
 
     #[test]
     fn specific_anomalies_imply_more_general_ones() {
-        let name = |text: &str| text.parse::<Name>().unwrap();
+        let name = |text: &str| text.parse::<AnomalyKind>().unwrap();
         for (special, general) in [
             ("G0", "G1c-realtime"),
             ("G0-process", "G1c-process"),

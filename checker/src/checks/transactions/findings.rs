@@ -1,11 +1,11 @@
 //! Collects the results of an analysis and turns them into a verdict.
 
-use super::anomalies::Name;
+use super::anomalies::AnomalyKind;
 use super::graph::{Builder, Kinds, RW, WR, WW};
 use super::infer::{Ambiguities, Detected, Evidence, time};
 use super::intern::{CheckError, TransactionStatus, Transactions};
 use super::search::{self, Cycle, Cycles};
-use super::{Anomaly, AnomalyStep, Isolation, Transactional};
+use super::{Anomaly, AnomalyStep, Isolation, TransactionChecker};
 use crate::meter::{Exhausted, Meter};
 use crate::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
@@ -85,7 +85,7 @@ impl Findings {
     }
 
     /// Builds the verdict. `stopped` is the reason why the analysis ended early, if it did.
-    pub fn verdict(self, by: &Transactional, stopped: Option<CheckError>) -> Verdict {
+    pub fn verdict(self, by: &TransactionChecker, stopped: Option<CheckError>) -> Verdict {
         let model = by.model;
         let incomplete = self
             .found
@@ -162,7 +162,7 @@ impl Findings {
     }
 
     /// Returns the names of all anomalies found, including the weaker models' names for the cycles.
-    fn names(&self) -> Vec<Name> {
+    fn names(&self) -> Vec<AnomalyKind> {
         let acyclic = self.detected.counts.keys().copied();
         let cycles = self.found.cycles.values().flatten();
         let kinds = |cycle: &Cycle| cycle.iter().map(|(_, kind)| *kind).collect::<Vec<Kinds>>();
@@ -185,7 +185,7 @@ fn collect_indices(steps: &[AnomalyStep], indices: &mut Vec<u64>) {
 }
 
 /// Returns the names under which models without a total version order forbid a cycle of data dependencies.
-pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<Name> {
+pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<AnomalyKind> {
     let count = |wanted: Kinds| kinds.iter().filter(|kind| **kind == wanted).count();
     let (ww, wr, rw) = (count(WW), count(WR), count(RW));
     if ww + wr + rw < kinds.len() || rw == 0 {
@@ -193,9 +193,9 @@ pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<Name> {
     }
     let mut names = Vec::new();
     match (ww, wr, rw) {
-        (0, 1, 1) => names.push(Name::FracturedRead),
-        (0, _, 1) => names.push(Name::CausalityViolation),
-        (1, 0, 1) => names.push(Name::StaleOverwrite),
+        (0, 1, 1) => names.push(AnomalyKind::FracturedRead),
+        (0, _, 1) => names.push(AnomalyKind::CausalityViolation),
+        (1, 0, 1) => names.push(AnomalyKind::StaleOverwrite),
         _ => {}
     }
     let before = kinds.iter().cycle().skip(kinds.len() - 1);
@@ -204,14 +204,14 @@ pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<Name> {
         .zip(before)
         .all(|(kind, before)| *kind != RW || *before == WR)
     {
-        names.push(Name::LongFork);
+        names.push(AnomalyKind::LongFork);
     }
     names
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::anomalies::{Scope, Shape};
+    use super::super::anomalies::{CycleClass, Scope};
     use super::*;
 
     #[test]
@@ -219,18 +219,18 @@ mod tests {
         let collect_indices = special_cases;
         assert_eq!(
             collect_indices(&[WR, RW]),
-            [Name::FracturedRead, Name::LongFork]
+            [AnomalyKind::FracturedRead, AnomalyKind::LongFork]
         );
         assert_eq!(
             collect_indices(&[WR, WR, RW]),
-            [Name::CausalityViolation, Name::LongFork]
+            [AnomalyKind::CausalityViolation, AnomalyKind::LongFork]
         );
-        assert_eq!(collect_indices(&[RW, WW]), [Name::StaleOverwrite]);
-        assert_eq!(collect_indices(&[WR, RW, WR, RW]), [Name::LongFork]);
-        assert_eq!(collect_indices(&[RW, WW, WR]), [Name::LongFork]);
+        assert_eq!(collect_indices(&[RW, WW]), [AnomalyKind::StaleOverwrite]);
+        assert_eq!(collect_indices(&[WR, RW, WR, RW]), [AnomalyKind::LongFork]);
+        assert_eq!(collect_indices(&[RW, WW, WR]), [AnomalyKind::LongFork]);
         assert_eq!(collect_indices(&[WR, WW, RW]), []);
         assert_eq!(collect_indices(&[RW, RW]), []);
-        let name = Name::Cycle(Shape::GSingle, Scope::Data);
+        let name = AnomalyKind::Cycle(CycleClass::GSingle, Scope::Data);
         assert!(
             collect_indices(&[WR, RW])
                 .iter()

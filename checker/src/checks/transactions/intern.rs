@@ -5,7 +5,7 @@
 use super::Datatype;
 use crate::history::{Operation, StructureError};
 use crate::meter::{Exhausted, Meter};
-use crate::{History, Key, Mop, Op, Ret, Seen, Value};
+use crate::{History, Key, Mop, MopResult, Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
 /// A transaction's index in invocation order.
@@ -178,12 +178,13 @@ struct Uses {
 }
 
 impl Uses {
-    fn new(ops: &[Mop], seen: Option<&[Seen]>) -> Self {
+    fn new(ops: &[Mop], seen: Option<&[MopResult]>) -> Self {
         let seen = seen.unwrap_or_default();
-        let holds = |seen: &Seen| matches!(seen, Seen::Value(value) if *value != Value::Nil);
+        let holds =
+            |seen: &MopResult| matches!(seen, MopResult::Value(value) if *value != Value::Nil);
         Self {
             lists: ops.iter().any(|op| matches!(op, Mop::Append { .. }))
-                || seen.iter().any(|seen| matches!(seen, Seen::List(_))),
+                || seen.iter().any(|seen| matches!(seen, MopResult::List(_))),
             registers: ops.iter().any(|op| matches!(op, Mop::Write { .. }))
                 || seen.iter().any(holds),
         }
@@ -255,9 +256,11 @@ impl<'a> Reader<'a> {
                     let action = match (op, seen.map(|seen| &seen[at])) {
                         (Mop::Append { value, .. }, _) => Action::Append(*value),
                         (Mop::Write { value, .. }, _) => Action::Write(value),
-                        (Mop::Read { .. }, Some(Seen::List(list))) => Action::ReadList(list),
-                        (Mop::Read { .. }, Some(Seen::Value(_))) if lists => Action::ReadList(&[]),
-                        (Mop::Read { .. }, Some(Seen::Value(value))) => Action::Read(value),
+                        (Mop::Read { .. }, Some(MopResult::List(list))) => Action::ReadList(list),
+                        (Mop::Read { .. }, Some(MopResult::Value(_))) if lists => {
+                            Action::ReadList(&[])
+                        }
+                        (Mop::Read { .. }, Some(MopResult::Value(value))) => Action::Read(value),
                         (Mop::Read { .. }, _) => Action::Unseen,
                     };
                     self.step(op.key(), action);

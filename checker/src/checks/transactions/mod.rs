@@ -11,7 +11,7 @@
 //! | `infer` | infers versions and dependencies, and detects the anomalies that are not cycles |
 //! | `graph` | the dependency graph |
 //! | `search` | finds and classifies cycles |
-//! | [`anomalies`](Name), [`models`](Isolation) | the names of anomalies, and the models that forbid them |
+//! | [`anomalies`](AnomalyKind), [`models`](Isolation) | the names of anomalies, and the models that forbid them |
 //! | `order` | searches for an allowed version order when the dependencies do not decide the result |
 //! | `commit_order` | checks the weak levels with sessions, which need no search |
 //! | [`witness`](Anomaly) | describes an anomaly |
@@ -33,11 +33,11 @@ mod search;
 pub(crate) mod verify;
 mod witness;
 
-pub use anomalies::{Name, Scope, Shape, UnknownAnomaly};
+pub use anomalies::{AnomalyKind, CycleClass, Scope, UnknownAnomaly};
 pub(crate) use commit_order::CommitOrder;
 pub use graph::EdgeKind;
 pub use models::{Isolation, UnknownIsolation};
-pub use verify::{Refuted, verify};
+pub use verify::{VerifyError, verify};
 pub use witness::{Anomaly, AnomalyStep};
 
 use crate::meter::{Exhausted, Meter};
@@ -72,11 +72,8 @@ pub(super) static RW_REGISTER: Definition = Definition {
     }),
 };
 
-#[deprecated(note = "renamed to `Datatype`")]
-pub type Kind = Datatype;
-
-#[deprecated(note = "renamed to `AnomalyStep`")]
-pub type Step = AnomalyStep;
+#[doc(hidden)]
+pub use crate::compat::transactions::*;
 
 /// The type of object that transactions operate on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +86,7 @@ pub enum Datatype {
 
 /// Checks a history of transactions against a consistency model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Transactional {
+pub struct TransactionChecker {
     kind: Datatype,
     /// The model that the history must satisfy.
     model: Isolation,
@@ -106,11 +103,11 @@ impl Datatype {
     /// Returns the checker for an isolation level, or `None` if the level is unknown.
     fn checker(self, level: Option<&str>) -> Option<Box<dyn Checker>> {
         let level = level.map_or(Ok(Isolation::default()), str::parse).ok()?;
-        Some(Box::new(Transactional::new(self, level)))
+        Some(Box::new(TransactionChecker::new(self, level)))
     }
 }
 
-impl Transactional {
+impl TransactionChecker {
     /// Creates a checker for a datatype and a model. The strongest model is [`Isolation::StrictSerializable`].
     pub fn new(kind: Datatype, model: Isolation) -> Self {
         Self { kind, model }
@@ -200,7 +197,7 @@ impl Transactional {
     }
 }
 
-impl Checker for Transactional {
+impl Checker for TransactionChecker {
     fn name(&self) -> &'static str {
         self.kind.name()
     }

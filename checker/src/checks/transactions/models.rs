@@ -3,7 +3,7 @@
 //!
 //! Each model is defined by the anomalies that it forbids *in addition to* those forbidden by the weaker models.
 
-use super::anomalies::{Name, Scope, Shape};
+use super::anomalies::{AnomalyKind, CycleClass, Scope};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -45,16 +45,16 @@ pub struct UnknownIsolation {
     pub known: String,
 }
 
-const fn data(shape: Shape) -> Name {
-    Name::Cycle(shape, Scope::Data)
+const fn data(shape: CycleClass) -> AnomalyKind {
+    AnomalyKind::Cycle(shape, Scope::Data)
 }
 
-const fn process(shape: Shape) -> Name {
-    Name::Cycle(shape, Scope::Process)
+const fn process(shape: CycleClass) -> AnomalyKind {
+    AnomalyKind::Cycle(shape, Scope::Process)
 }
 
-const fn realtime(shape: Shape) -> Name {
-    Name::Cycle(shape, Scope::Realtime)
+const fn realtime(shape: CycleClass) -> AnomalyKind {
+    AnomalyKind::Cycle(shape, Scope::Realtime)
 }
 
 use Isolation::*;
@@ -64,7 +64,7 @@ type Row = (
     Isolation,
     &'static str,
     &'static [Isolation],
-    &'static [Name],
+    &'static [AnomalyKind],
 );
 
 const TABLE: &[Row] = &[
@@ -72,117 +72,130 @@ const TABLE: &[Row] = &[
         ReadUncommitted,
         "read-uncommitted",
         &[],
-        &[data(Shape::G0), Name::GarbageRead, Name::DuplicateElements],
+        &[
+            data(CycleClass::G0),
+            AnomalyKind::GarbageRead,
+            AnomalyKind::DuplicateElements,
+        ],
     ),
     (
         ReadCommitted,
         "read-committed",
         &[ReadUncommitted],
-        &[Name::G1a, Name::G1b, data(Shape::G1c)],
+        &[AnomalyKind::G1a, AnomalyKind::G1b, data(CycleClass::G1c)],
     ),
     (
         MonotonicAtomicView,
         "monotonic-atomic-view",
         &[ReadCommitted],
-        &[Name::ObservedTransactionVanishes],
+        &[AnomalyKind::ObservedTransactionVanishes],
     ),
     (
         CursorStability,
         "cursor-stability",
         &[ReadCommitted],
-        &[Name::LostUpdate],
+        &[AnomalyKind::LostUpdate],
     ),
     (
         ReadAtomic,
         "read-atomic",
         &[MonotonicAtomicView],
-        &[Name::Internal, Name::FutureRead, Name::FracturedRead],
+        &[
+            AnomalyKind::Internal,
+            AnomalyKind::FutureRead,
+            AnomalyKind::FracturedRead,
+        ],
     ),
     (
         UpdateAtomic,
         "update-atomic",
         &[ReadAtomic],
-        &[Name::StaleOverwrite],
+        &[AnomalyKind::StaleOverwrite],
     ),
-    (Causal, "causal", &[ReadAtomic], &[Name::CausalityViolation]),
-    (Prefix, "prefix", &[Causal], &[Name::LongFork]),
+    (
+        Causal,
+        "causal",
+        &[ReadAtomic],
+        &[AnomalyKind::CausalityViolation],
+    ),
+    (Prefix, "prefix", &[Causal], &[AnomalyKind::LongFork]),
     (
         ConsistentView,
         "consistent-view",
         &[CursorStability],
-        &[data(Shape::GSingle)],
+        &[data(CycleClass::GSingle)],
     ),
     (
         ParallelSnapshotIsolation,
         "parallel-snapshot-isolation",
         &[Causal, UpdateAtomic],
-        &[data(Shape::GSingle)],
+        &[data(CycleClass::GSingle)],
     ),
     (
         RepeatableRead,
         "repeatable-read",
         &[CursorStability, MonotonicAtomicView],
-        &[data(Shape::G2Item)],
+        &[data(CycleClass::G2Item)],
     ),
     (
         SnapshotIsolation,
         "snapshot-isolation",
         &[ParallelSnapshotIsolation, Prefix, ConsistentView],
-        &[data(Shape::GNonadjacent)],
+        &[data(CycleClass::GNonadjacent)],
     ),
     (
         Serializable,
         "serializable",
         &[SnapshotIsolation, RepeatableRead],
-        &[data(Shape::G2)],
+        &[data(CycleClass::G2)],
     ),
     (
         StrongSessionReadUncommitted,
         "strong-session-read-uncommitted",
         &[ReadUncommitted],
-        &[process(Shape::G0)],
+        &[process(CycleClass::G0)],
     ),
     (
         StrongSessionReadCommitted,
         "strong-session-read-committed",
         &[ReadCommitted, StrongSessionReadUncommitted],
-        &[process(Shape::G1c)],
+        &[process(CycleClass::G1c)],
     ),
     (
         StrongSessionSnapshotIsolation,
         "strong-session-snapshot-isolation",
         &[SnapshotIsolation, StrongSessionReadCommitted],
-        &[process(Shape::GNonadjacent)],
+        &[process(CycleClass::GNonadjacent)],
     ),
     (
         StrongSessionSerializable,
         "strong-session-serializable",
         &[Serializable, StrongSessionSnapshotIsolation],
-        &[process(Shape::G2)],
+        &[process(CycleClass::G2)],
     ),
     (
         StrongReadUncommitted,
         "strong-read-uncommitted",
         &[StrongSessionReadUncommitted],
-        &[realtime(Shape::G0)],
+        &[realtime(CycleClass::G0)],
     ),
     (
         StrongReadCommitted,
         "strong-read-committed",
         &[StrongSessionReadCommitted, StrongReadUncommitted],
-        &[realtime(Shape::G1c)],
+        &[realtime(CycleClass::G1c)],
     ),
     (
         StrongSnapshotIsolation,
         "strong-snapshot-isolation",
         &[StrongSessionSnapshotIsolation, StrongReadCommitted],
-        &[realtime(Shape::GNonadjacent)],
+        &[realtime(CycleClass::GNonadjacent)],
     ),
     (
         StrictSerializable,
         "strict-serializable",
         &[StrongSessionSerializable, StrongSnapshotIsolation],
-        &[realtime(Shape::G2)],
+        &[realtime(CycleClass::G2)],
     ),
 ];
 
@@ -207,14 +220,14 @@ impl Isolation {
     }
 
     /// Returns whether a history with this anomaly violates this model.
-    pub fn forbids(self, anomaly: Name) -> bool {
+    pub fn forbids(self, anomaly: AnomalyKind) -> bool {
         let (_, _, below, forbidden) = self.row();
         forbidden.iter().any(|name| anomaly.implies(*name))
             || below.iter().any(|model| model.forbids(anomaly))
     }
 
     /// Returns all models that a history with these anomalies violates.
-    pub fn excluded_by(anomalies: &[Name]) -> Vec<Isolation> {
+    pub fn excluded_by(anomalies: &[AnomalyKind]) -> Vec<Isolation> {
         Self::all()
             .filter(|model| anomalies.iter().any(|anomaly| model.forbids(*anomaly)))
             .collect()
@@ -269,7 +282,8 @@ mod tests {
     }
 
     fn boundary(anomalies: &[&str]) -> (Vec<&'static str>, Vec<&'static str>) {
-        let anomalies: Vec<Name> = anomalies.iter().map(|name| name.parse().unwrap()).collect();
+        let anomalies: Vec<AnomalyKind> =
+            anomalies.iter().map(|name| name.parse().unwrap()).collect();
         let not = Isolation::excluded_by(&anomalies);
         let may_be: Vec<Isolation> = Isolation::all()
             .filter(|model| !not.contains(model))
@@ -298,7 +312,7 @@ mod tests {
     fn strict_serializability_implies_every_model() {
         for model in Isolation::all() {
             assert!(StrictSerializable.implies(model));
-            for anomaly in Name::all().filter(|anomaly| model.forbids(*anomaly)) {
+            for anomaly in AnomalyKind::all().filter(|anomaly| model.forbids(*anomaly)) {
                 assert!(StrictSerializable.forbids(anomaly));
             }
         }

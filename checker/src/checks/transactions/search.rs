@@ -6,7 +6,7 @@
 //! G-nonadjacent, and any edges for G2-item. Except for G-single, such a path exists whenever both ends are in the same
 //! component. Each cycle is classified by the kinds of its edges.
 
-use super::anomalies::{Name, Scope, Shape};
+use super::anomalies::{AnomalyKind, CycleClass, Scope};
 use super::graph::{
     Graph, Kinds, LATE_RW, Node, NonadjacentRw, PROCESS, REALTIME, RW, Restricted, VIA, WR, WW,
 };
@@ -30,13 +30,13 @@ const MAX_TRAVERSED_FOR_SHORTER: usize = 2_000_000;
 #[derive(Debug, Default)]
 pub(super) struct Cycles {
     /// The cycles of each anomaly, shortest first.
-    pub cycles: BTreeMap<Name, Vec<Cycle>>,
+    pub cycles: BTreeMap<AnomalyKind, Vec<Cycle>>,
     /// Number of strongly connected components with more than one node.
     pub components: usize,
     /// Number of nodes in the largest component.
     pub largest: u32,
     /// The anomalies whose search reached the work limit without finding a cycle.
-    pub incomplete: Vec<Name>,
+    pub incomplete: Vec<AnomalyKind>,
 }
 
 /// Searches for cycles. If the budget runs out, `found` keeps the results so far.
@@ -87,7 +87,7 @@ impl Scope {
 }
 
 /// Classifies a cycle by the kinds of its edges.
-pub(super) fn classify(kinds: &[Kinds]) -> Name {
+pub(super) fn classify(kinds: &[Kinds]) -> AnomalyKind {
     let is_rw = |kind: Kinds| kind & (RW | LATE_RW) != 0;
     let any = |mask: Kinds| kinds.iter().any(|kind| kind & mask != 0);
     let scope = if any(REALTIME | LATE_RW) {
@@ -100,13 +100,13 @@ pub(super) fn classify(kinds: &[Kinds]) -> Name {
     let next = kinds.iter().cycle().skip(1);
     let adjacent = kinds.iter().zip(next).any(|(a, b)| is_rw(*a) && is_rw(*b));
     let shape = match kinds.iter().filter(|kind| is_rw(**kind)).count() {
-        0 if any(WR) => Shape::G1c,
-        0 => Shape::G0,
-        1 => Shape::GSingle,
-        _ if adjacent => Shape::G2Item,
-        _ => Shape::GNonadjacent,
+        0 if any(WR) => CycleClass::G1c,
+        0 => CycleClass::G0,
+        1 => CycleClass::GSingle,
+        _ if adjacent => CycleClass::G2Item,
+        _ => CycleClass::GNonadjacent,
     };
-    Name::Cycle(shape, scope)
+    AnomalyKind::Cycle(shape, scope)
 }
 
 impl CycleSearch<'_> {
@@ -121,7 +121,7 @@ impl CycleSearch<'_> {
         let parts = components(&ww, meter)?;
         meter.stage("looking for G0 cycles")?;
         self.through(
-            Name::Cycle(Shape::G0, scope),
+            AnomalyKind::Cycle(CycleClass::G0, scope),
             (WW, &parts),
             |paths, from, to, meter| {
                 paths.shortest(&ww, to, from, |node| parts.together(node, from), meter)
@@ -132,7 +132,7 @@ impl CycleSearch<'_> {
         let parts = components(&base, meter)?;
         meter.stage("looking for G1c cycles")?;
         self.through(
-            Name::Cycle(Shape::G1c, scope),
+            AnomalyKind::Cycle(CycleClass::G1c, scope),
             (WR, &parts),
             |paths, from, to, meter| {
                 paths.shortest(&base, to, from, |node| parts.together(node, from), meter)
@@ -143,7 +143,7 @@ impl CycleSearch<'_> {
         let all = components(&full, meter)?;
         meter.stage("looking for G-single cycles")?;
         self.through(
-            Name::Cycle(Shape::GSingle, scope),
+            AnomalyKind::Cycle(CycleClass::GSingle, scope),
             (rw, &all),
             |paths, from, to, meter| {
                 // Components are numbered in reverse topological order, so a path never leads to a higher number.
@@ -167,7 +167,7 @@ impl CycleSearch<'_> {
         let is_apart = |from: Node, to: Node| apart_parts.together(2 * from, 2 * to + 1);
         meter.stage("looking for G-nonadjacent cycles")?;
         self.through(
-            Name::Cycle(Shape::GNonadjacent, scope),
+            AnomalyKind::Cycle(CycleClass::GNonadjacent, scope),
             (rw, &all),
             |paths, from, to, meter| {
                 if !is_apart(from, to) {
@@ -182,7 +182,7 @@ impl CycleSearch<'_> {
         )?;
         meter.stage("looking for G2-item cycles")?;
         self.through(
-            Name::Cycle(Shape::G2Item, scope),
+            AnomalyKind::Cycle(CycleClass::G2Item, scope),
             (rw, &all),
             |paths, from, to, meter| {
                 if is_apart(from, to) {
@@ -196,9 +196,9 @@ impl CycleSearch<'_> {
     }
 
     /// Returns whether an anomaly already found in a narrower scope implies this one.
-    fn is_implied(&self, name: Name) -> bool {
+    fn is_implied(&self, name: AnomalyKind) -> bool {
         let scope = |name| match name {
-            Name::Cycle(_, scope) => Some(scope),
+            AnomalyKind::Cycle(_, scope) => Some(scope),
             _ => None,
         };
         let mut names = self.found.cycles.keys();
@@ -209,7 +209,7 @@ impl CycleSearch<'_> {
     /// path from the edge's target back to its source.
     fn through(
         &mut self,
-        name: Name,
+        name: AnomalyKind,
         (kind, parts): (Kinds, &Components),
         mut back: impl FnMut(&mut Paths, Node, Node, &mut Meter) -> Result<Option<Path>, Exhausted>,
         meter: &mut Meter,
@@ -343,12 +343,12 @@ mod tests {
     }
 
     /// Enumerates all simple cycles, and returns the shortest length for each anomaly.
-    fn all_cycles(nodes: u32, edges: &Edges) -> BTreeMap<Name, usize> {
+    fn all_cycles(nodes: u32, edges: &Edges) -> BTreeMap<AnomalyKind, usize> {
         fn extend(
             edges: &Edges,
             path: &mut Vec<(u32, Kinds)>,
             at: u32,
-            cycles: &mut BTreeMap<Name, usize>,
+            cycles: &mut BTreeMap<AnomalyKind, usize>,
         ) {
             for (_, to, kind) in edges.iter().filter(|(from, ..)| *from == at) {
                 let start = path.first().map_or(at, |(node, _)| *node);
@@ -392,10 +392,13 @@ mod tests {
                         assert!(edges.contains(&(from.0, to.0, *kind)), "seed {seed}");
                     }
                 }
-                let Name::Cycle(shape, _) = name else {
+                let AnomalyKind::Cycle(shape, _) = name else {
                     panic!("{name} is no cycle");
                 };
-                let is_exact = matches!(shape, Shape::G0 | Shape::G1c | Shape::GSingle);
+                let is_exact = matches!(
+                    shape,
+                    CycleClass::G0 | CycleClass::G1c | CycleClass::GSingle
+                );
                 if let Some(shortest) = all.get(name).filter(|_| is_exact) {
                     assert_eq!(cycles[0].len(), *shortest, "seed {seed}: {name} {edges:?}");
                 }

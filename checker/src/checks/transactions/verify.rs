@@ -3,17 +3,17 @@
 //! Each step of a cycle must follow directly from a few events. Nothing is inferred in advance, so a bug in the
 //! inference cannot go unnoticed here. Each step takes time linear in the size of the history.
 
-use super::anomalies::{Name, Scope, Shape};
+use super::anomalies::{AnomalyKind, CycleClass, Scope};
 use super::findings::special_cases;
 use super::graph::{Kinds, PROCESS, REALTIME, RW, WR, WW};
 use super::{Anomaly, AnomalyStep, Datatype, EdgeKind};
 use crate::history::{Operation, StructureError};
-use crate::{History, Key, Mop, Op, Ret, Seen, Value};
+use crate::{History, Key, Mop, MopResult, Op, Ret, Value};
 use std::collections::HashMap;
 
 /// The reason why a witness does not prove its anomaly.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refuted {
+pub enum VerifyError {
     #[error("not a history: {0}")]
     Structure(#[from] StructureError),
     #[error("the witness has no steps")]
@@ -31,9 +31,9 @@ pub enum Refuted {
     )]
     NoDependency { from: u64, to: u64, kind: EdgeKind },
     #[error("the cycle is {is}, not {name}")]
-    Misnamed { name: Name, is: Name },
+    Misnamed { name: AnomalyKind, is: AnomalyKind },
     #[error("{0} is not a dependency cycle, so it cannot be verified here")]
-    NotACycle(Name),
+    NotACycle(AnomalyKind),
 }
 
 /// A step of a transaction, including the result if it is a read.
@@ -55,18 +55,18 @@ struct Verifier<'o, 'a> {
 ///
 /// A dependency without direct evidence comes with its derivation ([`AnomalyStep::because`]), which is verified in the
 /// same way. Every version order then contains at least one of these cycles.
-pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<(), Refuted> {
+pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<(), VerifyError> {
     let is_cycle = anomaly.steps.iter().any(|step| step.edge.is_some());
-    if !is_cycle && !matches!(anomaly.name, Name::Cycle(..)) {
-        return Err(Refuted::NotACycle(anomaly.name));
+    if !is_cycle && !matches!(anomaly.name, AnomalyKind::Cycle(..)) {
+        return Err(VerifyError::NotACycle(anomaly.name));
     }
     if anomaly.left_out > 0 {
-        return Err(Refuted::Shortened(anomaly.left_out));
+        return Err(VerifyError::Shortened(anomaly.left_out));
     }
     for cycle in look_up(&history.operations()?, kind, &anomaly.steps)? {
         // The cycle may be more severe than its name, if an edge holds in a narrower scope than claimed.
         if !is_a(&cycle, anomaly.name) {
-            return Err(Refuted::Misnamed {
+            return Err(VerifyError::Misnamed {
                 name: anomaly.name,
                 is: name(&cycle),
             });
@@ -83,7 +83,7 @@ pub(crate) fn look_up(
     operations: &[Operation<'_>],
     kind: Datatype,
     steps: &[AnomalyStep],
-) -> Result<Vec<Edges>, Refuted> {
+) -> Result<Vec<Edges>, VerifyError> {
     let indices = operations.iter().map(|one| one.invocation.index);
     let verifier = Verifier {
         kind,
@@ -103,12 +103,17 @@ pub(crate) type Edges = Vec<(EdgeKind, Scope)>;
 type Assumptions = Vec<(usize, usize, EdgeKind)>;
 
 /// Returns whether a cycle with these edges is the given anomaly or a more severe one.
-pub(crate) fn is_a(edges: &Edges, anomaly: Name) -> bool {
+pub(crate) fn is_a(edges: &Edges, anomaly: AnomalyKind) -> bool {
     let is = name(edges);
-    let severe = Name::Cycle(Shape::G1c, Scope::Data);
-    if matches!(anomaly, Name::Cycle(..)) {
+    let severe = AnomalyKind::Cycle(CycleClass::G1c, Scope::Data);
+    if matches!(anomaly, AnomalyKind::Cycle(..)) {
         // A model that forbids cycles with rw edges also forbids cycles without them.
-        let has_rw = |name| !matches!(name, Name::Cycle(Shape::G0 | Shape::G1c, _));
+        let has_rw = |name| {
+            !matches!(
+                name,
+                AnomalyKind::Cycle(CycleClass::G0 | CycleClass::G1c, _)
+            )
+        };
         return is.implies(anomaly)
             || (!has_rw(is) && has_rw(anomaly) && scope_of(is) <= scope_of(anomaly));
     }
@@ -124,7 +129,7 @@ pub(crate) fn is_a(edges: &Edges, anomaly: Name) -> bool {
         .collect();
     // The order of the reads within a transaction is not verified.
     let anomaly = match anomaly {
-        Name::ObservedTransactionVanishes => Name::FracturedRead,
+        AnomalyKind::ObservedTransactionVanishes => AnomalyKind::FracturedRead,
         other => other,
     };
     is.implies(severe)
@@ -133,15 +138,15 @@ pub(crate) fn is_a(edges: &Edges, anomaly: Name) -> bool {
             .any(|verifier| verifier.implies(anomaly))
 }
 
-fn scope_of(name: Name) -> Option<Scope> {
+fn scope_of(name: AnomalyKind) -> Option<Scope> {
     match name {
-        Name::Cycle(_, scope) => Some(scope),
+        AnomalyKind::Cycle(_, scope) => Some(scope),
         _ => None,
     }
 }
 
 /// Classifies a cycle by its edges.
-pub(crate) fn name(edges: &Edges) -> Name {
+pub(crate) fn name(edges: &Edges) -> AnomalyKind {
     let scope = edges.iter().map(|(_, scope)| *scope).max();
     let rw: Vec<bool> = edges
         .iter()
@@ -149,13 +154,13 @@ pub(crate) fn name(edges: &Edges) -> Name {
         .collect();
     let adjacent = (0..rw.len()).any(|at| rw[at] && rw[(at + 1) % rw.len()]);
     let shape = match rw.iter().filter(|is_rw| **is_rw).count() {
-        0 if edges.iter().any(|(kind, _)| *kind == EdgeKind::Wr) => Shape::G1c,
-        0 => Shape::G0,
-        1 => Shape::GSingle,
-        _ if adjacent => Shape::G2Item,
-        _ => Shape::GNonadjacent,
+        0 if edges.iter().any(|(kind, _)| *kind == EdgeKind::Wr) => CycleClass::G1c,
+        0 => CycleClass::G0,
+        1 => CycleClass::GSingle,
+        _ if adjacent => CycleClass::G2Item,
+        _ => CycleClass::GNonadjacent,
     };
-    Name::Cycle(shape, scope.unwrap_or(Scope::Data))
+    AnomalyKind::Cycle(shape, scope.unwrap_or(Scope::Data))
 }
 
 impl<'o, 'a> Verifier<'o, 'a> {
@@ -166,15 +171,15 @@ impl<'o, 'a> Verifier<'o, 'a> {
         is_path: bool,
         assumed: &Assumptions,
         cycles: &mut Vec<Edges>,
-    ) -> Result<Edges, Refuted> {
+    ) -> Result<Edges, VerifyError> {
         if steps.is_empty() {
-            return Err(Refuted::Empty);
+            return Err(VerifyError::Empty);
         }
         let mut edges = Edges::new();
         let count = steps.len() - usize::from(is_path);
         for (at, step) in steps[..count].iter().enumerate() {
             let next = &steps[(at + 1) % steps.len()];
-            let edge = step.edge.ok_or(Refuted::NoEdge { step: at })?;
+            let edge = step.edge.ok_or(VerifyError::NoEdge { step: at })?;
             let (from, to) = (self.find(step.index)?, self.find(next.index)?);
             let is_assumed = assumed.contains(&(from.invoked_at, to.invoked_at, edge));
             let scope = if from.invoked_at == to.invoked_at {
@@ -186,7 +191,7 @@ impl<'o, 'a> Verifier<'o, 'a> {
             } else {
                 self.scope(from, to, edge)
             };
-            let scope = scope.ok_or(Refuted::NoDependency {
+            let scope = scope.ok_or(VerifyError::NoDependency {
                 from: step.index,
                 to: next.index,
                 kind: edge,
@@ -203,9 +208,9 @@ impl<'o, 'a> Verifier<'o, 'a> {
         because: &[AnomalyStep],
         assumed: &Assumptions,
         cycles: &mut Vec<Edges>,
-    ) -> Result<Option<Scope>, Refuted> {
+    ) -> Result<Option<Scope>, VerifyError> {
         let ends = because.first().zip(because.last());
-        let (first, last) = ends.ok_or(Refuted::Empty)?;
+        let (first, last) = ends.ok_or(VerifyError::Empty)?;
         let mut opposite = self.opposite(from, to, kind);
         let is_cycle = last.edge.is_some();
         let (first, last) = (self.find(first.index)?, self.find(last.index)?);
@@ -296,15 +301,15 @@ impl<'o, 'a> Verifier<'o, 'a> {
         keys
     }
 
-    fn find(&self, index: u64) -> Result<&Operation<'a>, Refuted> {
+    fn find(&self, index: u64) -> Result<&Operation<'a>, VerifyError> {
         let at = self.by_index.get(&index);
-        let at = *at.ok_or(Refuted::NoTransaction(index))?;
+        let at = *at.ok_or(VerifyError::NoTransaction(index))?;
         let operation = &self.operations[at];
         let happened =
             operation.is_ok() || (operation.is_unknown() && self.was_read_from(operation));
         happened
             .then_some(operation)
-            .ok_or(Refuted::DidNotHappen(index))
+            .ok_or(VerifyError::DidNotHappen(index))
     }
 
     /// Returns the scope in which the dependency has direct evidence, or `None` if it has none.
@@ -468,12 +473,12 @@ fn accesses<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, Access<'a>)> {
                 Mop::Append { key, value } => vec![(key, Access::Append(*value))],
                 Mop::Write { key, value } => vec![(key, Access::Set(value))],
                 Mop::Read { key } => match seen.map(|seen| &seen[at]) {
-                    Some(Seen::List(list)) => vec![(key, Access::Read(list))],
+                    Some(MopResult::List(list)) => vec![(key, Access::Read(list))],
                     // Nil also represents an empty list.
-                    Some(Seen::Value(Value::Nil)) => {
+                    Some(MopResult::Value(Value::Nil)) => {
                         vec![(key, Access::Read(&[])), (key, Access::Get(&Value::Nil))]
                     }
-                    Some(Seen::Value(value)) => vec![(key, Access::Get(value))],
+                    Some(MopResult::Value(value)) => vec![(key, Access::Get(value))],
                     _ => Vec::new(),
                 },
             };

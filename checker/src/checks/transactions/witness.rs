@@ -1,6 +1,6 @@
 //! Anomalies in the form in which they are reported: the transactions involved, and an explanation of each step.
 
-use super::anomalies::Name;
+use super::anomalies::AnomalyKind;
 use super::graph::{EdgeKind, Kinds, PROCESS, REALTIME};
 use super::infer::Evidence;
 use super::intern::{Action, Transactions, TxnId};
@@ -10,7 +10,7 @@ use std::fmt::{self, Display};
 /// An anomaly with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Anomaly {
-    pub name: Name,
+    pub name: AnomalyKind,
     /// A one-sentence explanation.
     pub why: String,
     /// The transactions involved. In a cycle, each leads to the next and the last leads to the first.
@@ -96,7 +96,7 @@ impl Transactions<'_> {
     }
 
     /// Describes an anomaly that is not a cycle.
-    pub fn anomaly(&self, name: Name, involved: &[TxnId], why: String) -> Anomaly {
+    pub fn anomaly(&self, name: AnomalyKind, involved: &[TxnId], why: String) -> Anomaly {
         let steps = involved
             .iter()
             .map(|id| AnomalyStep {
@@ -116,7 +116,12 @@ impl Transactions<'_> {
     }
 
     /// Describes a dependency cycle, given each transaction with the kind of its edge to the next.
-    pub fn cycle(&self, name: Name, cycle: &[(TxnId, Kinds)], data: &impl Evidence) -> Anomaly {
+    pub fn cycle(
+        &self,
+        name: AnomalyKind,
+        cycle: &[(TxnId, Kinds)],
+        data: &impl Evidence,
+    ) -> Anomaly {
         let shown = |at: &usize| *at < MAX_STEPS || *at + 1 == cycle.len();
         let mut steps = Vec::new();
         for at in (0..cycle.len()).filter(shown) {

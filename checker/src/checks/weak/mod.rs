@@ -70,10 +70,12 @@ pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
         None => (head, None),
     };
     match argument {
-        None if head == SEQUENTIAL.name => model::with(model_name, model_argument, MakeSequential),
+        None if head == SEQUENTIAL.name => {
+            model::visit_by_name(model_name, model_argument, MakeSequential)
+        }
         _ if head == BOUNDED_STALENESS.name => {
             let bound = argument.map_or(Some(DEFAULT_BOUND), duration)?;
-            model::with(model_name, model_argument, MakeBoundedStaleness(bound))
+            model::visit_by_name(model_name, model_argument, MakeBoundedStaleness(bound))
         }
         _ if head == SESSION.name && !name.contains(':') => {
             let guarantees = match argument {
@@ -83,7 +85,7 @@ pub fn by_name(name: &str) -> Option<Box<dyn Checker>> {
                     guarantees.collect::<Option<_>>()?
                 }
             };
-            Some(Box::new(Session::of(guarantees)))
+            Some(Box::new(Session::with_guarantees(guarantees)))
         }
         _ => None,
     }

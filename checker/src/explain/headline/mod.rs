@@ -17,7 +17,7 @@ use super::{Explanation, faults, words};
 use crate::history::{Operation, elements};
 use crate::{Checker, History, Validity, Verdict};
 use serde_json::{Value as Json, json};
-use shakedown_text::shown::capital;
+use shakedown_text::shown::capitalize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -54,7 +54,7 @@ pub fn add_all<'n>(
         };
         let operations = operations.get_or_insert_with(|| history.operations().unwrap_or_default());
         let headline = compose(history, operations, checker, verdict, node_of);
-        let drawn = Explanation::of(verdict).map_or(Vec::new(), |found| found.operations);
+        let drawn = Explanation::from_verdict(verdict).map_or(Vec::new(), |found| found.operations);
         let nodes: BTreeMap<String, &str> = drawn
             .iter()
             .filter_map(|one| Some((one.process.to_string(), node_of(one.index)?)))
@@ -127,7 +127,7 @@ fn compose<'n>(
     let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
     let statement = format!(
         "{}{location}: {}",
-        capital(&violation.anomaly),
+        capitalize(&violation.anomaly),
         violation.description
     );
 
@@ -168,7 +168,7 @@ fn not_linearizable(culprit: &Operation<'_>) -> Violation {
         description: format!(
             "process {} {}{} at {}, which no order of the operations allows",
             culprit.invocation.process,
-            words::did(culprit),
+            words::action(culprit),
             key.map_or(String::new(), |key| format!(" (key {key})")),
             completed(culprit, 2)
         ),
@@ -269,7 +269,7 @@ fn completed(operation: &Operation<'_>, decimals: usize) -> String {
 
 fn time(nanoseconds: u64, decimals: usize) -> String {
     if nanoseconds < SECOND {
-        words::moment(nanoseconds)
+        words::timestamp(nanoseconds)
     } else {
         format!("{:.decimals$} s", nanoseconds as f64 / 1e9)
     }

@@ -152,7 +152,7 @@ fn stored<'a>(operation: &Operation<'a>) -> Option<&'a Value> {
 fn is_initial(object: &dyn Sequential, read: &Operation<'_>) -> bool {
     // The limits apply only to searches over many operations.
     let limits = Limits {
-        deadline: Instant::now() + crate::explain::TIME,
+        deadline: Instant::now() + crate::explain::DEFAULT_TIME_LIMIT,
         configurations: 1,
     };
     !matches!(object.refute(&[*read], limits), Refutation::Proven(_))

@@ -59,7 +59,12 @@ fn history(steps: &[Step], partitions: &[(u64, u64)]) -> History {
 fn violation(model: &str, history: &History) -> Verdict {
     let checkers = crate::checkers_for(model).unwrap();
     let mut verdicts = crate::check_all(history, &checkers, Budget::default());
-    crate::explain::explain_all(history, &checkers, &mut verdicts, crate::explain::TIME);
+    crate::explain::explain_all(
+        history,
+        &checkers,
+        &mut verdicts,
+        crate::explain::DEFAULT_TIME_LIMIT,
+    );
     let node_of = |index: u64| {
         let is_read = history.events[index as usize].op.is_read_only();
         Some(if is_read { "n2" } else { "n1" })

@@ -1,6 +1,6 @@
 //! The operations of one stack, with values and times interned as integers.
 
-use crate::special::{NEVER, Span};
+use crate::special::{NO_DEADLINE, Span};
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 
@@ -65,8 +65,8 @@ impl Problem {
                 at: span.at as u32,
                 is_push,
                 value: *values.entry(value).or_insert(next),
-                call: NEVER,
-                deadline: NEVER,
+                call: NO_DEADLINE,
+                deadline: NO_DEADLINE,
             };
             if span.is_optional() {
                 optional.push((span.call, operation));
@@ -80,7 +80,7 @@ impl Problem {
         let mut uses = vec![Uses::default(); values.len()];
         for (time, (_, id)) in (0..).zip(&times) {
             let operation = &mut operations[*id as usize];
-            if operation.call == NEVER {
+            if operation.call == NO_DEADLINE {
                 operation.call = time;
                 continue;
             }

@@ -43,19 +43,18 @@
 //! that the last line may be truncated.
 
 #[cfg(feature = "formats")]
-mod reader;
-#[cfg(feature = "formats")]
 pub mod single;
 mod write;
 
 #[cfg(feature = "formats")]
 pub use crate::formats::{LINE_BYTES_MAX, ReadError};
-#[cfg(feature = "formats")]
-#[allow(deprecated)]
-pub use reader::{Reader, Record};
 pub use write::Writer;
 
 use super::Key;
+
+#[cfg(feature = "formats")]
+#[doc(hidden)]
+pub use crate::compat::history_jsonl::*;
 
 /// Version of the format that this crate writes, and the newest that it reads.
 pub const VERSION: u32 = 1;

@@ -5,8 +5,11 @@ use crate::formats::returned;
 use crate::{Op, Ret};
 use serde_json::Value as Json;
 
+#[doc(hidden)]
+pub use crate::compat::history_jsonl_single::*;
+
 /// Encodes an operation as the fields of a JSON object: `"f":"cas","key":7,"value":[1,2]`.
-pub fn asked(op: &Op) -> String {
+pub fn encode_request(op: &Op) -> String {
     let mut line = Vec::new();
     write::operation(&mut line, op);
     write::argument(&mut line, op);
@@ -14,7 +17,7 @@ pub fn asked(op: &Op) -> String {
 }
 
 /// Decodes the `value` of an `ok` response as the result of `op`. An error describes the expected value.
-pub fn given(op: &Op, value: &Json) -> Result<Ret, String> {
+pub fn decode_result(op: &Op, value: &Json) -> Result<Ret, String> {
     returned(op, value)
 }
 
@@ -30,11 +33,14 @@ mod tests {
             from: 1.into(),
             to: 2.into(),
         };
-        assert_eq!(asked(&cas), r#""f":"cas","key":7,"value":[1,2]"#);
-        assert_eq!(given(&cas, &Json::Null), Ok(Ret::Done));
+        assert_eq!(encode_request(&cas), r#""f":"cas","key":7,"value":[1,2]"#);
+        assert_eq!(decode_result(&cas, &Json::Null), Ok(Ret::Done));
         let list = Op::List { key: 7.into() };
-        assert_eq!(given(&list, &json!([3, 4])), Ok(Ret::List(vec![3, 4])));
-        let error = given(&list, &json!("x")).unwrap_err();
+        assert_eq!(
+            decode_result(&list, &json!([3, 4])),
+            Ok(Ret::List(vec![3, 4]))
+        );
+        let error = decode_result(&list, &json!("x")).unwrap_err();
         assert!(error.contains("a list of integers"), "{error}");
     }
 }

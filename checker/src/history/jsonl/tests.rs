@@ -367,10 +367,10 @@ fn each() -> Vec<(Op, Ret)> {
             },
             Ret::Txn(
                 [
-                    Seen::List([4, 5].into()),
-                    Seen::Done,
-                    Seen::Value(Value::Nil),
-                    Seen::Done,
+                    MopResult::List([4, 5].into()),
+                    MopResult::Done,
+                    MopResult::Value(Value::Nil),
+                    MopResult::Done,
                 ]
                 .into(),
             ),

@@ -1,6 +1,6 @@
 //! Writes history files one event at a time. It is on the hot path of every operation.
 
-use super::super::{Event, Header, Mop, NemesisEvent, Op, Phase, Ret, Seen, elements};
+use super::super::{Event, Header, Mop, MopResult, NemesisEvent, Op, Phase, Ret, elements};
 use crate::kafka::request::Request;
 use serde::Serialize;
 use std::io::{self, Write};
@@ -122,7 +122,7 @@ fn write_event(line: &mut Vec<u8>, event: &Event) {
     } else {
         operation(line, &event.op);
         match &event.phase {
-            Phase::Ok(ret) if !event.op.gives_nothing() => result(line, &event.op, ret),
+            Phase::Ok(ret) if !event.op.has_no_result() => result(line, &event.op, ret),
             _ => argument(line, &event.op),
         }
     }
@@ -203,15 +203,17 @@ fn result(line: &mut Vec<u8>, op: &Op, ret: &Ret) {
     }
 }
 
-fn steps(line: &mut Vec<u8>, ops: &[Mop], seen: &[Seen]) {
+fn steps(line: &mut Vec<u8>, ops: &[Mop], seen: &[MopResult]) {
     line.push(b'[');
     for (at, op) in ops.iter().enumerate() {
         line.extend((at > 0).then_some(b','));
         match (op, seen.get(at)) {
             (Mop::Write { key, value }, _) => json(line, ("w", key, value)),
             (Mop::Append { key, value }, _) => json(line, ("append", key, elements::value(*value))),
-            (Mop::Read { key }, Some(Seen::Value(value))) => json(line, ("r", key, value)),
-            (Mop::Read { key }, Some(Seen::List(items))) => json(line, ("r", key, Elements(items))),
+            (Mop::Read { key }, Some(MopResult::Value(value))) => json(line, ("r", key, value)),
+            (Mop::Read { key }, Some(MopResult::List(items))) => {
+                json(line, ("r", key, Elements(items)))
+            }
             (Mop::Read { key }, _) => json(line, ("r", key, ())),
         }
     }

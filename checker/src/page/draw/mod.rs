@@ -1,4 +1,4 @@
-//! SVG drawing primitives for all plots and diagrams. [`Picture::draw`] provides a [`Canvas`] with lines, bars, dots
+//! SVG drawing primitives for all plots and diagrams. [`Plot::draw`] provides a [`Canvas`] with lines, bars, dots
 //! and text, as well as legends and grid lines for an [`Axis`].
 //!
 //! The `plotters` crate renders each shape, and only this file depends on it. It takes fixed RGB colors, but plots must
@@ -20,8 +20,11 @@ use plotters::style::Color as _;
 use plotters::style::text_anchor::{Pos, VPos};
 use std::fmt::Debug;
 
+#[doc(hidden)]
+pub use crate::compat::page_draw::*;
+
 #[derive(Clone, Debug, PartialEq)]
-pub struct Picture {
+pub struct Plot {
     /// The file name without its extension.
     pub name: String,
     /// A one-line description of the plot.
@@ -66,7 +69,7 @@ impl Frame {
     }
 }
 
-impl Picture {
+impl Plot {
     pub fn draw(
         name: impl Into<String>,
         title: impl Into<String>,
@@ -407,7 +410,7 @@ mod tests {
 
     #[test]
     fn colors_are_css_classes_and_text_is_escaped() {
-        let picture = Picture::draw("p", "a < b & c", Frame::new(0, 100, 0), |canvas| {
+        let picture = Plot::draw("p", "a < b & c", Frame::new(0, 100, 0), |canvas| {
             canvas.bar((1, 5), (1, 5), Color::Blue, 0.5);
             canvas.path([(1, 1), (5, 5), (9, 1)], Color::Red, Line::Dashed(2));
             canvas.label("x < \"y\"", (1, 1), Font::NAME, Side::Left);

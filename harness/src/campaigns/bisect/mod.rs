@@ -24,7 +24,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::time::{Duration, Instant};
-use testbed::files::remove_folder;
+use testbed::files::remove_dir;
 use tokio::process::Command;
 use versions::Version;
 
@@ -72,10 +72,10 @@ impl Bisection {
     /// Runs the bisection, resuming from the trials in its directory. Returns all conclusive runs.
     pub async fn run(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
         fs::create_dir_all(&self.folder).usage_at(&self.folder)?;
-        let _hold = super::hold(&self.folder)?;
-        remove_folder(&self.clone_dir())?;
+        let _hold = super::lock(&self.folder)?;
+        remove_dir(&self.clone_dir())?;
         let trials = self.search(belief, progress).await;
-        remove_folder(&self.clone_dir())?;
+        remove_dir(&self.clone_dir())?;
         trials
     }
 
@@ -257,7 +257,7 @@ async fn run_to_completion(command: &mut Command, interrupt: &Interrupt) -> Resu
     let mut ended = std::pin::pin!(child.wait_with_output());
     tokio::select! {
         output = &mut ended => return Ok(output?),
-        () = interrupt.comes() => {}
+        () = interrupt.wait() => {}
     }
     if let Some(group) = group {
         // The process may have exited in the meantime.

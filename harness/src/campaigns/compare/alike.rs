@@ -10,6 +10,9 @@ use crate::spec::{Span, Spec};
 use nemesis::{Kind, PlannedFault, Target};
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_compare_alike::*;
+
 /// Time before the first fault.
 const LEAD_MS: u64 = 2_500;
 /// How long a killed leader stays down, which must be long enough for a failover. Other faults last `OTHER_MS`.
@@ -20,7 +23,7 @@ const PAUSE_MS: u64 = 1_200;
 const DEFAULT_DURATION: Duration = Duration::from_secs(20);
 
 /// Aligns both specs and returns a sentence for each omission. `keep_time` is set if the user has specified a duration.
-pub fn make_alike(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
+pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
     let Pair { a, b } = pair;
     let (ours, theirs) = (a.checked()?, b.checked()?);
     let (a, b) = (&mut a.spec, &mut b.spec);
@@ -152,7 +155,7 @@ mod tests {
             binary: None,
         });
         let mut pair = Pair { a, b };
-        let left_out = make_alike(&mut pair, "netns", false).unwrap();
+        let left_out = align(&mut pair, "netns", false).unwrap();
         assert!(
             left_out.len() == 1 && left_out[0].contains("small does not support it, the fault lag"),
             "{left_out:?}"

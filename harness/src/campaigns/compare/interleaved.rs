@@ -7,7 +7,7 @@
 use super::{alike, subject};
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, Checked};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
@@ -15,7 +15,7 @@ use checker::Validity;
 use results::Program;
 use results::compare::{self, Comparison, headline};
 use results::records::campaign::{Campaign, Header};
-use results::trials::{self, ENOUGH, Finding};
+use results::trials::{self, Finding, SUFFICIENT_PAIRS};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -71,7 +71,7 @@ impl Header for Rounds {
 }
 
 impl Variant {
-    pub fn checked(&self) -> Result<Checked> {
+    pub fn checked(&self) -> Result<ValidatedSpec> {
         prepare::check(self.spec.clone(), self.binary.clone())
     }
 }
@@ -82,7 +82,7 @@ impl Pair {
     }
 
     /// Returns the variant that determines the environment: the one with servers, if only one has any.
-    pub fn decisive(&self) -> Result<Checked> {
+    pub fn decisive(&self) -> Result<ValidatedSpec> {
         let [env, other] = [&self.a, &self.b].map(|variant| &variant.spec.env);
         if env != other {
             return Err(Failure::usage(format!(
@@ -161,7 +161,10 @@ impl Rounds {
     /// Describes how many rounds are planned and how long they will take.
     pub fn estimate(&self) -> String {
         let round = expected_time(&self.pair.a.spec) + expected_time(&self.pair.b.spec);
-        let (min_rounds, max_time) = (self.repeats.unwrap_or(ENOUGH as u32), self.budget());
+        let (min_rounds, max_time) = (
+            self.repeats.unwrap_or(SUFFICIENT_PAIRS as u32),
+            self.budget(),
+        );
         let time = crate::spec::Span::whole_seconds;
         let planned = format!(
             "{min_rounds} rounds of two runs take about {}",
@@ -210,7 +213,11 @@ impl Rounds {
         let seconds = || done.iter().map(|round| round.seconds);
         let has_time =
             seconds().sum::<f64>() + seconds().fold(0.0, f64::max) <= self.budget().as_secs_f64();
-        if done.len() < self.repeats.map_or(ENOUGH, |repeats| repeats as usize) {
+        if done.len()
+            < self
+                .repeats
+                .map_or(SUFFICIENT_PAIRS, |repeats| repeats as usize)
+        {
             return Ok(has_time || self.budget_s.is_none());
         }
         if self.repeats.is_some() || !has_time {
@@ -231,7 +238,7 @@ impl Rounds {
             let label = Some(variant.flags.trim()).filter(|flags| !flags.is_empty());
             subject::side(label.unwrap_or("the defaults"), &paths, recoveries).map(|read| read.side)
         };
-        let alpha = if done.len() < ENOUGH {
+        let alpha = if done.len() < SUFFICIENT_PAIRS {
             compare::ALPHA
         } else {
             ALPHA

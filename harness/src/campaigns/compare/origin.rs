@@ -5,11 +5,14 @@
 
 use crate::exit::{Failure, Result};
 use crate::run_store::Contents;
-use results::Stretch;
-use results::suite::{self, Because, Night};
+use results::RunInterval;
+use results::suite::{self, RunReason, SuiteRunDir};
 use results::sweep::{Cell, Store, Sweep};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_compare_origin::*;
 
 /// Maximum depth of a run's directory below that of its sweep or suite run.
 const MAX_DEPTH: usize = 4;
@@ -22,16 +25,16 @@ pub enum Origin {
     /// A cell of a sweep, with this scenario.
     Cell(String),
     /// Several cells of a sweep, measured one after the other.
-    Cells(Vec<Served>),
+    Cells(Vec<CellInterval>),
     /// A run that is excluded from comparisons, with the reason.
     Aside(&'static str),
 }
 
 /// The interval of a run that measured one cell.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Served {
+pub struct CellInterval {
     pub cell: Cell,
-    pub stretch: Stretch,
+    pub stretch: RunInterval,
     /// The settings and fields that the sweep varies.
     pub varied: Vec<String>,
 }
@@ -49,7 +52,7 @@ enum Record {
 }
 
 impl Origins {
-    pub fn of(&mut self, run: &Path) -> Result<Origin> {
+    pub fn origin_of(&mut self, run: &Path) -> Result<Origin> {
         let run = run.canonicalize()?;
         for above in run.ancestors().skip(1).take(MAX_DEPTH) {
             let below = run.strip_prefix(above).unwrap_or(&run);
@@ -58,7 +61,7 @@ impl Origins {
                 Record::Sweep(sweep) => in_sweep(sweep, below),
                 Record::Night(runs) => {
                     match runs.iter().find(|created| Path::new(&created.run) == below) {
-                        Some(created) if created.because != Because::Planned => {
+                        Some(created) if created.because != RunReason::Planned => {
                             Origin::Aside("repeated a seed that had failed before")
                         }
                         _ => Origin::Own,
@@ -71,9 +74,9 @@ impl Origins {
 
     fn record(&mut self, dir: &Path) -> Result<&Record> {
         if !self.read.contains_key(dir) {
-            let record = match Contents::of(dir) {
+            let record = match Contents::detect(dir) {
                 Contents::Sweep => Store::read(dir).map(|sweep| Record::Sweep(sweep.into())),
-                Contents::Night => Night::at(dir).lines().map(Record::Night),
+                Contents::Night => SuiteRunDir::at(dir).lines().map(Record::Night),
                 _ => Ok(Record::None),
             };
             self.read
@@ -87,7 +90,7 @@ fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
     let repeats = sweep.repeats.iter();
     let mut repeats = repeats.filter(|repeat| Path::new(&repeat.run) == run);
     let served = repeats.clone().filter_map(|repeat| {
-        Some(Served {
+        Some(CellInterval {
             cell: sweep.cell(repeat.cell)?.clone(),
             stretch: repeat.stretch?,
             varied: sweep.varied.clone(),
@@ -105,7 +108,7 @@ fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
 mod tests {
     use super::*;
     use results::suite::Plan;
-    use results::suite::store::SuiteFolder;
+    use results::suite::store::SuiteDir;
     use results::sweep::{Cell, Repeat, Scenario};
 
     fn dir(path: PathBuf) -> PathBuf {
@@ -137,7 +140,7 @@ mod tests {
         };
         store.append(&repeat).unwrap();
         let mut origins = Origins::default();
-        let of = |origins: &mut Origins, run: &Path| origins.of(run).unwrap();
+        let of = |origins: &mut Origins, run: &Path| origins.origin_of(run).unwrap();
         assert_eq!(of(&mut origins, &cell), Origin::Cell("kill-all".into()));
         assert!(matches!(of(&mut origins, &calibration), Origin::Aside(_)));
         let alone = dir(root.path().join("test/t-1"));
@@ -147,11 +150,11 @@ mod tests {
     #[test]
     fn reruns_of_a_suite_are_excluded() {
         let root = tempfile::tempdir().unwrap();
-        let suite_dir = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
+        let suite_dir = SuiteDir::open(root.path(), "nightly").unwrap().unwrap();
         let night = suite_dir.begin("n").unwrap();
-        night.settle(&Plan::default()).unwrap();
+        night.write_header(&Plan::default()).unwrap();
         let mut origins = Origins::default();
-        let runs = [Because::Planned, Because::Rerun].map(|because| {
+        let runs = [RunReason::Planned, RunReason::Rerun].map(|because| {
             let run = format!("a/{because:?}");
             let created = suite::Run {
                 because,
@@ -161,7 +164,10 @@ mod tests {
             night.append(&created).unwrap();
             dir(night.path().join(run))
         });
-        assert_eq!(origins.of(&runs[0]).unwrap(), Origin::Own);
-        assert!(matches!(origins.of(&runs[1]).unwrap(), Origin::Aside(_)));
+        assert_eq!(origins.origin_of(&runs[0]).unwrap(), Origin::Own);
+        assert!(matches!(
+            origins.origin_of(&runs[1]).unwrap(),
+            Origin::Aside(_)
+        ));
     }
 }

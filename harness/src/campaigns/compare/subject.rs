@@ -4,19 +4,22 @@
 //! A run that is named directly must have finished. Within a directory, unfinished runs and runs that are unsuitable
 //! for comparison are omitted and counted.
 
-use super::origin::{Origin, Origins, Served};
+use super::origin::{CellInterval, Origin, Origins};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::judge::{judge_stretch, read_history};
+use crate::run::judge::{measure_interval, read_history};
 use crate::run_store::{self, Contents};
-use crate::spec::stored::{self, Stored};
+use crate::spec::stored::{self, StoredSpec};
 use itertools::Itertools;
-use results::Folder;
+use results::RunDir;
 use results::compare::aligned::{self};
 use results::compare::circumstances::{BOOTS, MACHINE};
 use results::compare::environments::ENVIRONMENT;
 use results::compare::{Comparison, Entry, Side};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_compare_subject::*;
 
 /// Prefix of the machine facts that hold a store's version. They describe the system under test, not the machine.
 const VERSION_PREFIX: &str = "version of ";
@@ -38,23 +41,23 @@ const IGNORED_FIELDS: [&str; 12] = [
 ];
 
 /// One side of a comparison, and a sentence for each kind of run that was omitted.
-pub struct Read {
+pub struct LoadedSide {
     pub side: Side,
     pub left_out: Vec<String>,
 }
 
 /// Loads all runs under `paths`. With `recoveries`, also reads their histories for the overlay plots.
-pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
+pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<LoadedSide> {
     let mut runs = Vec::new();
     let mut left_out = Vec::new();
     let mut origins = Origins::default();
     for path in paths {
-        if Folder::open(path).is_ok() {
-            runs.extend(entries(path, recoveries, &origins.of(path)?)?);
+        if RunDir::open(path).is_ok() {
+            runs.extend(entries(path, recoveries, &origins.origin_of(path)?)?);
             continue;
         }
         let mut below = Vec::new();
-        for folder in run_store::folders(path) {
+        for folder in run_store::walk(path) {
             let (folder, contents) = folder?;
             if contents == Contents::Run {
                 below.push(folder);
@@ -67,7 +70,7 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
         let mut excluded: BTreeMap<&str, usize> = BTreeMap::new();
         for run in below {
             let origin = if is_finished(&run) {
-                origins.of(&run)?
+                origins.origin_of(&run)?
             } else {
                 Origin::Aside("did not finish")
             };
@@ -80,7 +83,7 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
             format!(
                 "{}: {} that {why}",
                 path.display(),
-                results::amounts::several(count, "run")
+                results::amounts::pluralize(count, "run")
             )
         };
         left_out.extend(excluded.into_iter().map(describe));
@@ -92,11 +95,11 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<Read> {
         label: label.to_owned(),
         runs,
     };
-    Ok(Read { side, left_out })
+    Ok(LoadedSide { side, left_out })
 }
 
 /// Compares two sides and lists the runs that were omitted from either.
-pub fn compared(base: Read, new: Read, intended: bool) -> Comparison {
+pub fn compared(base: LoadedSide, new: LoadedSide, intended: bool) -> Comparison {
     let mut comparison = results::compare::compare(&base.side, &new.side, intended);
     let left_out = base.left_out.into_iter().chain(new.left_out);
     comparison.left_out.extend(left_out);
@@ -104,7 +107,7 @@ pub fn compared(base: Read, new: Read, intended: bool) -> Comparison {
 }
 
 fn is_finished(run: &Path) -> bool {
-    Folder::open(run).is_ok_and(|folder| folder.results().exists())
+    RunDir::open(run).is_ok_and(|folder| folder.results().exists())
 }
 
 /// Returns one entry for the run, or one for each cell if it measured several.
@@ -113,10 +116,10 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
         return Ok(vec![entry(path, recoveries, origin)?]);
     };
     let whole = entry(path, false, &Origin::Own)?;
-    let folder = Folder::open(path).map_err(Failure::usage)?;
+    let folder = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&folder, &whole.results)?;
-    let cell_entry = |served: &Served| {
-        let (part, mut results) = judge_stretch(&served.stretch, &recorded, &whole.results);
+    let cell_entry = |served: &CellInterval| {
+        let (part, mut results) = measure_interval(&served.stretch, &recorded, &whole.results);
         results.run.name = served.cell.scenario.to_string();
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
@@ -149,13 +152,13 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
 }
 
 fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
-    let folder = Folder::open(path).map_err(Failure::usage)?;
+    let folder = RunDir::open(path).map_err(Failure::usage)?;
     if !folder.results().exists() {
         let why = "the run did not finish; check it with: shakedown analyze";
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = folder.read_results().map_err(Failure::usage)?;
-    let stored = Stored::read(&folder)?;
+    let stored = StoredSpec::read(&folder)?;
     let recoveries = if recoveries && !results.faults.is_empty() && folder.history().exists() {
         aligned::recoveries(&recorded(&folder, &results)?)
     } else {
@@ -176,12 +179,12 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     })
 }
 
-fn recorded(folder: &Folder, results: &results::Results) -> Result<results::Recorded> {
+fn recorded(folder: &RunDir, results: &results::Results) -> Result<results::Recorded> {
     let history = read_history(&folder.history())?;
     folder.recorded(results, history).map_err(Failure::usage)
 }
 
-fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
+fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
     let run = &stored.run;
     let mut named = BTreeMap::new();
     for (name, value) in &run.machine {
@@ -217,7 +220,7 @@ fn circumstances(stored: &Stored) -> Result<BTreeMap<String, String>> {
     Ok(named)
 }
 
-fn subject(stored: &Stored) -> BTreeMap<String, String> {
+fn subject(stored: &StoredSpec) -> BTreeMap<String, String> {
     let mut named = stored.spec.system_settings();
     named.insert("system".into(), stored.spec.system.clone());
     let machine = stored.run.machine.iter();
@@ -269,7 +272,7 @@ mod tests {
     #[test]
     fn the_error_for_an_unfinished_run_suggests_analyze() {
         let root = tempfile::tempdir().unwrap();
-        let folder = Folder::create(root.path(), "cut", 1).unwrap();
+        let folder = RunDir::create(root.path(), "cut", 1).unwrap();
         folder.write_spec("spec: {}\n").unwrap();
         let named = side("base", &[folder.path().to_owned()], false)
             .err()
@@ -285,7 +288,7 @@ mod tests {
     fn the_store_version_is_part_of_the_subject_not_of_the_machine() {
         let text = "{spec: {system: etcd}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, machine: [[cores, '2'], \
                     [version of etcd, '3.4']]}}";
-        let stored = Stored::parse(text, "spec.yaml").unwrap();
+        let stored = StoredSpec::parse(text, "spec.yaml").unwrap();
         assert_eq!(subject(&stored)["version of etcd"], "3.4");
         let machine = circumstances(&stored).unwrap();
         let machine: Vec<_> = machine
@@ -298,7 +301,7 @@ mod tests {
     #[test]
     fn an_unsupported_fault_is_not_among_the_circumstances() {
         let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, not_exercised: ['Fault lag: no log.']}}";
-        let stored = Stored::parse(text, "spec.yaml").unwrap();
+        let stored = StoredSpec::parse(text, "spec.yaml").unwrap();
         assert_eq!(
             circumstances(&stored).unwrap()["faults"],
             "kill+partition+pause"

@@ -2,7 +2,7 @@
 
 use super::outcome;
 use super::scenario::Scenario;
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use checker::history::faults::{FaultRecord, Step};
 use itertools::Itertools;
 use results::explore::Finding;
@@ -13,7 +13,7 @@ const MAX_NAMED: usize = 3;
 /// Builds the finding for a scenario from the run in which it failed. If `is_mildest` is set, all shorter and milder
 /// variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the first,
 /// which led to the others.
-pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -> Finding {
+pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: bool) -> Finding {
     let mut finding = Finding::default();
     let (symptom, reason) = outcome::symptoms(&failed.results)
         .first()
@@ -62,7 +62,7 @@ pub(super) fn describe(scenario: &Scenario, failed: &Judged, is_mildest: bool) -
 }
 
 /// Returns how often a run has injected the last fault of a scenario.
-pub(super) fn repetitions(scenario: &Scenario, judged: &Judged) -> u32 {
+pub(super) fn repetitions(scenario: &Scenario, judged: &CheckedRun) -> u32 {
     let steps = scenario.steps.len() as u32;
     let effective = judged
         .recorded

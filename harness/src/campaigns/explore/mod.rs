@@ -21,18 +21,18 @@ mod variation;
 
 pub(crate) use variation::{base_spec, default_spec};
 
-use super::Unmade;
+use super::ConsecutiveErrors;
 use super::part::Part;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::{Span, Spec};
 use checker::Validity;
 use itertools::Itertools;
 use nemesis::explore::{Action, Explorer, Site};
-use results::amounts::several;
+use results::amounts::pluralize;
 use results::explore::{Entry, Exploration, Round, Store, Summary};
 use results::report::Document;
 use std::path::{Path, PathBuf};
@@ -136,7 +136,7 @@ pub(crate) async fn search_until(
     let publish_as = |finished| -> Result<(Summary, Document)> {
         let mut header = store.header()?;
         header.finished = finished;
-        store.settle(&header)?;
+        store.write_header(&header)?;
         let summary = store.summary()?;
         let document = publish(store, &summary)?;
         Ok((summary, document))
@@ -210,7 +210,7 @@ impl<'a> Search<'a> {
 
     /// Runs rounds until the time is up, and returns their summary.
     async fn run(mut self, is_done: &(dyn Fn(&Summary) -> bool + Sync)) -> Result<Summary> {
-        let mut unmade = Unmade::default();
+        let mut unmade = ConsecutiveErrors::default();
         loop {
             let summary = self.summary();
             let left =
@@ -228,9 +228,9 @@ impl<'a> Search<'a> {
             let seed = variation::round_seed(&self.header, summary.rounds.len());
             let began = Instant::now();
             match self.round(seed, left, &summary).await {
-                Ok(()) => drop(unmade.is_too_much(true)),
+                Ok(()) => drop(unmade.should_stop(true)),
                 // A store that cannot be deployed at all is a usage error, not bad luck.
-                Err(failure) if summary.injections == 0 || unmade.is_too_much(false) => {
+                Err(failure) if summary.injections == 0 || unmade.should_stop(false) => {
                     return Err(failure);
                 }
                 Err(failure) => {
@@ -333,7 +333,7 @@ impl<'a> Search<'a> {
         spec: Spec,
         seed: u64,
         explorer: Option<Arc<Explorer>>,
-    ) -> Result<Judged> {
+    ) -> Result<CheckedRun> {
         let (runs, silent) = (self.store.runs(), Progress::new(true));
         (self.session)
             .run_with(spec, seed, self.binary.clone(), &runs, &silent, explorer)
@@ -351,9 +351,9 @@ impl<'a> Search<'a> {
                 self.began.elapsed().as_secs(),
                 self.header.time_s,
                 before.rounds.len() + 1,
-                several(injections, "injection"),
-                several(known, "crash point"),
-                several(before.findings.len(), "finding"),
+                pluralize(injections, "injection"),
+                pluralize(known, "crash point"),
+                pluralize(before.findings.len(), "finding"),
             ));
             tokio::time::sleep(PROGRESS_INTERVAL).await;
         }

@@ -8,7 +8,7 @@ use super::scenario::{Scenario, Variant};
 use super::triage::Violation;
 use super::{Search, finding, outcome};
 use crate::exit::{At as _, Result};
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
 use results::explore::{Attempt, Finding};
@@ -21,7 +21,7 @@ const VARIANT: (Duration, u32) = (Duration::from_secs(8), 3);
 const REPETITION: (Duration, u32) = (Duration::from_secs(60), 20);
 
 /// A scenario, and a run in which it has failed.
-type Failing = (Scenario, Judged);
+type Failing = (Scenario, CheckedRun);
 
 struct Reduction<'a> {
     search: &'a Search<'a>,
@@ -74,7 +74,7 @@ impl Search<'_> {
         &self,
         scenario: &Scenario,
         round: &Spec,
-        failed: &Judged,
+        failed: &CheckedRun,
     ) -> Result<String> {
         let (spec, _) = scenario.spec(round, REPETITION.0, REPETITION.1);
         let path = failed.folder.path().join("finding.yaml");

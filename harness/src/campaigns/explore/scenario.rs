@@ -351,7 +351,7 @@ mod tests {
             let (spec, _) = variant
                 .scenario
                 .spec(&Spec::default(), Duration::from_secs(9), 3);
-            let checked = Plan::of(1, 3, spec.time.0, &spec.schedule).check();
+            let checked = Plan::from_faults(1, 3, spec.time.0, &spec.schedule).check();
             assert!(checked.is_ok(), "{}: {checked:?}", variant.change);
         }
     }

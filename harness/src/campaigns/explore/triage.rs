@@ -7,7 +7,7 @@
 use super::scenario::Scenario;
 use super::{Search, finding, outcome, reduce};
 use crate::exit::Result;
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
 use nemesis::explore::Episode;
@@ -59,7 +59,7 @@ impl Search<'_> {
     pub(super) fn note_violation(
         &mut self,
         round: Round,
-        judged: &Judged,
+        judged: &CheckedRun,
         spec: Spec,
         suspects: Vec<Episode>,
     ) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Merges the explorations of one store that ran on several machines.
 
 use super::{BUILD_ONCE, copy_run};
-use crate::campaigns::{new_folder, same_program};
+use crate::campaigns::{new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
 use itertools::Itertools;
@@ -19,7 +19,7 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
     let mut all = joined(&headers, directories)?;
     spec::check_name(&all.name).usage_at(&directories[0])?;
     let path;
-    (path, all.resume) = new_folder(runs, "explore", &all.name, all.seed, None);
+    (path, all.resume) = new_dir(runs, "explore", &all.name, all.seed, None);
     let spec = spec::settings(&Store::spec(&directories[0]))?;
     // It counts as finished only when all runs have been copied.
     let finished = std::mem::take(&mut all.finished);
@@ -38,7 +38,7 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
         }
     }
     all.finished = finished;
-    store.settle(&all)?;
+    store.write_header(&all)?;
     Ok(store)
 }
 

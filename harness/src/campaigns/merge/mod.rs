@@ -46,13 +46,13 @@ pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)
     let mut found: Option<(PartKind, Vec<PathBuf>)> = None;
     for dir in named {
         let mut parts: Vec<(PathBuf, PartKind)> = Vec::new();
-        for below in run_store::folders(dir) {
+        for below in run_store::walk(dir) {
             let (path, contents) = below?;
             let is_nested = parts.last().is_some_and(|(last, _)| path.starts_with(last));
             let kind = match contents {
                 Contents::Night => PartKind::Night,
                 Contents::Sweep => PartKind::Sweep,
-                _ if explore::Store::is_one(&path) && !is_nested => PartKind::Exploration,
+                _ if explore::Store::exists_at(&path) && !is_nested => PartKind::Exploration,
                 _ => continue,
             };
             parts.push((path, kind));

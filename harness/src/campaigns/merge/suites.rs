@@ -5,14 +5,14 @@ use crate::campaigns::{self, same_program};
 use crate::exit::{At as _, Failure, Result};
 use itertools::Itertools;
 use results::report::Document;
-use results::suite::store::Night;
+use results::suite::store::SuiteRunDir;
 use results::suite::{Plan, Run, Summary};
 use std::path::{Path, PathBuf};
 
 /// Merges the parts into a new suite run below `runs`, and writes its reports.
-pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)> {
-    let nights: Vec<Night> = dirs.iter().map(|dir| Night::at(dir)).collect();
-    let plans = nights.iter().map(Night::header).try_collect();
+pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Document)> {
+    let nights: Vec<SuiteRunDir> = dirs.iter().map(|dir| SuiteRunDir::at(dir)).collect();
+    let plans = nights.iter().map(SuiteRunDir::header).try_collect();
     let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
     let mut plan = joined(&plans, dirs)?;
     let suite_dir = campaigns::suite::open(runs, &plan.name)?;
@@ -28,7 +28,7 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)
             "{} ran on {}: {}.",
             tests.join(", "),
             describe_machine(&own.machine),
-            Summary::of(own, runs.clone(), false, Vec::new()).size()
+            Summary::new(own, runs.clone(), false, Vec::new()).size()
         ));
         for run in runs {
             let run = Run {
@@ -43,10 +43,10 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(Night, Summary, Document)
         }
     }
     // Write the plan last, because it marks the directory as a suite run.
-    night.settle(&plan)?;
+    night.write_header(&plan)?;
     // Record the failing seeds in the corpus, so that later suite runs start with them.
     suite_dir.corpus(&history).map_err(Failure::usage)?;
-    let mut summary = Summary::of(&plan, merged_runs, false, remarks);
+    let mut summary = Summary::new(&plan, merged_runs, false, remarks);
     let document = campaigns::suite::conclude(&night, &mut summary, &history.runs)?;
     Ok((night, summary, document))
 }

@@ -2,7 +2,7 @@
 
 use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::{new_folder, same_program};
+use crate::campaigns::{new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use results::sweep::{Repeat, Store, Sweep};
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     }
     all.cells.sort_by_key(|cell| cell.number);
     let path;
-    (path, all.resume) = new_folder(runs, "sweep", &first.name, first.seed, None);
+    (path, all.resume) = new_dir(runs, "sweep", &first.name, first.seed, None);
     let store = Store::create(&path, &serde_yaml::to_string(&whole(spec))?, &all)?;
     for ((part, _), dir) in parts.iter().zip(dirs) {
         let from = Store::at(dir);

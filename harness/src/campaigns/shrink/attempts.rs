@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_shrink_attempts::*;
+
 /// One run of a candidate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Attempt {
@@ -130,9 +133,6 @@ impl Count {
 fn key(spec: &Spec) -> Result<String> {
     Ok(serde_json::to_string(spec)?)
 }
-
-#[deprecated(note = "renamed to AttemptEnd")]
-pub type Ended = AttemptEnd;
 
 #[cfg(test)]
 mod tests {

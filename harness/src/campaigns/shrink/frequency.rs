@@ -2,8 +2,8 @@
 //! candidate. This module does no I/O.
 
 use super::attempts::{Count, Rule};
-use super::reduce::{Unanswered, reduce_by};
-use super::search::Why;
+use super::reduce::{PendingCandidate, reduce_by};
+use super::search::StopReason;
 use crate::spec::Spec;
 
 /// The failure rate is estimated after this many failures, or after `MAX_ESTIMATE_RUNS` runs.
@@ -17,8 +17,8 @@ const MAX_REPEATS: u32 = 30;
 const FINAL_RUNS: u32 = 10;
 
 pub(super) enum NextStep {
-    Run(Box<Unanswered>),
-    End(Why, Box<Spec>),
+    Run(Box<PendingCandidate>),
+    End(StopReason, Box<Spec>),
 }
 
 /// Returns a conservative estimate of the failure rate. Later runs do not change it, so that no decision is ever
@@ -55,7 +55,7 @@ fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) ->
 pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool>) -> NextStep {
     let count = |spec: &Spec| Count::from_failures(&failures(spec));
     let again = |smallest: Spec, trial| {
-        NextStep::Run(Box::new(Unanswered {
+        NextStep::Run(Box::new(PendingCandidate {
             candidate: smallest.clone(),
             smallest,
             trial,
@@ -74,7 +74,7 @@ pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool
         (rule, rule.repeats)
     };
     match count(base).fails(base_rule) {
-        Some(false) => return NextStep::End(Why::NotReproduced, base.clone().into()),
+        Some(false) => return NextStep::End(StopReason::NotReproduced, base.clone().into()),
         None => return again(base.clone(), "the original run"),
         Some(true) => {}
     }
@@ -90,12 +90,12 @@ pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool
             count(candidate).fails(rule)
         }
     });
-    let needs_frequency = |run: &Unanswered| {
+    let needs_frequency = |run: &PendingCandidate| {
         count(&run.candidate).runs >= MIN_REPEATS && frequency(&failures(&run.smallest)).is_none()
     };
     match reduced {
         Ok(smallest) if count(&smallest).runs >= final_runs => {
-            NextStep::End(Why::Smallest, smallest.into())
+            NextStep::End(StopReason::Smallest, smallest.into())
         }
         Ok(smallest) => again(smallest, "confirming the smallest spec"),
         Err(run) if adapts && needs_frequency(&run) => {

@@ -1,23 +1,26 @@
 //! Reads the input of shrinking from a run directory, and stores the results in its `shrink` subdirectory.
 
-use super::search::in_words;
-use super::{Attempts, Search, Shrunk, Why};
+use super::search::describe_size;
+use super::{Attempts, Search, Shrunk, StopReason};
 use crate::campaigns::command_line;
 use crate::exit::{At as _, Result};
-use crate::run::prepare::{self, Checked};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::spec::Spec;
-use crate::spec::stored::Stored;
-use results::Folder;
+use crate::spec::stored::StoredSpec;
+use results::RunDir;
 use results::folder::replace;
-use results::suite::Smallest;
+use results::suite::ShrinkResult;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_shrink_kept::*;
 
 const SHRINK_DIR: &str = "shrink";
 const RESULT: &str = "smallest.json";
 
 /// Returns the spec of the run, with its planned faults as an explicit schedule and `-shrink` appended to its name.
-pub fn base(folder: &Folder, binary: Option<PathBuf>) -> Result<Checked> {
-    let run = Stored::read(folder)?.run;
+pub fn base(folder: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+    let run = StoredSpec::read(folder)?.run;
     // Read the spec as a repeat would, with the store description that was saved with the run.
     let mut spec = Spec::read(&folder.spec())?;
     spec.seed = Some(run.seed);
@@ -39,16 +42,16 @@ pub fn attempts(run: &Path) -> Result<Attempts> {
 }
 
 /// Saves the smallest spec, provided that it has failed at least once, and returns its path.
-pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
+pub fn save(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
     let spec = run.join(SHRINK_DIR).join("smallest.yaml");
     if shrunk.reproduced.failed > 0 {
         write(&spec, &shrunk.smallest)?;
-        let smallest = Smallest {
-            from: in_words(&search.base),
-            to: in_words(&shrunk.smallest),
+        let smallest = ShrinkResult {
+            from: describe_size(&search.base),
+            to: describe_size(&shrunk.smallest),
             failed: shrunk.reproduced.failed,
             runs: shrunk.reproduced.runs,
-            finished: shrunk.ended == Why::Smallest,
+            finished: shrunk.ended == StopReason::Smallest,
             repeat: command_line("test", &spec, search.binary.as_deref()),
         };
         replace(
@@ -60,7 +63,7 @@ pub fn keep(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
 }
 
 /// Returns the saved result, if the run has been shrunk.
-pub fn smallest(run: &Path) -> Option<Smallest> {
+pub fn smallest(run: &Path) -> Option<ShrinkResult> {
     serde_json::from_slice(&std::fs::read(run.join(SHRINK_DIR).join(RESULT)).ok()?).ok()
 }
 

@@ -10,11 +10,8 @@ pub mod reduce;
 pub mod search;
 
 pub use attempts::{Attempt, AttemptEnd, Attempts};
-pub use reduce::{Unanswered, reduce};
-pub use search::{Search, SearchLimits, Shrunk, Why};
+pub use reduce::{PendingCandidate, reduce};
+pub use search::{Search, SearchLimits, Shrunk, StopReason};
 
-#[deprecated(note = "renamed to AttemptEnd")]
-pub type Ended = AttemptEnd;
-
-#[deprecated(note = "renamed to SearchLimits")]
-pub type Limits = SearchLimits;
+#[doc(hidden)]
+pub use crate::compat::campaigns_shrink::*;

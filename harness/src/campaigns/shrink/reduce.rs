@@ -9,6 +9,9 @@ use itertools::Itertools;
 use nemesis::PlannedFault;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_shrink_reduce::*;
+
 /// Minimum duration of a run. A cluster needs some time to elect a leader and serve requests.
 const MIN_DURATION: Duration = Duration::from_secs(2);
 /// Time before the first fault, so that there is data to lose.
@@ -23,7 +26,7 @@ const MIN_FAULT_MS: u64 = 200;
 
 /// A candidate whose outcome is needed before the search can continue.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Unanswered {
+pub struct PendingCandidate {
     pub candidate: Spec,
     /// The smallest spec that is known to fail so far.
     pub smallest: Spec,
@@ -50,7 +53,10 @@ const REDUCTIONS: &[Reduction] = &[
 
 /// Returns the smallest failing spec that is reachable from `base`, which is known to fail. `fails` returns whether a
 /// candidate fails, or `None` if that is not known yet.
-pub fn reduce(base: &Spec, fails: impl Fn(&Spec) -> Option<bool>) -> Result<Spec, Box<Unanswered>> {
+pub fn reduce(
+    base: &Spec,
+    fails: impl Fn(&Spec) -> Option<bool>,
+) -> Result<Spec, Box<PendingCandidate>> {
     reduce_by(base, |_, candidate| fails(candidate))
 }
 
@@ -58,7 +64,7 @@ pub fn reduce(base: &Spec, fails: impl Fn(&Spec) -> Option<bool>) -> Result<Spec
 pub(super) fn reduce_by(
     base: &Spec,
     fails: impl Fn(&Spec, &Spec) -> Option<bool>,
-) -> Result<Spec, Box<Unanswered>> {
+) -> Result<Spec, Box<PendingCandidate>> {
     let mut smallest = base.clone();
     loop {
         let before = smallest.clone();
@@ -79,13 +85,13 @@ fn first_failing(
     (trial, smaller): &Reduction,
     smallest: &Spec,
     fails: &impl Fn(&Spec) -> Option<bool>,
-) -> Result<Option<Spec>, Box<Unanswered>> {
+) -> Result<Option<Spec>, Box<PendingCandidate>> {
     for candidate in smaller(smallest) {
         match fails(&candidate) {
             Some(true) => return Ok(Some(candidate)),
             Some(false) => {}
             None => {
-                return Err(Box::new(Unanswered {
+                return Err(Box::new(PendingCandidate {
                     candidate,
                     smallest: smallest.clone(),
                     trial,

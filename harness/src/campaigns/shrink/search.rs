@@ -2,7 +2,7 @@
 
 use super::attempts::{Attempt, AttemptEnd, Attempts, Count, Rule};
 use super::frequency::{NextStep, next};
-use crate::campaigns::{Unmade, expected_time};
+use crate::campaigns::{ConsecutiveErrors, expected_time};
 use crate::exit::{Failure, Result};
 use crate::run::session::Session;
 use crate::run_store::remove_data;
@@ -10,11 +10,14 @@ use crate::spec::Spec;
 use checker::Validity;
 use itertools::Itertools;
 use results::Results;
-use results::amounts::several;
+use results::amounts::pluralize;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_shrink_search::*;
 
 /// A search for a smaller failing run.
 pub struct Search {
@@ -39,7 +42,7 @@ pub struct SearchLimits {
 /// The result of a search.
 #[derive(Clone, Debug, Serialize)]
 pub struct Shrunk {
-    pub ended: Why,
+    pub ended: StopReason,
     /// The smallest spec that is known to fail, or the original spec if the failure did not reproduce.
     pub smallest: Spec,
     /// How often the smallest spec failed.
@@ -50,7 +53,7 @@ pub struct Shrunk {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Why {
+pub enum StopReason {
     /// No single reduction of the result fails.
     Smallest,
     TimeIsUp,
@@ -63,7 +66,7 @@ impl Search {
     /// Runs the search, resuming from `attempts`.
     pub async fn run(&self, session: &Session, attempts: &mut Attempts) -> Result<Shrunk> {
         let started = Instant::now();
-        let mut unmade = Unmade::default();
+        let mut unmade = ConsecutiveErrors::default();
         let rule = self.limits.rule;
         let (ended, smallest) = loop {
             let (candidate, smallest, trial) =
@@ -72,18 +75,18 @@ impl Search {
                     NextStep::End(why, smallest) => break (why, *smallest),
                 };
             if started.elapsed() + expected_time(&candidate) > self.limits.time {
-                break (Why::TimeIsUp, smallest);
+                break (StopReason::TimeIsUp, smallest);
             }
             let count = attempts.count(&candidate);
             session.progress().note(&format!(
                 "run {}: {trial}: {}",
                 attempts.made() + 1,
-                in_words(&candidate)
+                describe_size(&candidate)
             ));
             let attempt = self.attempt(session, candidate).await?;
             if session.interrupt().happened() {
                 // An interrupted run is inconclusive.
-                break (Why::Interrupted, smallest);
+                break (StopReason::Interrupted, smallest);
             }
             let failed = count.failed + u32::from(attempt.ended == AttemptEnd::Failed);
             session.progress().note(&format!(
@@ -91,7 +94,7 @@ impl Search {
                 attempt.because,
                 count.runs + 1
             ));
-            if unmade.is_too_much(attempt.ended != AttemptEnd::Broken) {
+            if unmade.should_stop(attempt.ended != AttemptEnd::Broken) {
                 return Err(Failure::harness(format!(
                     "{unmade}; last error: {}",
                     attempt.because
@@ -164,16 +167,13 @@ pub fn invalid_checks(results: &Results) -> BTreeSet<String> {
 }
 
 /// Describes the size of a run.
-pub fn in_words(spec: &Spec) -> String {
+pub fn describe_size(spec: &Spec) -> String {
     format!(
         "{}, {}, {} clients, {} ops/s, {}",
-        several(spec.schedule.len(), "fault"),
+        pluralize(spec.schedule.len(), "fault"),
         spec.time,
         spec.clients,
         spec.rate,
         spec.workloads.join("+")
     )
 }
-
-#[deprecated(note = "renamed to SearchLimits")]
-pub type Limits = SearchLimits;

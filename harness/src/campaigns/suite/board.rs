@@ -3,20 +3,23 @@
 use super::{Suite, Test, releases};
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
-use crate::spec::stored::Stored;
+use crate::spec::stored::StoredSpec;
 use itertools::Itertools;
-use results::amounts::several;
+use results::amounts::pluralize;
 use results::explore::Store;
 use results::report::document::{Document, Rows, Section, Text, cited, code};
-use results::suite::store::{self, Night};
-use results::suite::{Because, Ended, Plan, Run};
+use results::suite::store::{self, SuiteRunDir};
+use results::suite::{Plan, Run, RunOutcome, RunReason};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_suite_board::*;
+
 /// The known violation that a test is expected to find.
 #[derive(Clone, Debug, Serialize)]
-pub struct Known {
+pub struct KnownViolation {
     pub what: String,
     /// Whether the store's authors document this behavior.
     pub trade_off: bool,
@@ -34,7 +37,7 @@ pub struct Board {
 struct Row {
     test: String,
     #[serde(flatten)]
-    known: Known,
+    known: KnownViolation,
     found: Tally,
     control: Option<Tally>,
     /// The differences between the control and the test.
@@ -68,10 +71,10 @@ fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<serde_json
 }
 
 fn version(run: &Path) -> Option<String> {
-    if Store::is_one(run) {
+    if Store::exists_at(run) {
         return version(&run.join(&Store::at(run).summary().ok()?.rounds.first()?.run));
     }
-    let stored = Stored::read(&results::Folder::open(run).ok()?).ok()?;
+    let stored = StoredSpec::read(&results::RunDir::open(run).ok()?).ok()?;
     let mut facts = stored.run.machine.into_iter();
     facts
         .find(|(name, _)| name.starts_with("version of"))
@@ -80,7 +83,7 @@ fn version(run: &Path) -> Option<String> {
 
 impl Tally {
     /// Counts the runs that used the test's current spec and release.
-    fn from_history(test: &Test, nights: &[(Night, Plan, Vec<Run>)]) -> Self {
+    fn from_history(test: &Test, nights: &[(SuiteRunDir, Plan, Vec<Run>)]) -> Self {
         let (mut tally, mut seconds) = (Self::default(), Vec::new());
         for (night, plan, runs) in nights {
             let planned = plan
@@ -93,7 +96,7 @@ impl Tally {
             }
             for run in runs
                 .iter()
-                .filter(|run| run.test == test.name() && run.because == Because::Planned)
+                .filter(|run| run.test == test.name() && run.because == RunReason::Planned)
             {
                 let version = version(&night.path().join(&run.run));
                 if let (Some(version), Some(release)) = (&version, &test.release)
@@ -109,9 +112,9 @@ impl Tally {
                 );
                 tally.runs += 1;
                 match run.ended {
-                    Ended::Valid => seconds.push(run.took_s),
-                    Ended::Invalid => {}
-                    Ended::Unknown | Ended::Broken => tally.undecided += 1,
+                    RunOutcome::Valid => seconds.push(run.took_s),
+                    RunOutcome::Invalid => {}
+                    RunOutcome::Unknown | RunOutcome::Broken => tally.undecided += 1,
                 }
             }
         }
@@ -162,8 +165,8 @@ impl Board {
     /// Reads the scoreboard from `dir`, the directory that holds the suite runs.
     pub fn read(suite: &Suite, dir: &Path) -> Result<Self> {
         let mut nights = Vec::new();
-        for folder in store::nights(dir)? {
-            let night = Night::at(&folder);
+        for folder in store::suite_runs(dir)? {
+            let night = SuiteRunDir::at(&folder);
             let (plan, runs) = (night.header()?, night.lines()?);
             nights.push((night, plan, runs));
         }
@@ -196,7 +199,7 @@ impl Board {
 
     pub fn document(&self, file: &Path) -> Document {
         let table = |trade_off: bool| {
-            Rows::of(
+            Rows::new(
                 self.rows
                     .iter()
                     .filter(|row| row.known.trade_off == trade_off),
@@ -242,12 +245,12 @@ impl Board {
             heading: self.name.as_str().into(),
             said: vec![Text::from(format!(
                 "{found} of {} found at least once.",
-                several(self.rows.len(), "known violation")
+                pluralize(self.rows.len(), "known violation")
             ))],
             commands: vec![("run one with", text::shell::command(command))],
             sections: vec![
-                Section::new("bugs", "Bugs").say(table(false)),
-                Section::new("trade-offs", "Documented trade-offs").say(table(true)),
+                Section::new("bugs", "Bugs").push(table(false)),
+                Section::new("trade-offs", "Documented trade-offs").push(table(true)),
             ],
             ..Document::default()
         }

@@ -7,9 +7,12 @@
 use super::spec::{Seeds, Suite, Test};
 use crate::campaigns::expected_time;
 use itertools::Itertools;
-use results::suite::{Because, Ended, Plan, Run};
+use results::suite::{Plan, Run, RunOutcome, RunReason};
 use std::collections::HashSet;
 use std::time::Duration;
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_suite_choice::*;
 
 /// Number of recent runs of a test from which the duration of the next one is estimated.
 const RECENT_RUNS: usize = 20;
@@ -22,11 +25,11 @@ pub struct NextRun {
     /// Index into the suite's tests.
     pub test: usize,
     pub seed: u64,
-    pub because: Because,
+    pub because: RunReason,
 }
 
 /// The state from which the next run is chosen.
-pub struct Standing<'a> {
+pub struct SchedulerState<'a> {
     pub suite: &'a Suite,
     pub plan: &'a Plan,
     /// The runs so far in this suite run.
@@ -39,7 +42,7 @@ pub struct Standing<'a> {
     pub left: Option<Duration>,
 }
 
-impl Standing<'_> {
+impl SchedulerState<'_> {
     /// Returns the next run, or `None` if the suite run is complete or no remaining run fits in the budget.
     pub fn next(&self) -> Option<NextRun> {
         let fits = |next: &NextRun| self.fits(next.test);
@@ -65,20 +68,20 @@ impl Standing<'_> {
         let violations = self
             .made
             .iter()
-            .filter(|run| run.ended == Ended::Invalid && run.because != Because::Rerun);
+            .filter(|run| run.ended == RunOutcome::Invalid && run.because != RunReason::Rerun);
         violations.filter_map(move |run| {
             let test = self.position(&run.test);
             let test = test.filter(|test| !self.suite.tests[*test].is_exploration())?;
             seen[test] += 1;
             let again = self.made.iter().filter(|other| {
-                other.because == Because::Rerun
+                other.because == RunReason::Rerun
                     && (&other.test, other.seed) == (&run.test, run.seed)
             });
             let pending = seen[test] <= RERUN_SEEDS && again.count() < self.plan.reruns as usize;
             pending.then_some(NextRun {
                 test,
                 seed: run.seed,
-                because: Because::Rerun,
+                because: RunReason::Rerun,
             })
         })
     }
@@ -86,7 +89,7 @@ impl Standing<'_> {
     fn corpus(&self) -> impl Iterator<Item = NextRun> {
         let tests = self.plan.tests.iter();
         let seeds = tests.flat_map(|test| test.corpus.iter().map(|seed| (&test.name, *seed)));
-        seeds.filter_map(|(name, seed)| self.pending(name, seed, Because::Corpus))
+        seeds.filter_map(|(name, seed)| self.pending(name, seed, RunReason::Corpus))
     }
 
     fn planned(&self) -> impl Iterator<Item = NextRun> {
@@ -101,15 +104,15 @@ impl Standing<'_> {
         (0..rounds).flat_map(move |round| {
             let tests = self.plan.tests.iter();
             tests.filter_map(move |test| {
-                self.pending(&test.name, *test.seeds.get(round)?, Because::Planned)
+                self.pending(&test.name, *test.seeds.get(round)?, RunReason::Planned)
             })
         })
     }
 
-    fn pending(&self, test: &str, seed: u64, because: Because) -> Option<NextRun> {
+    fn pending(&self, test: &str, seed: u64, because: RunReason) -> Option<NextRun> {
         let made = self.made.iter().enumerate().any(|(at, run)| {
             (run.test.as_str(), run.seed, run.because) == (test, seed, because)
-                && !(run.ended == Ended::Broken && at < self.earlier)
+                && !(run.ended == RunOutcome::Broken && at < self.earlier)
         });
         let test = self.position(test)?;
         (!made).then_some(NextRun {
@@ -129,7 +132,7 @@ impl Standing<'_> {
             .map(|test| NextRun {
                 test,
                 seed: self.least_run_seed(test),
-                because: Because::Planned,
+                because: RunReason::Planned,
             })
             .collect()
     }
@@ -156,7 +159,7 @@ impl Standing<'_> {
         let name = self.suite.tests[test].name();
         self.history
             .iter()
-            .filter(move |run| run.test == name && run.because != Because::Rerun)
+            .filter(move |run| run.test == name && run.because != RunReason::Rerun)
     }
 
     pub fn position(&self, name: &str) -> Option<usize> {
@@ -168,7 +171,7 @@ impl Standing<'_> {
 pub fn takes(test: &Test, history: &[Run]) -> Duration {
     let nominal = expected_time(&test.spec);
     let test_runs = history.iter().rev().filter(|run| {
-        run.test == test.name() && matches!(run.ended, Ended::Valid | Ended::Invalid)
+        run.test == test.name() && matches!(run.ended, RunOutcome::Valid | RunOutcome::Invalid)
     });
     let longest = test_runs
         .take(RECENT_RUNS)
@@ -176,9 +179,6 @@ pub fn takes(test: &Test, history: &[Run]) -> Duration {
         .max();
     nominal.max(longest.unwrap_or_default())
 }
-
-#[deprecated(note = "renamed to NextRun")]
-pub type Next = NextRun;
 
 #[cfg(test)]
 mod tests {
@@ -213,7 +213,7 @@ mod tests {
         }
     }
 
-    fn run(test: &str, seed: u64, because: Because, ended: Ended) -> Run {
+    fn run(test: &str, seed: u64, because: RunReason, ended: RunOutcome) -> Run {
         Run {
             test: test.into(),
             seed,
@@ -225,14 +225,18 @@ mod tests {
     }
 
     /// Simulates a suite run whose outcomes are given by `ended`. Returns `test seed reason` for each run.
-    fn night(corpus: &[u64], left: Option<u64>, ended: impl Fn(&NextRun) -> Ended) -> Vec<String> {
+    fn night(
+        corpus: &[u64],
+        left: Option<u64>,
+        ended: impl Fn(&NextRun) -> RunOutcome,
+    ) -> Vec<String> {
         let suite = suite();
         let plan = plan(&suite, corpus);
         let mut made: Vec<Run> = Vec::new();
         let mut log = Vec::new();
         loop {
             let spent = 16 * made.len() as u64;
-            let standing = Standing {
+            let standing = SchedulerState {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -257,7 +261,7 @@ mod tests {
     #[test]
     fn every_test_runs_once_before_any_runs_twice() {
         assert_eq!(
-            night(&[], None, |_| Ended::Valid),
+            night(&[], None, |_| RunOutcome::Valid),
             [
                 "a #0 planned",
                 "b #0 planned",
@@ -270,15 +274,15 @@ mod tests {
 
     #[test]
     fn seeds_that_failed_before_come_first() {
-        let log = night(&[77], None, |_| Ended::Valid);
+        let log = night(&[77], None, |_| RunOutcome::Valid);
         assert_eq!(log[..2], ["b 77 corpus", "a #0 planned"]);
     }
 
     #[test]
     fn a_violation_is_rerun_immediately_and_a_limited_number_of_times() {
         let log = night(&[], None, |next| match next.seed {
-            5 => Ended::Invalid,
-            _ => Ended::Valid,
+            5 => RunOutcome::Invalid,
+            _ => RunOutcome::Valid,
         });
         assert_eq!(
             log[2..],
@@ -295,7 +299,7 @@ mod tests {
     #[test]
     fn a_budget_picks_the_least_run_test_and_starts_only_runs_that_fit() {
         // Each run takes 16 s.
-        let log = night(&[], Some(16 * 5 + 15), |_| Ended::Valid);
+        let log = night(&[], Some(16 * 5 + 15), |_| RunOutcome::Valid);
         assert_eq!(
             log,
             [
@@ -306,7 +310,7 @@ mod tests {
                 "b #1 planned"
             ]
         );
-        assert_eq!(night(&[], Some(15), |_| Ended::Valid), [""; 0]);
+        assert_eq!(night(&[], Some(15), |_| RunOutcome::Valid), [""; 0]);
     }
 
     #[test]
@@ -315,11 +319,11 @@ mod tests {
         let plan = plan(&suite, &[]);
         let mut history = Vec::new();
         for _ in 0..3 {
-            history.push(run("a", 9, Because::Planned, Ended::Valid));
-            history.push(run("b", 9, Because::Planned, Ended::Valid));
+            history.push(run("a", 9, RunReason::Planned, RunOutcome::Valid));
+            history.push(run("b", 9, RunReason::Planned, RunOutcome::Valid));
         }
-        history.push(run("c", 5, Because::Planned, Ended::Valid));
-        let standing = Standing {
+        history.push(run("c", 5, RunReason::Planned, RunOutcome::Valid));
+        let standing = SchedulerState {
             suite: &suite,
             plan: &plan,
             made: &[],
@@ -336,9 +340,9 @@ mod tests {
         let suite = suite();
         let plan = plan(&suite, &[]);
         let first = suite.tests[0].derived(1, 0);
-        let made = [run("a", first, Because::Planned, Ended::Broken)];
+        let made = [run("a", first, RunReason::Planned, RunOutcome::Broken)];
         let next = |earlier| {
-            let standing = Standing {
+            let standing = SchedulerState {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -356,7 +360,7 @@ mod tests {
         let suite = suite();
         let slow = Run {
             took_s: 40.0,
-            ..run("a", 1, Because::Planned, Ended::Valid)
+            ..run("a", 1, RunReason::Planned, RunOutcome::Valid)
         };
         assert_eq!(takes(&suite.tests[0], &[slow]), Duration::from_secs(40));
         assert_eq!(takes(&suite.tests[1], &[]), Duration::from_secs(16));

@@ -9,22 +9,22 @@
 use super::runner::expect_violation;
 use super::spec::Test;
 use crate::campaigns::shrink::search::invalid_checks;
-use crate::campaigns::{command_line, explore, hold, stamp};
+use crate::campaigns::{command_line, explore, lock, stamp};
 use crate::exit::{At as _, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::{self, Contents, remove_data};
 use checker::{Validity, Verdict};
-use results::Folder;
+use results::RunDir;
 use results::explore::{Store, Summary};
-use results::suite::{Blame, Night, Run, store};
+use results::suite::{Blame, Run, SuiteRunDir, store};
 use std::path::{Path, PathBuf};
 
 /// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`. Returns
 /// the cause of a failure, if it is known.
 pub async fn explore(
     session: &Session,
-    night: &Night,
+    night: &SuiteRunDir,
     test: &Test,
     binary: Option<PathBuf>,
     run: &mut Run,
@@ -55,7 +55,7 @@ pub async fn explore(
             Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
         }
     };
-    let _hold = hold(store.path())?;
+    let _hold = lock(store.path())?;
     let directory = store.path();
     let wanted = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
     let is_done = |summary: &Summary| wanted(summary).is_some();
@@ -65,7 +65,7 @@ pub async fn explore(
     let absolute = std::path::absolute(directory).harness_at(directory)?;
     run.repeat = results::explore::repeat_command(&summary, &absolute).unwrap_or_default();
     if let Some(first) = summary.findings.first() {
-        let results = Folder::open(&directory.join(&first.finding.run))?.read_results()?;
+        let results = RunDir::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();
     }
     let found = wanted(&summary);
@@ -86,7 +86,7 @@ fn violation_of(check: &str, summary: &Summary, directory: &Path) -> Option<Verd
     let mut invalid =
         (summary.rounds.iter()).filter(|round| round.valid == Some(Validity::Invalid));
     invalid.find_map(|round| {
-        let run = Folder::open(&directory.join(&round.run)).ok()?;
+        let run = RunDir::open(&directory.join(&round.run)).ok()?;
         let verdict = run.read_results().ok()?.checks.remove(check)?;
         (verdict.valid == Validity::Invalid).then_some(verdict)
     })
@@ -94,7 +94,7 @@ fn violation_of(check: &str, summary: &Summary, directory: &Path) -> Option<Verd
 
 /// Removes the servers' data that an exploration has kept with its findings.
 pub fn remove_data_of_findings(directory: &Path) -> Result<()> {
-    for found in run_store::folders(directory) {
+    for found in run_store::walk(directory) {
         if let (run, Contents::Run) = found? {
             remove_data(&run)?;
         }
@@ -103,8 +103,8 @@ pub fn remove_data_of_findings(directory: &Path) -> Result<()> {
 }
 
 /// Returns the newest readable exploration of a test, from this suite run or an earlier one.
-fn latest(night: &Night, test: &str) -> Result<Option<(Store, Summary)>> {
-    let nights = store::nights(night.path().parent().unwrap_or(night.path()))?;
+fn latest(night: &SuiteRunDir, test: &str) -> Result<Option<(Store, Summary)>> {
+    let nights = store::suite_runs(night.path().parent().unwrap_or(night.path()))?;
     Ok(nights.iter().rev().find_map(|night| {
         let entries = std::fs::read_dir(night.join(test)).ok()?.flatten();
         let mut directories = Vec::from_iter(entries.map(|entry| entry.path()));

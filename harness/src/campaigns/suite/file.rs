@@ -1,6 +1,6 @@
 //! Parses a suite file and expands it into tests. Errors name the file and the field.
 
-use super::board::{Known, control_of};
+use super::board::{KnownViolation, control_of};
 use super::spec::{Overrides, Seeds, Suite, Test};
 use crate::campaigns::explore;
 use crate::campaigns::vary::{self, Axes};
@@ -77,10 +77,10 @@ struct Extras {
 }
 
 impl Extras {
-    fn known(&self) -> Option<Known> {
+    fn known(&self) -> Option<KnownViolation> {
         self.finds.as_ref()?;
         let what = self.bug.as_ref().or(self.trade_off.as_ref());
-        (what.is_some() || self.control.is_some()).then(|| Known {
+        (what.is_some() || self.control.is_some()).then(|| KnownViolation {
             what: what.unwrap_or(&self.name).clone(),
             trade_off: self.bug.is_none() && self.trade_off.is_some(),
             by: self.by.clone(),
@@ -124,7 +124,7 @@ pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Er
     let mut tests = file.tests()?;
     file.retain_selected(&mut tests)?;
     let left_out = file.skip_missing(&mut tests)?;
-    let refuse = |problem: String| Err(file.yaml.refuse(&["tests"], problem));
+    let refuse = |problem: String| Err(file.yaml.error_at(&["tests"], problem));
     let Some(first) = tests.first() else {
         let why: String = left_out.iter().map(|why| format!("\n{why}")).collect();
         return refuse(format!("tests: there are no tests to run{why}"));
@@ -179,7 +179,7 @@ impl File<'_> {
     /// Returns all tests, and verifies that their names are unique.
     fn tests(&self) -> Result<Vec<Test>, Error> {
         let document = &self.document;
-        check_name(&document.name).map_err(|error| self.yaml.refuse(&["name"], error))?;
+        check_name(&document.name).map_err(|error| self.yaml.error_at(&["name"], error))?;
         let mut tests = Vec::new();
         for (at, fields) in document.tests.iter().enumerate() {
             let label = match fields.get("name").and_then(Value::as_str) {
@@ -192,7 +192,7 @@ impl File<'_> {
                 .partition(|(key, _)| key.as_str().is_some_and(|key| EXTRAS.contains(&key)));
             let extras: Extras = (self.yaml)
                 .read_merged(&Value::Mapping(own), std::slice::from_ref(&entry.path))
-                .map_err(|error| error.of(&entry.label))?;
+                .map_err(|error| error.in_section(&entry.label))?;
             if extras.name.is_empty() && extras.vary.is_empty() {
                 return Err(self.refuse(&entry, "name: every test needs a name"));
             }
@@ -228,7 +228,7 @@ impl File<'_> {
         match tests.iter().map(Test::name).duplicates().next() {
             Some(name) => {
                 let problem = format!("tests: two tests are named {name}");
-                Err(self.yaml.refuse(&["tests"], problem))
+                Err(self.yaml.error_at(&["tests"], problem))
             }
             None => Ok(tests),
         }
@@ -283,7 +283,7 @@ impl File<'_> {
 
     /// Keeps only the tests that `--only` and `--part` select.
     fn retain_selected(&self, tests: &mut Vec<Test>) -> Result<(), Error> {
-        let refuse = |problem: String| Err(self.yaml.refuse(&[], problem));
+        let refuse = |problem: String| Err(self.yaml.error_at(&[], problem));
         let only = &self.overrides.only;
         for name in only {
             if !tests.iter().any(|test| test.name() == name) {
@@ -349,7 +349,7 @@ impl File<'_> {
                 Some(why) => {
                     return Err(self
                         .yaml
-                        .refuse(&["tests"], format!("test {}: {why}", test.name())));
+                        .error_at(&["tests"], format!("test {}: {why}", test.name())));
                 }
             }
         }
@@ -362,7 +362,9 @@ impl File<'_> {
         let field = problem.split(':').next().unwrap_or_default();
         let default_path = format!("defaults.{field}");
         let paths = [&entry.field_path(field), &default_path, field, &entry.path];
-        self.yaml.refuse(&paths, &problem).of(&entry.label)
+        self.yaml
+            .error_at(&paths, &problem)
+            .in_section(&entry.label)
     }
 
     /// Returns one test, or one for each combination of the values in `vary`.
@@ -444,7 +446,7 @@ impl File<'_> {
         ];
         let mut spec: Spec = (self.yaml)
             .read_merged(&Value::Mapping(fields), &parts)
-            .map_err(|error| error.of(&entry.label))?;
+            .map_err(|error| error.in_section(&entry.label))?;
         if let Some(env) = &self.overrides.env {
             spec.env.clone_from(env);
         }
@@ -492,7 +494,7 @@ pub fn merge(under: &mut Mapping, over: &Mapping) {
 }
 
 /// Returns the suffix that a varied value adds to the name of its test.
-pub(super) fn name_suffix(name: &str, value: &Value) -> String {
+pub(crate) fn name_suffix(name: &str, value: &Value) -> String {
     let last = match name {
         // The values of these fields are self-explanatory.
         "nemesis" | "workloads" | "system" | "env" => return plain(value),

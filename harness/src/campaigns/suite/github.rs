@@ -6,9 +6,12 @@ use results::suite::{Summary, annotations};
 use std::io::Write;
 use std::path::Path;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_suite_github::*;
+
 /// Reports the results if the environment indicates a GitHub Actions build. Workflow commands go to standard error,
 /// which GitHub also reads, because standard output is reserved for results.
-pub fn tell(summary: &Summary, document: &Document) -> Result<()> {
+pub fn report(summary: &Summary, document: &Document) -> Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
         eprint!("{}", annotations::render(summary));
     }
@@ -26,5 +29,5 @@ fn append(path: &Path, text: &str) -> Result<()> {
         .open(path);
     file.and_then(|mut file| file.write_all(text.as_bytes()))
         .harness_at(path)
-        .map_err(|failure| failure.of("GITHUB_STEP_SUMMARY"))
+        .map_err(|failure| failure.context("GITHUB_STEP_SUMMARY"))
 }

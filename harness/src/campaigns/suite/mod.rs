@@ -10,30 +10,34 @@
 pub mod board;
 pub mod choice;
 mod exploring;
-mod file;
+pub(crate) mod file;
 pub mod github;
 mod health;
-pub mod matrix;
 mod publish;
 mod releases;
 pub mod runner;
 mod shrinking;
 pub mod spec;
 
-pub use publish::{Copies, conclude, latest_nights, show, show_nights, tell_removed};
+pub use publish::{
+    Copies, conclude, latest_suite_runs, refresh_after_removal, write_index, write_reports,
+};
 pub use spec::{Suite, Test};
 
 use crate::exit::{At as _, Result};
-use results::suite::store::SuiteFolder;
+use results::suite::store::SuiteDir;
 use std::path::Path;
 use text::shell;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_suite::*;
+
 /// Opens and locks the directory of a suite.
-pub fn open(runs: &Path, suite: &str) -> Result<SuiteFolder> {
-    let suite_dir = SuiteFolder::open(runs, suite)?;
+pub fn open(runs: &Path, suite: &str) -> Result<SuiteDir> {
+    let suite_dir = SuiteDir::open(runs, suite)?;
     suite_dir
         .ok_or("another shakedown process is running this suite")
-        .usage_at(&SuiteFolder::path_of(runs, suite))
+        .usage_at(&SuiteDir::path_of(runs, suite))
 }
 
 /// Returns the given command line with `--resume` appended.

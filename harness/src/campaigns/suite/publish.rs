@@ -8,7 +8,7 @@ use crate::exit::{At as _, Failure, Result};
 use results::folder::replace;
 use results::report::Document;
 use results::report::document::code;
-use results::suite::store::{self, INDEX, Night};
+use results::suite::store::{self, INDEX, SuiteRunDir};
 use results::suite::trend::{self, Trend};
 use results::suite::{self, Links, Run, Summary, junit, nights};
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ impl Copies {
         })
     }
 
-    pub fn renew(&self, night: &Night) -> Result<()> {
+    pub fn renew(&self, night: &SuiteRunDir) -> Result<()> {
         for (path, name) in self.files() {
             let own = night.path().join(name);
             let bytes = fs::read(&own).harness_at(&own)?;
@@ -63,7 +63,7 @@ impl Copies {
 }
 
 /// Writes the HTML and Markdown reports of a suite run.
-fn write_pages(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
+fn write_pages(night: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
     let mut rendered = suite::document(summary, Some(trends));
     rendered.facts = rendered
         .facts
@@ -74,30 +74,30 @@ fn write_pages(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Doc
 }
 
 /// Writes all reports of a suite run, and returns the document for the terminal.
-pub fn show(night: &Night, summary: &Summary, trends: &[Trend]) -> Result<Document> {
+pub fn write_reports(night: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
     night.write("junit.xml", &junit::render(summary))?;
     let rendered = write_pages(night, summary, trends)?;
     // Write this last, so that a reader who sees it marked as finished also finds the other reports.
     night.write_results(summary)?;
-    night.path().parent().map(show_nights).transpose()?;
+    night.path().parent().map(write_index).transpose()?;
     Ok(rendered)
 }
 
 /// Adds the results of shrinking and the comparison with earlier suite runs.
-pub(super) fn complete(night: &Night, summary: &mut Summary, history: &[Run]) {
+pub(super) fn complete(night: &SuiteRunDir, summary: &mut Summary, history: &[Run]) {
     for violation in &mut summary.violations {
         violation.smallest = kept::smallest(&night.path().join(&violation.run));
     }
     night.mark_removed(summary);
-    summary.hold_against(history);
+    summary.check_regressions(history);
 }
 
 /// Writes the final reports of a suite run, including trends.
-pub fn conclude(night: &Night, summary: &mut Summary, history: &[Run]) -> Result<Document> {
+pub fn conclude(night: &SuiteRunDir, summary: &mut Summary, history: &[Run]) -> Result<Document> {
     complete(night, summary, history);
     let trends = trend::trends(summary, history);
     summary.shifts = trend::shifts(&trends);
-    let mut rendered = show(night, summary, &trends)?;
+    let mut rendered = write_reports(night, summary, &trends)?;
     rendered.facts = rendered.facts.with(
         "all suite runs",
         code(night.path().with_file_name(INDEX).display()),
@@ -106,30 +106,36 @@ pub fn conclude(night: &Night, summary: &mut Summary, history: &[Run]) -> Result
 }
 
 /// Returns the latest suite runs in this directory, newest first. An unreadable one yields a summary with the error.
-pub fn latest_nights(suite_dir: &Path) -> Result<Vec<Summary>> {
-    let dirs = store::nights(suite_dir)?;
-    let latest = dirs.iter().rev().take(nights::NIGHTS).map(|folder| {
-        let night = Night::at(folder);
-        night.summary().unwrap_or_else(|error| Summary {
-            night: night.name(),
-            sentence: error.to_string(),
-            ..Summary::default()
-        })
-    });
+pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
+    let dirs = store::suite_runs(suite_dir)?;
+    let latest = dirs
+        .iter()
+        .rev()
+        .take(nights::RECENT_SUITE_RUNS)
+        .map(|folder| {
+            let night = SuiteRunDir::at(folder);
+            night.summary().unwrap_or_else(|error| Summary {
+                night: night.name(),
+                sentence: error.to_string(),
+                ..Summary::default()
+            })
+        });
     Ok(latest.collect())
 }
 
 /// Writes the index page of all suite runs.
-pub fn show_nights(suite_dir: &Path) -> Result<()> {
+pub fn write_index(suite_dir: &Path) -> Result<()> {
     let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
-    let page = nights::document(&name, &latest_nights(suite_dir)?, Links::Suite).html();
+    let page = nights::document(&name, &latest_suite_runs(suite_dir)?, Links::Suite).html();
     Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }
 
 /// Rewrites the pages that link to these removed runs.
-pub fn tell_removed<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
+pub fn refresh_after_removal<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
     let above = runs.filter_map(|run| run.ancestors().nth(2));
-    let nights: BTreeSet<&Path> = above.filter(|folder| Night::is_one(folder)).collect();
+    let nights: BTreeSet<&Path> = above
+        .filter(|folder| SuiteRunDir::exists_at(folder))
+        .collect();
     for suite_dir in BTreeSet::from_iter(nights.iter().filter_map(|night| night.parent())) {
         let (_, mut history) = store::peek(suite_dir).map_err(Failure::usage)?;
         for folder in nights
@@ -137,14 +143,14 @@ pub fn tell_removed<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
             .rev()
             .filter(|night| night.starts_with(suite_dir))
         {
-            let night = Night::at(folder);
+            let night = SuiteRunDir::at(folder);
             let summary = night.summary().map_err(Failure::usage)?;
             history.retain(|run| run.night <= summary.night);
             write_pages(&night, &summary, &trend::trends(&summary, &history))?;
         }
         // If a suite run is in progress, it rewrites the index after its next run.
-        if let Some(_hold) = results::hold::Hold::take(suite_dir).harness_at(suite_dir)? {
-            show_nights(suite_dir)?;
+        if let Some(_hold) = results::hold::DirLock::take(suite_dir).harness_at(suite_dir)? {
+            write_index(suite_dir)?;
         }
     }
     Ok(())

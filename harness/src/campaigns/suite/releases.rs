@@ -66,7 +66,7 @@ pub fn find(system: &str, release: &str, releases: &Path) -> Result<Option<PathB
     let description = registry::described(system).map_err(|error| error.to_string())?;
     let (store, program) = match description {
         Some(store) => {
-            let defaults = store.settle(&Default::default());
+            let defaults = store.resolve_settings(&Default::default());
             let program = store.server_program(&defaults.map_err(|error| error.to_string())?);
             (store.system.as_str(), program.unwrap_or_default())
         }

@@ -1,30 +1,33 @@
 //! Executes a suite run: runs the tests sequentially and records each run as it finishes.
 
-use super::choice::{self, Standing};
+use super::choice::{self, SchedulerState};
 use super::health::Health;
 use super::spec::{Suite, Test};
 use super::{Copies, exploring, shrinking};
-use crate::campaigns::Unmade;
+use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
 use results::suite::reds::NOT_FOUND;
-use results::suite::store::{Corpus, History, Night};
+use results::suite::store::{Corpus, History, SuiteRunDir};
 use results::suite::summary::{Violation, outcome_of};
-use results::suite::{self, Because, Blame, Ended, Failing, Plan, Run, Summary};
+use results::suite::{self, Blame, FailingSeed, Plan, Run, RunOutcome, RunReason, Summary};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use systems::described::HELPER_EXITS;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_suite_runner::*;
+
 /// A suite run that is ready to start or resume.
 pub struct Runner<'a> {
     pub suite: &'a Suite,
     pub plan: &'a Plan,
-    pub night: &'a Night,
+    pub night: &'a SuiteRunDir,
     pub history: History,
     pub corpus: Corpus,
     /// Time budget. A run starts only if it is expected to finish within it.
@@ -39,7 +42,7 @@ pub struct Runner<'a> {
 }
 
 /// Returns the plan of a suite run. `corpus` holds the previously failing seeds of all tests.
-pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Result<Plan> {
+pub fn plan(suite: &Suite, seed: u64, corpus: &[FailingSeed], history: &[Run]) -> Result<Plan> {
     let mut room = suite.corpus;
     let mut tests = Vec::new();
     for test in &suite.tests {
@@ -73,7 +76,7 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[Failing], history: &[Run]) -> Re
 }
 
 /// The result of a suite run.
-pub struct Done {
+pub struct FinishedSuiteRun {
     pub summary: Summary,
     /// The runs of all suite runs, including this one.
     pub history: Vec<Run>,
@@ -81,11 +84,11 @@ pub struct Done {
 
 impl Runner<'_> {
     /// Runs the suite, resuming from the runs that are already recorded in its directory.
-    pub async fn run(mut self, session: &Session) -> Result<Done> {
+    pub async fn run(mut self, session: &Session) -> Result<FinishedSuiteRun> {
         let started_at = Instant::now();
         let mut made = self.night.lines()?;
         let earlier = made.len();
-        let mut unmade = Unmade::default();
+        let mut unmade = ConsecutiveErrors::default();
         let mut interrupted = false;
         let left =
             |budget: Option<Duration>| budget.map(|all| all.saturating_sub(started_at.elapsed()));
@@ -94,9 +97,9 @@ impl Runner<'_> {
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         report_cleanup(session, self.clean_up_after_kill());
         while !interrupted {
-            let mut so_far = Summary::of(self.plan, made.clone(), true, Vec::new());
+            let mut so_far = Summary::new(self.plan, made.clone(), true, Vec::new());
             super::publish::complete(self.night, &mut so_far, &self.history.runs);
-            super::show(self.night, &so_far, &[])?;
+            super::write_reports(self.night, &so_far, &[])?;
             self.copies.renew(self.night)?;
             let pending = shrinking::pending(&so_far, &shrunk);
             // Reserve time for shrinking only after every test has run once.
@@ -106,7 +109,7 @@ impl Runner<'_> {
             } else {
                 Duration::ZERO
             };
-            let standing = Standing {
+            let standing = SchedulerState {
                 suite: self.suite,
                 plan: self.plan,
                 made: &made,
@@ -136,15 +139,16 @@ impl Runner<'_> {
             session.progress().note(&describe_outcome(&run));
             interrupted = session.interrupt().happened();
             // An interrupted run is discarded unless it found a violation.
-            if interrupted && run.ended != Ended::Invalid {
+            if interrupted && run.ended != RunOutcome::Invalid {
                 break;
             }
             self.night.append(&run)?;
             self.history.append(&run)?;
-            if run.ended == Ended::Invalid && run.because != Because::Rerun {
-                self.corpus.append(&Failing::of(&run, self.plan))?;
+            if run.ended == RunOutcome::Invalid && run.because != RunReason::Rerun {
+                self.corpus
+                    .append(&FailingSeed::from_run(&run, self.plan))?;
             }
-            if test.is_exploration() && run.ended == Ended::Valid {
+            if test.is_exploration() && run.ended == RunOutcome::Valid {
                 let remark = format!(
                     "Exploration {}: {}.",
                     run.test,
@@ -152,7 +156,7 @@ impl Runner<'_> {
                 );
                 self.remarks.push(remark);
             }
-            let is_too_much = unmade.is_too_much(run.ended != Ended::Broken);
+            let is_too_much = unmade.should_stop(run.ended != RunOutcome::Broken);
             made.push(run);
             if is_too_much {
                 self.remarks
@@ -164,8 +168,8 @@ impl Runner<'_> {
             self.remarks
                 .push("The suite run was interrupted.".to_owned());
         }
-        let summary = Summary::of(self.plan, made, interrupted, self.remarks);
-        Ok(Done {
+        let summary = Summary::new(self.plan, made, interrupted, self.remarks);
+        Ok(FinishedSuiteRun {
             summary,
             history: self.history.runs,
         })
@@ -182,7 +186,7 @@ impl Runner<'_> {
         let Some(place) = self.night.path().parent().filter(|_| !self.keep_data) else {
             return Ok(());
         };
-        suite::store::nights(place)?
+        suite::store::suite_runs(place)?
             .iter()
             .rev()
             .take(2)
@@ -192,9 +196,10 @@ impl Runner<'_> {
     /// Shrinks a violation. An error becomes a remark and does not change the verdict.
     async fn shrink(&mut self, session: &Session, violation: &Violation, time: Duration) {
         let what = format!("{}, seed {}", violation.test, violation.seed);
-        session
-            .progress()
-            .note(&format!("shrinking {what}, for up to {}", rough(time)));
+        session.progress().note(&format!(
+            "shrinking {what}, for up to {}",
+            approximate_duration(time)
+        ));
         let shrunk = shrinking::shrink(
             session,
             self.night,
@@ -244,7 +249,7 @@ impl Runner<'_> {
             // A usage error aborts at once, unless that would hide the results of earlier runs.
             Err(failure @ Failure::Usage(_)) if number == 1 => return Err(failure),
             Err(failure) => {
-                run.ended = Ended::Broken;
+                run.ended = RunOutcome::Broken;
                 run.reason = failure.to_string();
                 Some(blame_for(&failure))
             }
@@ -254,7 +259,7 @@ impl Runner<'_> {
             report_cleanup(
                 session,
                 match run.ended {
-                    Ended::Broken => remove_data_of_unfinished(self.night.path()),
+                    RunOutcome::Broken => remove_data_of_unfinished(self.night.path()),
                     _ if test.is_exploration() => {
                         exploring::remove_data_of_findings(&self.night.path().join(&run.run))
                     }
@@ -266,7 +271,7 @@ impl Runner<'_> {
     }
 
     /// Records the results in `run`, and returns the cause of a failure if it is known.
-    fn fill(&self, run: &mut Run, test: &Test, judged: &Judged) -> Option<Blame> {
+    fn fill(&self, run: &mut Run, test: &Test, judged: &CheckedRun) -> Option<Blame> {
         let results = &judged.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
@@ -274,7 +279,7 @@ impl Runner<'_> {
         let finds = test.finds.as_ref();
         let missed =
             finds.and_then(|check| expect_violation(run, check, results.checks.get(check)));
-        run.gates = test.expect.judge(results);
+        run.gates = test.expect.evaluate(results);
         run.repeat = judged.recorded.run.repeat.clone();
         run.measured(results);
         // Neither path is canonicalized, so both start with the same run store prefix.
@@ -284,35 +289,35 @@ impl Runner<'_> {
         missed.or_else(|| Blame::for_inconclusive(results))
     }
 
-    fn announcement(&self, standing: &Standing<'_>, next: &choice::NextRun) -> String {
-        let is_rerun = next.because == Because::Rerun;
+    fn announcement(&self, standing: &SchedulerState<'_>, next: &choice::NextRun) -> String {
+        let is_rerun = next.because == RunReason::Rerun;
         let alike = standing
             .made
             .iter()
-            .filter(|run| (run.because == Because::Rerun) == is_rerun);
+            .filter(|run| (run.because == RunReason::Rerun) == is_rerun);
         let (what, number) = (if is_rerun { "rerun" } else { "run" }, alike.count() + 1);
         let name = self.suite.tests[next.test].name();
         let why = match next.because {
-            Because::Planned => "",
-            Because::Corpus => ", a seed that failed before",
-            Because::Rerun => ", to see how often it fails",
+            RunReason::Planned => "",
+            RunReason::Corpus => ", a seed that failed before",
+            RunReason::Rerun => ", to see how often it fails",
         };
         let left = match (standing.left, next.because) {
             (Some(left), _) => left,
             // Reruns are not part of the plan.
-            (None, Because::Rerun) => self.left(standing) + standing.takes(next.test),
+            (None, RunReason::Rerun) => self.left(standing) + standing.takes(next.test),
             (None, _) => self.left(standing),
         };
         format!(
             "{what} {number}: {name}, seed {}{why}; about {} left",
             next.seed,
-            rough(left)
+            approximate_duration(left)
         )
     }
 
     /// Estimates the total duration of the remaining planned runs.
-    fn left(&self, standing: &Standing<'_>) -> Duration {
-        let summary = Summary::of(self.plan, standing.made.to_vec(), true, Vec::new());
+    fn left(&self, standing: &SchedulerState<'_>) -> Duration {
+        let summary = Summary::new(self.plan, standing.made.to_vec(), true, Vec::new());
         let missing = summary.missing.iter();
         let tests = missing.filter_map(|missing| standing.position(&missing.test));
         tests.map(|test| standing.takes(test)).sum()
@@ -349,13 +354,13 @@ pub(super) fn expect_violation(
     found: Option<&Verdict>,
 ) -> Option<Blame> {
     if let Some(found) = found.filter(|verdict| verdict.valid == Validity::Invalid) {
-        run.ended = Ended::Valid;
+        run.ended = RunOutcome::Valid;
         // The run's overall reason may come from another check.
         let violation = found.first_line();
         run.reason = format!("found the expected violation: {check}: {violation}");
         run.checks.clear();
-    } else if run.ended == Ended::Valid {
-        run.ended = Ended::Invalid;
+    } else if run.ended == RunOutcome::Valid {
+        run.ended = RunOutcome::Invalid;
         run.reason = format!("`{check}` {NOT_FOUND}");
         run.checks = [check.to_owned()].into();
         return Some(Blame::Test);
@@ -364,7 +369,7 @@ pub(super) fn expect_violation(
 }
 
 /// Formats a duration in seconds if it is under two minutes, and to the minute otherwise.
-pub fn rough(time: Duration) -> String {
+pub fn approximate_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds.div_ceil(60)),
@@ -374,7 +379,7 @@ pub fn rough(time: Duration) -> String {
 
 fn describe_outcome(run: &Run) -> String {
     match run.blame {
-        Some(blame) => format!("{}: [{blame}] {}", outcome_of(run), run.complaint()),
+        Some(blame) => format!("{}: [{blame}] {}", outcome_of(run), run.failure_reasons()),
         None => format!("{}: {}", run.ended, run.reason),
     }
 }
@@ -391,9 +396,9 @@ mod tests {
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
         let mut run = Run {
             ended: if checks.values().any(invalid) {
-                Ended::Invalid
+                RunOutcome::Invalid
             } else {
-                Ended::Valid
+                RunOutcome::Valid
             },
             reason: "the overall reason".into(),
             ..Run::default()
@@ -408,16 +413,16 @@ mod tests {
         let lost = ("ledger", Verdict::invalid("7 appends are missing"));
         let outage = ("availability", Verdict::invalid("no request succeeded"));
         let run = judged(&[outage.clone(), lost]);
-        assert_eq!(run.ended, Ended::Valid);
+        assert_eq!(run.ended, RunOutcome::Valid);
         assert_eq!(
             run.reason,
             "found the expected violation: ledger: 7 appends are missing"
         );
         let none = judged(&[("ledger", Verdict::valid())]);
-        assert_eq!(none.ended, Ended::Invalid);
+        assert_eq!(none.ended, RunOutcome::Invalid);
         assert_eq!(none.checks, ["ledger"]);
         assert_eq!(none.blame, Some(Blame::Test));
         let another = judged(&[outage, ("ledger", Verdict::valid())]);
-        assert_eq!(another.ended, Ended::Invalid);
+        assert_eq!(another.ended, RunOutcome::Invalid);
     }
 }

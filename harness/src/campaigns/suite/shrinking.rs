@@ -4,9 +4,9 @@ use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::{Attempt, AttemptEnd, Search, SearchLimits, kept};
 use crate::exit::{At as _, Result};
 use crate::run::session::Session;
-use results::Folder;
+use results::RunDir;
 use results::suite::summary::Violation;
-use results::suite::{Blame, Night, Summary};
+use results::suite::{Blame, SuiteRunDir, Summary};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +26,7 @@ pub fn time(requested: Option<Duration>, budget: Option<Duration>) -> Duration {
 /// Returns the most reproducible violation of each test that is not in `done`.
 pub fn pending(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
     let reds = summary
-        .reds()
+        .failures()
         .into_iter()
         .filter(|red| red.blame == Blame::Store);
     let mut pending: Vec<Violation> = reds.filter_map(|red| red.violation.cloned()).collect();
@@ -39,14 +39,14 @@ pub fn pending(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
 /// Shrinks a violation in the same way as `shakedown shrink`, which can resume the search later.
 pub async fn shrink(
     session: &Session,
-    night: &Night,
+    night: &SuiteRunDir,
     violation: &Violation,
     binary: Option<PathBuf>,
     time: Duration,
 ) -> Result<()> {
     let run = night.path().join(&violation.run);
     let search = Search {
-        base: kept::base(&Folder::open(&run)?, binary.clone())?.spec,
+        base: kept::base(&RunDir::open(&run)?, binary.clone())?.spec,
         checks: violation.checks.iter().cloned().collect(),
         limits: SearchLimits {
             rule: Rule::BY_FREQUENCY,
@@ -66,7 +66,7 @@ pub async fn shrink(
     }
     let shrunk = search.run(session, &mut attempts).await;
     remove_candidates(night.path())?;
-    kept::keep(&run, &search, &shrunk?).map(drop)
+    kept::save(&run, &search, &shrunk?).map(drop)
 }
 
 /// Removes the candidate runs. They are not part of the suite, so only their outcomes are kept.

@@ -4,7 +4,7 @@ use super::file;
 use crate::campaigns::explore;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, Checked};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::recovery;
 use crate::run::workload;
 use crate::spec::{Setting, Span, Spec};
@@ -43,7 +43,7 @@ pub struct Test {
     /// The check that is expected to find a violation, for a store or settings with a known bug.
     pub finds: Option<String>,
     /// Description of the known violation, for the scoreboard.
-    pub known: Option<super::board::Known>,
+    pub known: Option<super::board::KnownViolation>,
     /// The release of the store to test. `binary` is its executable, unless that release is the installed one.
     pub release: Option<String>,
     pub binary: Option<PathBuf>,
@@ -86,7 +86,7 @@ impl Suite {
 
     /// Validates every test as far as possible without starting anything. Returns the test that determines the
     /// environment: one with servers, if there is any.
-    pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Checked> {
+    pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<ValidatedSpec> {
         let mut all = Vec::new();
         for test in &self.tests {
             test.check_finds(origin)?;
@@ -98,9 +98,12 @@ impl Suite {
                 prepare::check(test.spec.clone(), binary)
             };
             let name = test.name();
-            all.push(checked.map_err(|failure| failure.of(format_args!("{origin}: test {name}")))?);
+            all.push(
+                checked
+                    .map_err(|failure| failure.context(format_args!("{origin}: test {name}")))?,
+            );
         }
-        let has_servers = |checked: &Checked| checked.system.servers().is_some();
+        let has_servers = |checked: &ValidatedSpec| checked.system.servers().is_some();
         let decisive = all.into_iter().find_or_last(has_servers);
         decisive
             .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))

@@ -3,20 +3,23 @@
 use crate::spec::Spec;
 use results::sweep::{Durability, Scenario};
 use std::collections::BTreeMap;
-use systems::{SERVERS_OWN, System};
+use systems::{SERVER_DEFAULT, System};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_common::*;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Common {
+pub struct SharedSetup {
     /// The spec without its name, its faults and the settings in `changing`.
     fixed: Spec,
     /// The settings that a restart can change, with defaults filled in.
     pub changing: BTreeMap<String, String>,
 }
 
-impl Common {
+impl SharedSetup {
     /// Returns `None` if the cell needs runs of its own. That is the case if its faults, or the kill that changes the
     /// settings, may lose acknowledged writes, because later cells would start from an incomplete state.
-    pub fn of(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
+    pub fn from_spec(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
         let servers = system.servers()?;
         let guarantees = system.guarantees();
         let keeps_all = guarantees.durability == Some(Durability::Always);
@@ -37,7 +40,7 @@ impl Common {
             let chosen = fixed.settings.remove(setting.key);
             let value = chosen.map(|value| value.0);
             // A setting whose default the server chooses can be set, but not reset.
-            let default = (setting.default != SERVERS_OWN).then(|| setting.default.to_owned());
+            let default = (setting.default != SERVER_DEFAULT).then(|| setting.default.to_owned());
             changing.extend(
                 value
                     .or(default)

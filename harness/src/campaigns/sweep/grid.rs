@@ -1,12 +1,12 @@
 //! Expands a sweep's spec into cells: every combination of settings with every scenario, plus a control for each
 //! combination.
 
-use super::common::Common;
-use super::spec::{Planned, SweepSpec};
+use super::common::SharedSetup;
+use super::spec::{ScenarioSpec, SweepSpec};
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::{self, Axes};
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, Checked};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::spec::Spec;
 use itertools::Itertools;
 use results::sweep::{Cell, Interval, Scenario};
@@ -23,7 +23,7 @@ pub struct Grid {
     pub varied: Vec<String>,
     /// The calibration cases, in the order of the spec.
     pub cases: Vec<Point>,
-    pub base: Checked,
+    pub base: ValidatedSpec,
 }
 
 /// A cell and the parameters of its runs.
@@ -35,7 +35,7 @@ pub struct Point {
     /// Number of faults in one run; 0 for a control.
     pub per_run: u32,
     /// `None` if it cannot share a run with other cells.
-    pub common: Option<Common>,
+    pub common: Option<SharedSetup>,
 }
 
 impl Grid {
@@ -94,8 +94,9 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
         cases: Vec::new(),
         base: checked,
     };
-    let plain = |planned: &&Planned| planned.vary.is_empty();
-    let (common, own): (Vec<&Planned>, Vec<&Planned>) = sweep.scenarios.iter().partition(plain);
+    let plain = |planned: &&ScenarioSpec| planned.vary.is_empty();
+    let (common, own): (Vec<&ScenarioSpec>, Vec<&ScenarioSpec>) =
+        sweep.scenarios.iter().partition(plain);
     builder.add(&mut grid, &sweep.vary, &common)?;
     for planned in own {
         let axes = sweep.vary.overridden(&planned.vary);
@@ -106,7 +107,7 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
     }
     for (number, case) in (1..).zip(&sweep.calibrate) {
         let with = texts(&case.with);
-        let named = |error: Failure| error.of(format_args!("calibrate, {number}"));
+        let named = |error: Failure| error.context(format_args!("calibrate, {number}"));
         let mut point = builder
             .point(number, case.scenario, &BTreeMap::new(), &with)
             .map_err(named)?;
@@ -151,7 +152,7 @@ struct Builder<'a> {
 }
 
 impl Builder<'_> {
-    fn add(&self, grid: &mut Grid, axes: &Axes, scenarios: &[&Planned]) -> Result<()> {
+    fn add(&self, grid: &mut Grid, axes: &Axes, scenarios: &[&ScenarioSpec]) -> Result<()> {
         for combination in axes.combinations() {
             let settings = combination.into_iter();
             let settings = settings.map(|(name, value)| (name.to_owned(), vary::text(value)));
@@ -160,9 +161,9 @@ impl Builder<'_> {
                 point.cell.scenario == Scenario::Control && point.cell.settings == settings
             };
             if self.sweep.controls > 0 && !grid.points.iter().any(known) {
-                let control = Planned {
+                let control = ScenarioSpec {
                     recoveries: Some(self.sweep.controls),
-                    ..Planned::of(Scenario::Control)
+                    ..ScenarioSpec::of(Scenario::Control)
                 };
                 self.push(grid, &control, &settings)?;
             }
@@ -176,7 +177,7 @@ impl Builder<'_> {
     fn push(
         &self,
         grid: &mut Grid,
-        planned: &Planned,
+        planned: &ScenarioSpec,
         settings: &BTreeMap<String, String>,
     ) -> Result<()> {
         let scenario = planned.scenario;
@@ -184,7 +185,7 @@ impl Builder<'_> {
         let title = title(scenario, settings);
         let mut point = self
             .point(number, scenario, settings, &texts(&planned.with))
-            .map_err(|error| error.of(format_args!("cell {title}")))?;
+            .map_err(|error| error.context(format_args!("cell {title}")))?;
         if scenario == Scenario::Lag && point.cell.interval == Some(Interval::Never) {
             grid.left_out.push(format!(
                 "{title}: a log that is never compacted cannot force a snapshot transfer."
@@ -215,7 +216,7 @@ impl Builder<'_> {
         let checked = prepare::check(spec.clone(), self.binary.clone())?;
         let guarantees = checked.system.guarantees();
         let common = if self.sweep.is_shared() {
-            Common::of(&spec, scenario, checked.system.as_ref())
+            SharedSetup::from_spec(&spec, scenario, checked.system.as_ref())
         } else {
             None
         };

@@ -4,9 +4,9 @@ use super::grid::Point;
 use super::queue::Task;
 use super::schedule::Schedule;
 use super::shared::PlannedRun;
-use crate::campaigns::{Unmade, same_program};
+use crate::campaigns::{ConsecutiveErrors, same_program};
 use crate::exit::{Failure, Result};
-use crate::run::judge::Judged;
+use crate::run::judge::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
@@ -16,11 +16,14 @@ use results::sweep::{Cell, Repeat};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_maker::*;
+
 /// Initial estimate of the time that a run needs besides its load: deployment, final reads and checking.
 const OVERHEAD: Duration = Duration::from_secs(9);
 
 #[derive(Default)]
-pub struct Maker {
+pub struct RunExecutor {
     /// The directory that run names are relative to. Runs are created in `runs`.
     folder: PathBuf,
     runs: PathBuf,
@@ -30,11 +33,11 @@ pub struct Maker {
     made: u32,
     overhead: Duration,
     prefill: Duration,
-    unmade: Unmade,
+    unmade: ConsecutiveErrors,
 }
 
 /// The parameters of a run that serves a single cell.
-pub struct Wanted<'a> {
+pub struct RunRequest<'a> {
     pub cell: &'a Cell,
     /// The number of the run within its cell, from 1.
     pub number: u32,
@@ -44,7 +47,7 @@ pub struct Wanted<'a> {
     pub expected: Duration,
 }
 
-impl Maker {
+impl RunExecutor {
     pub fn new(
         folder: &Path,
         runs: PathBuf,
@@ -105,7 +108,7 @@ impl Maker {
                     why_not.to_owned(),
                 )
             }
-            Err(Failure::Harness(error)) if !self.unmade.is_too_much(false) => {
+            Err(Failure::Harness(error)) if !self.unmade.should_stop(false) => {
                 let why_not = format!("the run failed: {error:#}");
                 session.progress().note(&why_not);
                 (vec![None; planned.pieces.len()], why_not)
@@ -131,10 +134,10 @@ impl Maker {
         &mut self,
         session: &Session,
         planned: &PlannedRun<'_>,
-        judged: &Judged,
+        judged: &CheckedRun,
         overhead: Duration,
     ) -> Result<Vec<Option<Repeat>>> {
-        self.unmade = Unmade::default();
+        self.unmade = ConsecutiveErrors::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
         let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
         same_program(folder, &self.program, now, "this run is discarded")
@@ -171,7 +174,7 @@ impl Maker {
         &mut self,
         session: &Session,
         spec: Spec,
-        wanted: Wanted<'_>,
+        wanted: RunRequest<'_>,
     ) -> Result<Option<Repeat>> {
         let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
         let planned = Schedule {

@@ -15,16 +15,19 @@ use crate::exit::Result;
 use crate::run::session::Session;
 use crate::spec::Span;
 use grid::{Grid, Point};
-use maker::Maker;
+use maker::RunExecutor;
 use queue::Task;
 use results::Program;
-use results::amounts::several;
-use results::sweep::{Calibrated, Calibration, Repeat, Store};
+use results::amounts::pluralize;
+use results::sweep::{Calibration, CalibrationRun, Repeat, Store};
 use schedule::Schedule;
-use shared::{LONGEST, PlannedRun};
+use shared::{MAX_LOAD_TIME, PlannedRun};
 use spec::SweepSpec;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep::*;
 
 /// Runs or resumes the sweep in a directory.
 pub struct SweepEngine<'a> {
@@ -70,7 +73,7 @@ impl SweepEngine<'_> {
                 return Ok(SweepEnd::Early);
             };
             for (piece, repeat) in next.pieces.iter().zip(made) {
-                self.store.append_calibration(&Calibrated {
+                self.store.append_calibration(&CalibrationRun {
                     scenario: piece.point.cell.scenario,
                     case: repeat.cell,
                     repeat,
@@ -90,7 +93,7 @@ impl SweepEngine<'_> {
             let (runs, time) = (left.len(), Span::whole_seconds(time));
             session
                 .progress()
-                .note(&format!("sweep: {} left, {time}", several(runs, "run")));
+                .note(&format!("sweep: {} left, {time}", pluralize(runs, "run")));
             session.progress().note(&format!(
                 "cell {} of {}, run {}: {}{}",
                 point.cell.number,
@@ -153,7 +156,7 @@ impl SweepEngine<'_> {
     async fn make(
         &self,
         session: &Session,
-        maker: &mut Maker,
+        maker: &mut RunExecutor,
         next: &PlannedRun<'_>,
     ) -> Result<Option<Vec<Repeat>>> {
         let end = Instant::now() + maker.total(next.expected);
@@ -168,7 +171,7 @@ impl SweepEngine<'_> {
 
     /// Returns the write rate. It is fixed before the first cell runs, so a resumed sweep gets the same value.
     fn write_rate(&self) -> Result<Option<f64>> {
-        let calibration = Calibration::of(&self.store.calibrated()?);
+        let calibration = Calibration::from_runs(&self.store.calibrated()?);
         let measured = calibration.write_per_s.map(|measured| measured.mean);
         // Sweeps that an earlier version started keep their original pauses.
         let is_shared = self.spec.is_shared();
@@ -182,13 +185,13 @@ impl SweepEngine<'_> {
         Planner {
             spec: self.spec,
             write_per_s,
-            max_load: left.map_or(LONGEST, |left| LONGEST.min(left / 2)),
+            max_load: left.map_or(MAX_LOAD_TIME, |left| MAX_LOAD_TIME.min(left / 2)),
         }
     }
 
-    fn maker(&self) -> Maker {
+    fn maker(&self) -> RunExecutor {
         let (runs, binary) = (self.store.runs(), self.binary.clone());
-        Maker::new(self.store.path(), runs, binary, self.program.clone())
+        RunExecutor::new(self.store.path(), runs, binary, self.program.clone())
             .expecting(self.grid.points.iter().map(|point| &point.spec))
     }
 }
@@ -245,7 +248,7 @@ impl Planner<'_> {
 fn others(next: &PlannedRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
-        pieces => format!(", and {}", several(pieces - 1, "other")),
+        pieces => format!(", and {}", pluralize(pieces - 1, "other")),
     }
 }
 
@@ -275,11 +278,11 @@ fn aimed_rate(grid: &Grid) -> Option<f64> {
 
 /// Estimates the number of runs for the cells, and the duration of the whole sweep.
 pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
-    let maker = Maker::default().expecting(grid.points.iter().map(|point| &point.spec));
+    let maker = RunExecutor::default().expecting(grid.points.iter().map(|point| &point.spec));
     let planner = Planner {
         spec,
         write_per_s: aimed_rate(grid),
-        max_load: LONGEST,
+        max_load: MAX_LOAD_TIME,
     };
     let numbers = 1..=spec.calibrations;
     let cases = numbers.flat_map(|number| {
@@ -293,12 +296,3 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
     let time: Duration = all.map(|load| maker.total(*load)).sum();
     (runs.len(), Duration::from_secs(time.as_secs()))
 }
-
-#[deprecated(note = "renamed to SweepEnd")]
-pub type Ended = SweepEnd;
-
-#[deprecated(note = "renamed to SweepEngine")]
-pub type Engine<'a> = SweepEngine<'a>;
-
-// The former path of this module.
-pub use super::vary as axes;

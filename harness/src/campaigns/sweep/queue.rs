@@ -5,6 +5,9 @@ use super::grid::Point;
 use results::sweep::{Cell, Repeat, Scenario, Summary};
 use results::trials;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_queue::*;
+
 /// A pending run of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Task {
@@ -36,16 +39,18 @@ pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
 /// Minimum number of recoveries for a confidence interval.
 const MIN_RECOVERIES: u64 = 5;
 
-/// Keeps the tasks whose cells have not [reached](reach) the precision, the least precise first. Controls are always
-/// kept.
+/// Keeps the tasks whose cells have not [reached](relative_half_width) the precision, the least precise first. Controls
+/// are always kept.
 pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f64) -> Vec<Task> {
     let reach = |cell: u32| {
         let point = points.iter().find(|point| point.cell.number == cell);
-        point.map_or(f64::INFINITY, |point| reach(&point.cell, done))
+        point.map_or(f64::INFINITY, |point| {
+            relative_half_width(&point.cell, done)
+        })
     };
     let mut needed: Vec<(f64, Task)> = tasks
         .into_iter()
-        .map(|task| (reach(task.cell), task))
+        .map(|task| (relative_half_width(task.cell), task))
         .filter(|(reach, _)| *reach > precision)
         .collect();
     // The sort is stable, so ties keep their random order.
@@ -54,11 +59,11 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
 }
 
 /// Returns the half-width of the 95 % interval of a cell's mean, relative to the mean.
-pub fn reach(cell: &Cell, done: &[Repeat]) -> f64 {
+pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
     let measure = cell.scenario.measure();
     let of = |repeat: &&Repeat| repeat.cell == cell.number;
     let waited = done.iter().filter(of).flat_map(|one| one.waited(measure));
-    let summary = Summary::of(&Vec::from_iter(waited));
+    let summary = Summary::new(&Vec::from_iter(waited));
     let known = summary
         .mean_ms
         .zip(summary.mean_low_ms.zip(summary.mean_high_ms));
@@ -78,7 +83,7 @@ pub fn makeup(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
             .filter(|repeat| repeat.cell == point.cell.number);
         let most = point.runs() + (point.runs() as f64 * EXTRA_RUNS_SHARE).ceil() as u32;
         let (runs, found) = of.fold((0, 0), |(runs, found), repeat| {
-            (runs + 1, found + brought(point.cell.scenario, repeat))
+            (runs + 1, found + contribution(point.cell.scenario, repeat))
         });
         found < point.recoveries && runs < most
     });
@@ -95,7 +100,7 @@ pub fn next(point: &Point, done: &[Repeat], seed: u64) -> Task {
 }
 
 /// Returns how much a run counts towards [`Cell::wanted`].
-pub fn brought(scenario: Scenario, repeat: &Repeat) -> u32 {
+pub fn contribution(scenario: Scenario, repeat: &Repeat) -> u32 {
     match scenario {
         Scenario::Control => u32::from(!repeat.run.is_empty()),
         _ => repeat.recoveries.len() as u32,
@@ -122,7 +127,7 @@ fn task(point: &Point, number: u32, seed: u64) -> Task {
 mod tests {
     use super::*;
     use crate::spec::Spec;
-    use results::sweep::{Recovered, Waited};
+    use results::sweep::{Recovered, WaitTime};
 
     fn point(number: u32, per_run: u32, recoveries: u32) -> Point {
         Point {
@@ -193,7 +198,7 @@ mod tests {
             let task = tasks.iter().find(|task| task.cell == cell).unwrap();
             let mut repeat = done(task, 5);
             for (recovery, ms) in repeat.recoveries.iter_mut().zip(times) {
-                recovery.service = Some(Waited::Ms(ms));
+                recovery.service = Some(WaitTime::Ms(ms));
             }
             repeat
         };

@@ -3,30 +3,33 @@
 //!
 //! Each combination of settings starts with a period without faults, which is the warm-up and, if requested, the
 //! control. The faults of its scenarios follow, each as soon as the store is steady again. A cell's part of the run is
-//! a [`Stretch`], which is measured like a separate run.
+//! a [`RunInterval`], which is measured like a separate run.
 
-use super::common::Common;
+use super::common::SharedSetup;
 use super::grid::Point;
 use super::queue::Task;
 use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
 use super::spec::SweepSpec;
-use crate::run::judge::{Judged, judge_stretch, ledgers_of};
+use crate::run::judge::{CheckedRun, ledgers_of, measure_interval};
 use crate::spec::{Span, Spec};
 use nemesis::PlannedFault;
 use rand::RngExt;
 use results::sweep::{Interval, Repeat, Scenario, repeat};
-use results::{Results, Stretch};
+use results::{Results, RunInterval};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_shared::*;
+
 /// Maximum duration of a run's load, which bounds the work that is lost when a sweep is killed.
-pub const LONGEST: Duration = Duration::from_secs(240);
+pub const MAX_LOAD_TIME: Duration = Duration::from_secs(240);
 /// Minimum range of the pauses between faults, in seconds, unless the checkpoint interval is even shorter.
 const MIN_SPREAD_S: f64 = 0.5;
 
 /// A planned run, with a segment for each cell that it serves.
 pub struct PlannedRun<'a> {
-    pub pieces: Vec<Piece<'a>>,
+    pub pieces: Vec<RunSegment<'a>>,
     pub spec: Spec,
     /// Expected duration of the load.
     pub expected: Duration,
@@ -35,7 +38,7 @@ pub struct PlannedRun<'a> {
 }
 
 /// The part of a run that belongs to one cell.
-pub struct Piece<'a> {
+pub struct RunSegment<'a> {
     pub point: &'a Point,
     pub task: Task,
     /// The fault that applied its settings, or `None` if the servers started with them.
@@ -49,14 +52,14 @@ pub struct Piece<'a> {
 
 /// The cells that have the same settings.
 struct Group<'a> {
-    common: &'a Common,
+    common: &'a SharedSetup,
     members: Vec<(&'a Point, Task)>,
 }
 
 impl<'a> PlannedRun<'a> {
     pub fn own(point: &'a Point, task: Task, planned: Schedule) -> Self {
         Self {
-            pieces: vec![Piece {
+            pieces: vec![RunSegment {
                 point,
                 task,
                 changed_by: None,
@@ -93,7 +96,7 @@ impl<'a> PlannedRun<'a> {
             rng: workloads::seed::stream(seed, "shared"),
         };
         let mut pieces = Vec::new();
-        let mut before: Option<&Common> = None;
+        let mut before: Option<&SharedSetup> = None;
         for group in &groups {
             layout.group(before, group, &mut pieces);
             before = Some(group.common);
@@ -119,8 +122,8 @@ impl<'a> PlannedRun<'a> {
     }
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
-    pub fn repeats(&self, judged: &Judged) -> Vec<Option<Repeat>> {
-        let of_piece = |piece: &Piece| {
+    pub fn repeats(&self, judged: &CheckedRun) -> Vec<Option<Repeat>> {
+        let of_piece = |piece: &RunSegment| {
             if self.is_own {
                 let scenario = piece.point.cell.scenario;
                 Some(repeat(scenario, &judged.recorded, &judged.results))
@@ -132,14 +135,14 @@ impl<'a> PlannedRun<'a> {
     }
 }
 
-impl Piece<'_> {
+impl RunSegment<'_> {
     /// Measures the segment as if it were a separate run.
-    fn repeat(&self, judged: &Judged) -> Option<Repeat> {
-        let Judged {
+    fn repeat(&self, judged: &CheckedRun) -> Option<Repeat> {
+        let CheckedRun {
             recorded, results, ..
         } = judged;
         let stretch = self.stretch(results)?;
-        let (mut part, measured) = judge_stretch(&stretch, recorded, results);
+        let (mut part, measured) = measure_interval(&stretch, recorded, results);
         if let Some(at_stake) = self.at_stake(&stretch, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
         }
@@ -150,7 +153,7 @@ impl Piece<'_> {
     }
 
     /// Returns its interval of the run, or `None` if its settings were not applied.
-    pub fn stretch(&self, results: &Results) -> Option<Stretch> {
+    pub fn stretch(&self, results: &Results) -> Option<RunInterval> {
         let nanos = |ms: f64| (ms * 1e6) as u64;
         let healed = |number: u32| {
             let fault = results.faults.iter().find(|fault| fault.id == number);
@@ -164,7 +167,7 @@ impl Piece<'_> {
         let later = results.faults.iter().filter(|fault| fault.id > self.last);
         let next = later.filter_map(|fault| fault.effective_ms);
         let to = next.reduce(f64::min).map_or(results.marks.load_end, nanos);
-        Some(Stretch {
+        Some(RunInterval {
             from: (from + self.settling.as_nanos() as u64).min(to),
             to,
             faults: (self.last >= self.first).then_some((self.first, self.last)),
@@ -173,10 +176,10 @@ impl Piece<'_> {
 
     /// Returns the part of `stretch` whose writes its power loss could lose; later writes belong to the next one.
     /// Returns `None` if the cell has no power loss, or the fault had no effect.
-    pub fn at_stake(&self, stretch: &Stretch, results: &Results) -> Option<Stretch> {
+    pub fn at_stake(&self, stretch: &RunInterval, results: &Results) -> Option<RunInterval> {
         let mut faults = results.faults.iter();
         let hit = faults.find(|fault| fault.id == self.last)?.effective_ms?;
-        (self.point.cell.scenario == Scenario::PowerLoss).then_some(Stretch {
+        (self.point.cell.scenario == Scenario::PowerLoss).then_some(RunInterval {
             to: (hit * 1e6) as u64,
             ..*stretch
         })
@@ -278,9 +281,9 @@ struct Layout<'a, R> {
 impl<R: RngExt> Layout<'_, R> {
     fn group<'a>(
         &mut self,
-        before: Option<&Common>,
+        before: Option<&SharedSetup>,
         group: &Group<'a>,
-        pieces: &mut Vec<Piece<'a>>,
+        pieces: &mut Vec<RunSegment<'a>>,
     ) {
         let changed_by = before
             .and_then(|before| self.push(Scenario::KillAll, group.common.changed_from(before)));
@@ -296,7 +299,7 @@ impl<R: RngExt> Layout<'_, R> {
                 self.pause += spread.mul_f64(self.rng.random());
                 self.push(point.cell.scenario, BTreeMap::new());
             }
-            pieces.push(Piece {
+            pieces.push(RunSegment {
                 point,
                 task: *task,
                 changed_by,
@@ -347,6 +350,3 @@ impl<R: RngExt> Layout<'_, R> {
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to PlannedRun")]
-pub type SharedRun<'a> = PlannedRun<'a>;

@@ -16,6 +16,9 @@ use std::path::Path;
 use std::time::Duration;
 use text::yaml::Document;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_spec::*;
+
 /// The spec of a sweep, as it is read and stored. docs/runs.md explains each field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -28,7 +31,7 @@ pub struct SweepSpec {
     /// Settings of the system and fields of the base, each with the values to try.
     pub vary: Axes,
     #[serde(deserialize_with = "scenarios")]
-    pub scenarios: Vec<Planned>,
+    pub scenarios: Vec<ScenarioSpec>,
     /// Number of recoveries to measure in each cell that has faults.
     pub recoveries: u32,
     /// Maximum number of faults in one run.
@@ -63,7 +66,7 @@ pub struct SweepSpec {
 /// A scenario and its options.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Planned {
+pub struct ScenarioSpec {
     pub scenario: Scenario,
     /// Settings and fields that apply only to its runs.
     #[serde(default)]
@@ -93,7 +96,7 @@ impl Default for SweepSpec {
             base: serde_yaml::Mapping::new(),
             vary: Axes::default(),
             scenarios: [Scenario::KillFollower, Scenario::KillLeader]
-                .map(Planned::of)
+                .map(ScenarioSpec::of)
                 .to_vec(),
             recoveries: 20,
             per_run: 5,
@@ -112,7 +115,7 @@ impl Default for SweepSpec {
     }
 }
 
-impl Planned {
+impl ScenarioSpec {
     pub(super) fn of(scenario: Scenario) -> Self {
         Self {
             scenario,
@@ -126,33 +129,33 @@ impl Planned {
 
 fn scenarios<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> std::result::Result<Vec<Planned>, D::Error> {
+) -> std::result::Result<Vec<ScenarioSpec>, D::Error> {
     let named = Vec::<Named>::deserialize(deserializer)?;
     Ok(named.into_iter().map(|Named(planned)| planned).collect())
 }
 
 /// Either the name of a scenario or a map with the field `scenario`.
-struct Named(Planned);
+struct Named(ScenarioSpec);
 
 impl<'de> Deserialize<'de> for Named {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
         struct Either;
         impl<'de> Visitor<'de> for Either {
-            type Value = Planned;
+            type Value = ScenarioSpec;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("the name of a scenario, or {scenario: its name, ...}")
             }
 
-            fn visit_str<E: Error>(self, name: &str) -> std::result::Result<Planned, E> {
-                Scenario::deserialize(name.into_deserializer()).map(Planned::of)
+            fn visit_str<E: Error>(self, name: &str) -> std::result::Result<ScenarioSpec, E> {
+                Scenario::deserialize(name.into_deserializer()).map(ScenarioSpec::of)
             }
 
             fn visit_map<A: MapAccess<'de>>(
                 self,
                 map: A,
-            ) -> std::result::Result<Planned, A::Error> {
-                Planned::deserialize(MapAccessDeserializer::new(map))
+            ) -> std::result::Result<ScenarioSpec, A::Error> {
+                ScenarioSpec::deserialize(MapAccessDeserializer::new(map))
             }
         }
         deserializer.deserialize_any(Either).map(Named)
@@ -180,7 +183,7 @@ impl SweepSpec {
         let base = serde_yaml::Value::Mapping(spec.base.clone());
         document
             .read_merged::<Spec>(&base, &["base".to_owned()])
-            .map_err(|error| Failure::usage(error.of("base")))?;
+            .map_err(|error| Failure::usage(error.in_section("base")))?;
         Ok(spec)
     }
 
@@ -288,7 +291,7 @@ mod tests {
     fn a_scenario_is_a_name_or_a_map() {
         let text = "scenarios:\n  - kill-all\n  - {scenario: power-loss, with: {disk: power-loss}}";
         let spec = SweepSpec::parse(text, "my.yaml").unwrap();
-        assert_eq!(spec.scenarios[0], Planned::of(Scenario::KillAll));
+        assert_eq!(spec.scenarios[0], ScenarioSpec::of(Scenario::KillAll));
         assert_eq!(spec.scenarios[1].with["disk"].0, "power-loss");
     }
 

@@ -6,7 +6,7 @@
 
 use super::mirror;
 use crate::run_store::CACHED_STATE;
-use results::hold::Hold;
+use results::hold::DirLock;
 use std::fs::{self, File};
 use std::io::{self, Result};
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ impl Cache<'_> {
     /// Links the cached state to `state`, which must not exist. Returns whether there was one.
     pub fn fetch(&self, key: &Key, state: &Path) -> Result<bool> {
         let entry = self.entry(key);
-        let hold = Hold::take(&entry).ok().flatten();
+        let hold = DirLock::take(&entry).ok().flatten();
         if self.max_bytes == 0 || hold.is_none() || !key.matches(&entry) {
             return Ok(false);
         }
@@ -96,15 +96,15 @@ impl Cache<'_> {
                 total -= bytes;
             }
         }
-        testbed::files::remove_folder(&staging).map_err(io::Error::other)?;
+        testbed::files::remove_dir(&staging).map_err(io::Error::other)?;
         mirror::link(state, &staging)?;
         fs::rename(staging, entry).map(|()| true)
     }
 }
 
 fn remove(entry: &Path, staging: &Path) -> Result<()> {
-    let _hold = Hold::take(entry)?.ok_or(io::ErrorKind::ResourceBusy)?;
-    testbed::files::remove_folder(staging).map_err(io::Error::other)?;
+    let _hold = DirLock::take(entry)?.ok_or(io::ErrorKind::ResourceBusy)?;
+    testbed::files::remove_dir(staging).map_err(io::Error::other)?;
     fs::rename(entry, staging)?;
     fs::remove_dir_all(staging)
 }

@@ -53,7 +53,7 @@ pub struct Speed {
 }
 
 impl Candidates {
-    pub fn of(system: &dyn System) -> Self {
+    pub fn for_system(system: &dyn System) -> Self {
         Self {
             intervals: system.intervals(),
             others: system.recovery_settings(),

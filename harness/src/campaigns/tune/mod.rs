@@ -24,6 +24,9 @@ use crate::spec::Spec;
 use results::tune::Store;
 use std::path::PathBuf;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_tune::*;
+
 /// Runs or resumes the tuning in a directory.
 pub struct TuneEngine<'a> {
     /// The spec that all runs derive from.
@@ -40,6 +43,3 @@ impl TuneEngine<'_> {
         trials::run(self, session).await
     }
 }
-
-#[deprecated(note = "renamed to TuneEngine")]
-pub type Engine<'a> = TuneEngine<'a>;

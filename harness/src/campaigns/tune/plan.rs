@@ -2,8 +2,11 @@
 //! recorded runs, so an interruption does not change it.
 
 use results::sweep::{Durability, Interval, Scenario};
-use results::tune::{Answer, Model, Tried, Tuning};
+use results::tune::{Answer, Model, SettingRuns, Tuning};
 use std::time::Duration;
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_tune_plan::*;
 
 /// A planned run.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,7 +55,7 @@ pub fn next(tuning: &Tuning, besides: Duration) -> Option<PlannedTrial> {
     let planner = Planner {
         tuning,
         left: tuning.left_s() - besides.as_secs_f64(),
-        answer: Answer::of(tuning),
+        answer: Answer::new(tuning),
     };
     planner.next()
 }
@@ -107,7 +110,7 @@ impl Planner<'_> {
     fn cheaper(&self, model: &Model, number: u64) -> u64 {
         let target = self.tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let [least, most] = [CHEAPER.0, CHEAPER.1].map(|times| number as f64 * times);
-        let misses = |one: &&Tried| {
+        let misses = |one: &&SettingRuns| {
             let log = model.log_of(self.tuning.interval(one.number));
             (least..=most).contains(&(one.number as f64))
                 && model.share_within(target, log) <= MAX_MISSING_SHARE
@@ -122,7 +125,7 @@ impl Planner<'_> {
         results::tune::two_digits(wanted.clamp(least, most)).min(self.tuning.to)
     }
 
-    fn tried(&self, number: u64) -> Option<&Tried> {
+    fn tried(&self, number: u64) -> Option<&SettingRuns> {
         let mut tried = self.answer.tried.iter();
         tried.find(|one| one.number == number)
     }
@@ -193,7 +196,7 @@ impl Planner<'_> {
     /// target.
     fn shortest(&self, model: &Model) -> Option<PlannedTrial> {
         let least = self.least(model);
-        let near = |one: &&Tried| one.number <= least.saturating_mul(2);
+        let near = |one: &&SettingRuns| one.number <= least.saturating_mul(2);
         match self.answer.tried.first().filter(near) {
             Some(one) if one.waited.n >= ENOUGH => None,
             Some(one) => self.attempt(
@@ -243,6 +246,3 @@ impl Planner<'_> {
         })
     }
 }
-
-#[deprecated(note = "renamed to PlannedTrial")]
-pub type Attempt = PlannedTrial;

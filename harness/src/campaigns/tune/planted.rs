@@ -4,9 +4,11 @@
 use super::design::{self, Candidates, Speed};
 use super::steps::{self, TuningStep};
 use results::statistics::random::Random;
-use results::sweep::{Cell, Recovered, Repeat, Scenario, Waited};
+use results::sweep::{Cell, Recovered, Repeat, Scenario, WaitTime};
 use results::trials::{self, Effect};
-use results::tune::{self, Answer, Controlled, Design, Method, Outcome, Purpose, Trial, Tuning};
+use results::tune::{
+    self, Answer, ControlledExperiment, Design, Method, Outcome, Purpose, Trial, Tuning,
+};
 use std::collections::BTreeSet;
 use systems::{IntervalSetting, Unit};
 
@@ -29,11 +31,11 @@ fn design_of(tuning: &mut Tuning) -> &mut Design {
     tuning.design.as_mut().unwrap()
 }
 
-fn play(tuning: Tuning) -> (Tuning, Controlled) {
+fn play(tuning: Tuning) -> (Tuning, ControlledExperiment) {
     play_at(tuning, 4_000.0)
 }
 
-fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, Controlled) {
+fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, ControlledExperiment) {
     let setting = |key| IntervalSetting {
         key,
         unit: Unit::Entries,
@@ -102,7 +104,7 @@ fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, Controlled) {
                             * (1.0 + slower)
                             + 40.0 * random.normal();
                         let recoveries = vec![Recovered {
-                            service: Some(Waited::Ms(ms)),
+                            service: Some(WaitTime::Ms(ms)),
                             ..Recovered::default()
                         }];
                         let seconds = match design.method {
@@ -128,12 +130,12 @@ fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, Controlled) {
         tuning.seed,
         -tuning.left_s()
     );
-    let found = Controlled::of(&tuning, &design);
+    let found = ControlledExperiment::new(&tuning, &design);
     tuning.design = Some(design);
     (tuning, found)
 }
 
-fn effect<'a>(found: &'a Controlled, of: &str) -> &'a Effect {
+fn effect<'a>(found: &'a ControlledExperiment, of: &str) -> &'a Effect {
     found
         .effects
         .iter()
@@ -141,7 +143,7 @@ fn effect<'a>(found: &'a Controlled, of: &str) -> &'a Effect {
         .unwrap()
 }
 
-fn chosen(found: &Controlled) -> &str {
+fn chosen(found: &ControlledExperiment) -> &str {
     found
         .chosen
         .and_then(|variant| found.variant(variant))
@@ -243,7 +245,7 @@ fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
         !matches!(found.outcome, Outcome::Indifferent) && found.chosen != Some(0),
         "{found:?}"
     );
-    assert!(!tune::sentence(&tuning, &Answer::of(&tuning)).starts_with("Keep"));
+    assert!(!tune::sentence(&tuning, &Answer::new(&tuning)).starts_with("Keep"));
 }
 
 #[test]

@@ -26,13 +26,13 @@ use super::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
-use crate::run::prepare::Checked;
-use crate::run::upkeep::Upkeep;
+use crate::run::prepare::ValidatedSpec;
+use crate::run::upkeep::Maintenance;
 use crate::run::{READY_TIMEOUT, background, servers};
 use crate::spec::Spec;
 use futures::future::{join_all, try_join_all};
 use results::statistics::{median, quantile};
-use results::sweep::{Cost, Recovered, Waited};
+use results::sweep::{Cost, Recovered, WaitTime};
 use results::tune::{Design, Sizing};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -99,7 +99,7 @@ impl Restarts {
         sizing: Option<&Sizing>,
     ) -> Result<Self> {
         let (running, empty) = (directory.join("nodes"), directory.join("empty"));
-        files::remove_folder(&running)?;
+        files::remove_dir(&running)?;
         let environment = testbed::open(environment, nodes, &running).await?;
         mirror::sync(&running, &empty).harness_at(&empty)?;
         let throttle = sizing.filter(|sizing| sizing.is_throttled()).map(|sizing| {
@@ -127,14 +127,14 @@ impl Restarts {
     }
 
     /// Measures how long a cluster takes to start, and how fast it accepts writes.
-    pub async fn pilot(&self, checked: &Checked) -> Result<Speed> {
+    pub async fn pilot(&self, checked: &ValidatedSpec) -> Result<Speed> {
         let speed = self.measure_speed(checked).await?;
         self.kill(checked.system.as_ref()).await?;
         Ok(speed)
     }
 
     /// Like [`Self::pilot`], but leaves the cluster running.
-    async fn measure_speed(&self, checked: &Checked) -> Result<Speed> {
+    async fn measure_speed(&self, checked: &ValidatedSpec) -> Result<Speed> {
         let (system, start) = (checked.system.as_ref(), Instant::now());
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
@@ -156,13 +156,13 @@ impl Restarts {
     pub async fn write_state(
         &mut self,
         variant: usize,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         design: &Design,
         seed: u64,
         progress: &Progress,
     ) -> Result<(Cost, Option<u64>)> {
         let system = checked.system.as_ref();
-        files::remove_folder(&self.path(variant, ""))?;
+        files::remove_dir(&self.path(variant, ""))?;
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
         let load = self.write_all(checked, design, seed, progress);
@@ -177,7 +177,7 @@ impl Restarts {
     /// Writes the prefill at full speed, and then the remaining writes at the rate of the design.
     async fn write_all(
         &self,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         design: &Design,
         seed: u64,
         progress: &Progress,
@@ -195,7 +195,7 @@ impl Restarts {
             )
             .await?
             .map_err(Failure::harness)?;
-        let upkeep = Upkeep::new(system, spec, progress);
+        let upkeep = Maintenance::new(system, spec, progress);
         upkeep.once().await;
         let writes = Writes {
             rate: Some(design.writes_per_s),
@@ -294,10 +294,10 @@ impl Restarts {
     }
 
     /// Returns the leader's log, from its status, its files or its count of checkpoints.
-    async fn log(&self, checked: &Checked) -> Option<Log> {
+    async fn log(&self, checked: &ValidatedSpec) -> Option<Log> {
         let system = checked.system.as_ref();
         let (id, status) = self.leader(system).await?;
-        let data = systems::data_folder(self.node(&id)?);
+        let data = systems::data_dir(self.node(&id)?);
         let files = system
             .tunable()
             .map(|tunable| tunable.log_files(&data))
@@ -321,10 +321,10 @@ impl Restarts {
     }
 
     /// Kills the cluster and moves its files to the variant's directory.
-    async fn keep(&mut self, variant: usize, checked: &Checked) -> Result<()> {
+    async fn keep(&mut self, variant: usize, checked: &ValidatedSpec) -> Result<()> {
         self.kill(checked.system.as_ref()).await?;
         self.disks.clear();
-        files::make_folder(&self.path(variant, ""))?;
+        files::create_dir(&self.path(variant, ""))?;
         self.systems.insert(variant, checked.system.clone());
         rename(&self.directory.join("nodes"), &self.path(variant, "kept"))
     }
@@ -344,7 +344,7 @@ impl Restarts {
     pub async fn recover(
         &mut self,
         variant: usize,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         cache: PageCache,
         limit: Duration,
     ) -> Result<Recovered> {
@@ -372,7 +372,11 @@ impl Restarts {
     }
 
     /// Returns the system of a variant, after its first start. That start writes files, which must not happen to the state.
-    async fn prepared(&mut self, variant: usize, checked: &Checked) -> Result<Arc<dyn System>> {
+    async fn prepared(
+        &mut self,
+        variant: usize,
+        checked: &ValidatedSpec,
+    ) -> Result<Arc<dyn System>> {
         if !self.systems.contains_key(&variant) {
             self.deploy(checked.system.as_ref()).await?;
             self.kill(checked.system.as_ref()).await?;
@@ -383,7 +387,7 @@ impl Restarts {
 
     /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
     fn prepare_disk(&mut self, node: &dyn Node, cache: PageCache) -> Result<()> {
-        let data = systems::data_folder(node);
+        let data = systems::data_dir(node);
         cache.prepare(&data).harness_at(&data)?;
         if let Some((bytes_per_s, latency)) = self.throttle.filter(|_| cache == PageCache::Cold) {
             self.disks
@@ -392,21 +396,21 @@ impl Restarts {
         Ok(())
     }
 
-    async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<Waited> {
+    async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<WaitTime> {
         let (nodes, start) = (self.nodes(), Instant::now());
         self.start(system).await?;
         let served = timeout(limit, first_write::at_any(system, &nodes)).await;
         let ms = start.elapsed().as_secs_f64() * 1e3;
         match served {
-            Ok(served) => served.map(|()| Waited::Ms(ms)),
-            Err(_) => Ok(Waited::LongerThanMs(ms)),
+            Ok(served) => served.map(|()| WaitTime::Ms(ms)),
+            Err(_) => Ok(WaitTime::LongerThanMs(ms)),
         }
     }
 
     /// Starts the servers on existing data, and waits until all of them have caught up and are idle.
-    async fn resume(&self, checked: &Checked) -> Result<()> {
+    async fn resume(&self, checked: &ValidatedSpec) -> Result<()> {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
-        if let Waited::LongerThanMs(_) = self.time_to_serve(system, limit).await? {
+        if let WaitTime::LongerThanMs(_) = self.time_to_serve(system, limit).await? {
             self.kill(system).await?;
             return Err(Failure::harness(format!(
                 "the cluster accepted no write within {limit:?} of its start"
@@ -417,7 +421,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until the followers have caught up and the servers are idle.
-    async fn settle(&self, checked: &Checked) {
+    async fn settle(&self, checked: &ValidatedSpec) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         if let Some(index) = self
             .leader(system)
@@ -433,7 +437,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until no server is writing a checkpoint.
-    async fn await_idle(&self, checked: &Checked) {
+    async fn await_idle(&self, checked: &ValidatedSpec) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = || {
             let nodes = self.environment.nodes().iter();
@@ -462,14 +466,14 @@ impl Restarts {
 
     async fn start(&self, system: &dyn System) -> Result<()> {
         for node in self.environment.nodes() {
-            servers::of(system)?.start(node.id()).await?;
+            servers::require(system)?.start(node.id()).await?;
         }
         Ok(())
     }
 
     /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
-        let processes = servers::of(system)?.processes();
+        let processes = servers::require(system)?.processes();
         for node in self.environment.nodes() {
             if let Some(exit) = processes.exit_report(node.id()).await {
                 return Err(exit.into());
@@ -552,8 +556,8 @@ fn nominal_time(writes: &Writes, design: &Design) -> Duration {
 }
 
 /// Returns the timeout for anything that processes the whole state, such as a restart.
-pub fn state_timeout(checked: &Checked) -> Duration {
-    2 * servers::answer_within(checked.system.as_ref())
+pub fn state_timeout(checked: &ValidatedSpec) -> Duration {
+    2 * servers::startup_timeout(checked.system.as_ref())
         + Duration::from_secs(checked.spec.prefill.0 / MIN_BYTES_PER_S)
 }
 
@@ -569,11 +573,11 @@ async fn status(system: &dyn System, node: &NodeId) -> Option<ServerStatus> {
 }
 
 fn usage(system: &dyn System, node: &NodeId) -> Option<Usage> {
-    Some(Usage::of(&servers::process(system, node)?))
+    Some(Usage::measure(&servers::process(system, node)?))
 }
 
 fn data_bytes(node: &dyn Node) -> u64 {
-    files::bytes(&systems::data_folder(node)).unwrap_or(0)
+    files::bytes(&systems::data_dir(node)).unwrap_or(0)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {

@@ -3,8 +3,8 @@
 use super::plan::{PlannedTrial, next};
 use checker::history::promises::Unit;
 use rand::RngExt;
-use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario, Target, Waited};
-use results::tune::{Answer, Outcome, Trial, Tried, Tuning};
+use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario, Target, WaitTime};
+use results::tune::{Answer, Outcome, SettingRuns, Trial, Tuning};
 use std::time::Duration;
 
 struct Store {
@@ -45,7 +45,7 @@ impl Store {
             let entries = written % every;
             recoveries.push(Recovered {
                 fault,
-                service: Some(Waited::Ms(self.recovery_ms(entries, rng))),
+                service: Some(WaitTime::Ms(self.recovery_ms(entries, rng))),
                 replayed_entries: Some(entries as u64),
                 ..Recovered::default()
             });
@@ -108,7 +108,7 @@ impl Store {
             tuning.trials.push(trial);
             assert!(number < 40, "the tuning does not terminate");
         }
-        let answer = Answer::of(&tuning);
+        let answer = Answer::new(&tuning);
         (tuning, answer)
     }
 
@@ -152,7 +152,8 @@ fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
         for seed in 1..=15 {
             let (tuning, answer) = store.tune(1_000.0, 600.0, seed);
             assert!(tuning.left_s() >= 0.0, "{name}, seed {seed}: over the time");
-            let share = |one: Option<&Tried>| one.map(|one| store.within(one.number, 1_000.0));
+            let share =
+                |one: Option<&SettingRuns>| one.map(|one| store.within(one.number, 1_000.0));
             let (chosen, cheaper) = (share(answer.chosen()), share(answer.cheaper()));
             met += u32::from(chosen.is_some_and(|share| share >= 0.9));
             missed += u32::from(cheaper.is_some_and(|share| share <= 0.5));

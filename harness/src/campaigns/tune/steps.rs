@@ -6,9 +6,9 @@
 //! consistency check ends the tuning.
 
 use results::statistics::mean;
-use results::trials::{ENOUGH, Effect, FEWEST};
+use results::trials::{Effect, MIN_PAIRS, SUFFICIENT_PAIRS};
 use results::tune::{
-    Controlled, Design, Factor, Method, Miss, Purpose, Sizing, TODAY, Tradeoff, Tuning,
+    BASELINE, ControlledExperiment, Design, Factor, Method, Miss, Purpose, Sizing, Tradeoff, Tuning,
 };
 use std::collections::BTreeSet;
 
@@ -43,7 +43,10 @@ pub const CHECK_S: f64 = 8.0;
 /// Returns the variants that are always tried.
 pub fn screened(design: &Design) -> BTreeSet<usize> {
     let levels = design.factors.iter().flat_map(Factor::screened);
-    levels.map(|level| level.variant).chain([TODAY]).collect()
+    levels
+        .map(|level| level.variant)
+        .chain([BASELINE])
+        .collect()
 }
 
 /// Returns the next step, or `None` if the tuning is done. `has_state` reports whether a variant can be restarted.
@@ -56,9 +59,13 @@ pub fn next(
 }
 
 /// Analyzes the trials so far.
-pub(super) fn findings(tuning: &Tuning, design: &Design, sizing: Option<&Sizing>) -> Controlled {
+pub(super) fn findings(
+    tuning: &Tuning,
+    design: &Design,
+    sizing: Option<&Sizing>,
+) -> ControlledExperiment {
     let sized = sizing.and_then(|sizing| Tradeoff::new(tuning, sizing).answer.controlled);
-    sized.unwrap_or_else(|| Controlled::of(tuning, design))
+    sized.unwrap_or_else(|| ControlledExperiment::new(tuning, design))
 }
 
 /// Like [`next`], for a tuning that may have a sizing.
@@ -85,7 +92,7 @@ pub(super) fn next_step(
         left_s: tuning.left_s() - check_s,
     };
     planner.trials(has_state).or_else(|| {
-        let variant = found.chosen.unwrap_or(TODAY);
+        let variant = found.chosen.unwrap_or(BASELINE);
         let is_done = tuning
             .trials
             .iter()
@@ -102,7 +109,7 @@ struct Planner<'a> {
     tuning: &'a Tuning,
     design: &'a Design,
     sizing: Option<&'a Sizing>,
-    found: &'a Controlled,
+    found: &'a ControlledExperiment,
     /// The factor that is tuned.
     factor: &'a Factor,
     left_s: f64,
@@ -173,7 +180,7 @@ impl Planner<'_> {
                 let never_ends = self
                     .found
                     .variant(level.variant)
-                    .is_some_and(|one| one.is_cut_off());
+                    .is_some_and(|one| one.is_censored());
                 if !never_ends
                     && !self
                         .found
@@ -191,8 +198,8 @@ impl Planner<'_> {
         let deciding = chosen.map_or(0..1, |at| at..at + 2);
         let mut is_open = self
             .found
-            .variant(TODAY)
-            .is_none_or(|today| today.recoveries.len() < ENOUGH);
+            .variant(BASELINE)
+            .is_none_or(|today| today.recoveries.len() < SUFFICIENT_PAIRS);
         for (at, (_, one)) in levels.iter().enumerate() {
             let is_near = self
                 .tuning
@@ -202,15 +209,15 @@ impl Planner<'_> {
             let wanted = if deciding.contains(&at) {
                 FINAL_RECOVERIES
             } else {
-                ENOUGH
+                SUFFICIENT_PAIRS
             };
-            is_open |= !one.is_cut_off()
+            is_open |= !one.is_censored()
                 && (one.recoveries.len() < wanted || is_near && deciding.contains(&at));
         }
         // The levels are compared with each other, so they are measured in the same rounds.
         if is_open || levels.iter().any(|(_, one)| open.contains(&one.variant)) {
-            let ending = levels.iter().filter(|(_, one)| !one.is_cut_off());
-            open.extend(ending.map(|(_, one)| one.variant).chain([TODAY]));
+            let ending = levels.iter().filter(|(_, one)| !one.is_censored());
+            open.extend(ending.map(|(_, one)| one.variant).chain([BASELINE]));
             let smaller = self.sizing.iter().flat_map(|sizing| &sizing.smaller);
             open.extend(smaller.map(|state| state.variant));
         }
@@ -224,16 +231,17 @@ impl Planner<'_> {
         let tried = Vec::from_iter((0..levels.len()).filter(|at| tested(*at).is_some()));
         let rows = || tried.iter().filter_map(|at| tested(*at));
         let needed = if self.design.method == Method::Restarts {
-            ENOUGH
+            SUFFICIENT_PAIRS
         } else {
-            FEWEST
+            MIN_PAIRS
         };
-        if tried.len() < 2 || rows().any(|one| one.recoveries.len() < needed && !one.is_cut_off()) {
+        if tried.len() < 2 || rows().any(|one| one.recoveries.len() < needed && !one.is_censored())
+        {
             return None;
         }
-        let costs_differ = self.found.chosen != Some(TODAY)
+        let costs_differ = self.found.chosen != Some(BASELINE)
             && rows().any(|one| one.misses.iter().any(|miss| *miss != Miss::Rto));
-        if !self.found.matters && !costs_differ && !rows().any(|one| one.is_cut_off()) {
+        if !self.found.matters && !costs_differ && !rows().any(|one| one.is_censored()) {
             return None;
         }
         let kept = tried
@@ -253,7 +261,7 @@ impl Planner<'_> {
             && self.left_s > SHOWN.1 * self.tuning.budget_s;
         let shown = || (tried[0]..levels.len()).rfind(|at| has_room && tested(*at).is_none());
         let variant = levels[between.or_else(shown)?].variant;
-        (self.left_s >= (2 * FEWEST) as f64 * self.trial_s(variant)).then_some(variant)
+        (self.left_s >= (2 * MIN_PAIRS) as f64 * self.trial_s(variant)).then_some(variant)
     }
 
     /// Returns false if the shortest interval so far would miss the RTO even without a log.
@@ -278,7 +286,7 @@ impl Planner<'_> {
             .rev()
             .filter(|trial| trial.purpose.is_some_and(&is_like));
         mean(&Vec::from_iter(
-            alike.take(ENOUGH).map(|trial| trial.seconds),
+            alike.take(SUFFICIENT_PAIRS).map(|trial| trial.seconds),
         ))
     }
 

@@ -8,11 +8,11 @@ use super::restarts::{Absence, Restarts, Tail, state_timeout};
 use super::steps::{self, CHECK_S, TuningStep};
 use super::{TuneEngine, plan};
 use crate::campaigns::sweep::grid::title;
-use crate::campaigns::sweep::maker::{Maker, Wanted};
+use crate::campaigns::sweep::maker::{RunExecutor, RunRequest};
 use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, Checked};
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
@@ -20,7 +20,7 @@ use results::amounts::{assigned, count, duration, or_else};
 use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario};
 use results::trials;
 use results::tune::{
-    Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, TODAY, Trial, Tuning,
+    BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, Trial, Tuning,
 };
 use std::time::{Duration, Instant};
 use systems::{IntervalSetting, Unit};
@@ -41,7 +41,7 @@ const LOADING_INTERVAL: u64 = 1_000;
 pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
     let tuning = Store::read(engine.store.path())?;
     let (binary, program) = (engine.binary.clone(), tuning.program.clone());
-    let maker = Maker::new(engine.store.path(), engine.store.runs(), binary, program);
+    let maker = RunExecutor::new(engine.store.path(), engine.store.runs(), binary, program);
     let design = tuning.design.clone().unwrap_or_default();
     let mut trials = Trials {
         engine,
@@ -70,19 +70,19 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
             let left = trials.left();
             let measured = tokio::select! {
                 measured = tokio::time::timeout(left, trials.measure(Some(&mut restarts))) => measured.ok(),
-                () = session.interrupt().comes() => None,
+                () = session.interrupt().wait() => None,
             };
             restarts.close().await?;
             match measured {
                 Some(Err(refusal))
                     if !trials.design.is_laid_out() && matches!(refusal, Failure::Usage(_)) =>
                 {
-                    testbed::files::remove_folder(&states)?;
+                    testbed::files::remove_dir(&states)?;
                     return Err(refusal);
                 }
                 Some(check) => check?,
                 None => trials
-                    .record(Purpose::Unfinished, TODAY, Repeat::default())
+                    .record(Purpose::Unfinished, BASELINE, Repeat::default())
                     .map(|()| None)?,
             }
         }
@@ -99,7 +99,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
             states.display()
         ));
     } else {
-        testbed::files::remove_folder(&states)?;
+        testbed::files::remove_dir(&states)?;
     }
     Ok(())
 }
@@ -107,7 +107,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
 struct Trials<'a> {
     engine: &'a TuneEngine<'a>,
     session: &'a Session,
-    maker: Maker,
+    maker: RunExecutor,
     tuning: Tuning,
     design: Design,
     sizing: Option<Sizing>,
@@ -121,7 +121,7 @@ impl Trials<'_> {
     /// Executes every step but the final consistency check. Returns the variant to check, if that is due.
     async fn measure(&mut self, mut restarts: Option<&mut Restarts>) -> Result<Option<usize>> {
         if !self.design.is_laid_out() || self.next_step(|_| true).is_some() {
-            let (folder, now) = (self.engine.store.path(), self.checked(TODAY)?.program()?);
+            let (folder, now) = (self.engine.store.path(), self.checked(BASELINE)?.program()?);
             crate::campaigns::same_program(
                 folder,
                 &self.tuning.program,
@@ -171,7 +171,7 @@ impl Trials<'_> {
                 settings: [(tuning.setting.clone(), value.clone())].into(),
                 interval: trial.number.is_none().then_some(Interval::Never),
                 wanted: trial.faults,
-                ..self.cell(TODAY)
+                ..self.cell(BASELINE)
             };
             let mut spec = self.engine.base.clone();
             spec.settings.insert(tuning.setting.clone(), Setting(value));
@@ -190,14 +190,14 @@ impl Trials<'_> {
     }
 
     async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
-        let today = self.checked(TODAY)?;
+        let today = self.checked(BASELINE)?;
         let speed = match restarts {
             Some(restarts) => {
                 self.note("measuring how fast the store accepts writes");
                 let speed = restarts.pilot(&today).await?;
                 let mut repeat = Repeat::default();
                 repeat.cost.entries_per_s = speed.most_per_s;
-                self.record(Purpose::Pilot, TODAY, repeat)?;
+                self.record(Purpose::Pilot, BASELINE, repeat)?;
                 speed
             }
             None => Speed {
@@ -208,11 +208,11 @@ impl Trials<'_> {
         self.design = design::lay_out(
             &self.tuning,
             &self.design,
-            &Candidates::of(today.system.as_ref()),
+            &Candidates::for_system(today.system.as_ref()),
             speed,
         );
         self.tuning.design = Some(self.design.clone());
-        self.engine.store.settle(&self.tuning)?;
+        self.engine.store.write_header(&self.tuning)?;
         let mut names = self.design.factors.iter().map(|factor| &factor.name);
         self.note(&format!(
             "screening {}, with {} writes at {} per second",
@@ -229,18 +229,18 @@ impl Trials<'_> {
 
     /// Lays out a tuning with a sizing, and announces what it will measure.
     async fn plan(&mut self, restarts: &Restarts, mut sizing: Sizing) -> Result<()> {
-        let (current, directory) = (self.checked(TODAY)?, self.engine.store.path());
+        let (current, directory) = (self.checked(BASELINE)?, self.engine.store.path());
         self.note("measuring how fast the store accepts writes");
         let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
         let capacity = restarts.measure_capacity(&current, load_time).await?;
-        self.record(Purpose::Pilot, TODAY, Repeat::default())?;
+        self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
         sizing.is_in_memory = page_cache::is_in_memory(directory);
         let planner = sized::Planner {
             tuning: &self.tuning,
             design: &self.design,
             sizing: &sizing,
             setting: self.interval_setting(&current)?,
-            candidates: &Candidates::of(current.system.as_ref()),
+            candidates: &Candidates::for_system(current.system.as_ref()),
             capacity,
         };
         let plan = planner.plan().map_err(Failure::usage)?;
@@ -250,10 +250,10 @@ impl Trials<'_> {
         plan.sizing.write(directory)?;
         self.tuning.design = Some(plan.design.clone());
         (self.design, self.sizing) = (plan.design, Some(plan.sizing));
-        Ok(self.engine.store.settle(&self.tuning)?)
+        Ok(self.engine.store.write_header(&self.tuning)?)
     }
 
-    fn interval_setting(&self, checked: &Checked) -> Result<IntervalSetting> {
+    fn interval_setting(&self, checked: &ValidatedSpec) -> Result<IntervalSetting> {
         let (key, mut intervals) = (&self.tuning.setting, checked.system.intervals().into_iter());
         let found = intervals.find(|setting| setting.key == key);
         found.ok_or_else(|| {
@@ -293,7 +293,9 @@ impl Trials<'_> {
                 &cache,
                 self.session.progress(),
             );
-            provided.await.map_err(|failure| failure.of("base state"))?;
+            provided
+                .await
+                .map_err(|failure| failure.context("base state"))?;
             smaller = Some(bytes);
         }
         Ok(())
@@ -307,7 +309,7 @@ impl Trials<'_> {
             self.provide_bases(restarts, sizing, setting).await?;
             self.has_bases = true;
             // Its own record keeps this time out of the estimate for the next state.
-            self.record(Purpose::Pilot, TODAY, Repeat::default())?;
+            self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
         }
         let left = Span::whole_seconds(self.left());
         progress.phase("state", &format!("{name} ({left} left)"));
@@ -320,13 +322,13 @@ impl Trials<'_> {
                 progress,
             };
             let written = restarts.write_tail(variant, &checked, &tail).await;
-            let (cost, costs, log) = written.map_err(|failure| failure.of(name))?;
+            let (cost, costs, log) = written.map_err(|failure| failure.context(name))?;
             self.add_sample(Sample::Load { variant, costs })?;
             (cost, log)
         } else {
             let written =
                 restarts.write_state(variant, &checked, &self.design, self.tuning.seed, progress);
-            written.await.map_err(|failure| failure.of(name))?
+            written.await.map_err(|failure| failure.context(name))?
         };
         let repeat = Repeat {
             cost,
@@ -420,8 +422,9 @@ impl Trials<'_> {
                 continue;
             };
             let recovered = self.recover(restarts, variant, round).await;
-            let recovered = recovered
-                .map_err(|failure| failure.of(format!("restart with {}", self.name(variant))))?;
+            let recovered = recovered.map_err(|failure| {
+                failure.context(format!("restart with {}", self.name(variant)))
+            })?;
             times.extend(
                 (recovered.service.or(recovered.restart))
                     .map(|waited| (variant, duration(waited.reading().known()))),
@@ -515,7 +518,7 @@ impl Trials<'_> {
     /// spread` apart. Returns `None` if the run was interrupted.
     async fn make(
         &mut self,
-        checked: Checked,
+        checked: ValidatedSpec,
         cell: &mut Cell,
         (gap, spread): (Duration, Duration),
         seed: u64,
@@ -531,7 +534,7 @@ impl Trials<'_> {
         let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
         spec.quiet.0 = spec.quiet.0.min(QUIET);
         (spec.schedule, spec.time) = (planned.faults, planned.time);
-        let wanted = Wanted {
+        let wanted = RunRequest {
             cell,
             number: 1,
             faults: cell.wanted,
@@ -541,7 +544,7 @@ impl Trials<'_> {
         self.maker.make(self.session, spec, wanted).await
     }
 
-    fn checked(&self, variant: usize) -> Result<Checked> {
+    fn checked(&self, variant: usize) -> Result<ValidatedSpec> {
         let mut spec = self.engine.base.clone();
         spec.prefill = Size(self.design.prefill_bytes);
         for (key, value) in self.cell(variant).settings {

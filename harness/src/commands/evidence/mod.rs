@@ -7,13 +7,13 @@ mod replay;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
-use crate::spec::stored::Stored;
+use crate::spec::stored::StoredSpec;
 use checker::history::faults::FaultRecord;
 use checker::{History, ProcessId};
 use clap::Args;
 use flate2::write::GzEncoder;
 use results::explore::{MergedFinding, Store};
-use results::{Folder, Results};
+use results::{Results, RunDir};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ struct Case {
     folder: PathBuf,
     /// The files to archive, relative to the run directory.
     files: Vec<PathBuf>,
-    stored: Stored,
+    stored: StoredSpec,
     results: Results,
     history: History,
     faults: Vec<FaultRecord>,
@@ -46,7 +46,7 @@ struct Case {
 
 impl Case {
     fn read(run: &Path) -> Result<Self> {
-        let folder = Folder::open(run).map_err(Failure::usage)?;
+        let folder = RunDir::open(run).map_err(Failure::usage)?;
         let results = folder.read_results().map_err(Failure::usage)?;
         if invalid_checks(&results).is_empty() {
             return Err(format!(
@@ -55,7 +55,7 @@ impl Case {
             ))
             .usage_at(run);
         }
-        let stored = Stored::read(&folder)?;
+        let stored = StoredSpec::read(&folder)?;
         let described = Some(folder.path().join("system.yaml")).filter(|path| path.exists());
         let description = described.map(|path| Description::open(&path)).transpose()?;
         let chosen = stored.spec.system_settings();
@@ -77,7 +77,7 @@ impl Case {
             files,
             finding: finding_of(folder.path()),
             settings: description
-                .map(|store| store.settle(&chosen))
+                .map(|store| store.resolve_settings(&chosen))
                 .transpose()?
                 .unwrap_or(chosen),
             history: crate::run::judge::read_history(&folder.history())?,
@@ -95,7 +95,10 @@ impl Case {
 
     /// Returns the server that a process was connected to.
     fn node(&self, process: ProcessId) -> &str {
-        self.stored.run.asked(process.0).unwrap_or("a server")
+        self.stored
+            .run
+            .node_of_process(process.0)
+            .unwrap_or("a server")
     }
 }
 
@@ -117,7 +120,7 @@ fn list(run: &Path, below: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
 
 /// Returns the finding that a run shows, if it is the run of a finding in an exploration.
 fn finding_of(run: &Path) -> Option<MergedFinding> {
-    let exploration = run.ancestors().find(|path| Store::is_one(path))?;
+    let exploration = run.ancestors().find(|path| Store::exists_at(path))?;
     let mut findings = Store::at(exploration).summary().ok()?.findings.into_iter();
     findings.find(|merged| exploration.join(&merged.finding.run) == run)
 }
@@ -193,7 +196,7 @@ fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
 
 pub fn run(args: &Evidence) -> Result<u8> {
     let mut archive = Archive::new(GzEncoder::new(Vec::new(), flate2::Compression::default()));
-    let (name, no_replay) = if Store::is_one(&args.run) {
+    let (name, no_replay) = if Store::exists_at(&args.run) {
         pack_exploration(&mut archive, &args.run)?
     } else {
         pack_run(&mut archive, &args.run)?

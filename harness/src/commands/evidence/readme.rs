@@ -8,13 +8,13 @@ use checker::history::Operation;
 use checker::history::faults::Step;
 use checker::{Phase, Validity};
 use itertools::Itertools;
-use results::Folder;
+use results::RunDir;
 use results::explore::{Summary, finding_section};
 use results::report::document::{Block, Document, Facts, Section, Text, code, link, strong};
-use results::suite::store::Night;
+use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use systems::described::by_hand::Sent;
+use systems::described::by_hand::SentOperation;
 use systems::described::description::Settings;
 
 /// Number of requests to list before and after each request that proves the violation.
@@ -40,7 +40,7 @@ fn request(case: &Case, operation: &Operation<'_>) -> String {
         _ => "no response".to_owned(),
     };
     let command = case.description.and_then(|description| {
-        Sent {
+        SentOperation {
             description,
             settings: Settings(&case.settings),
             node,
@@ -134,13 +134,13 @@ fn suite_failure_rate(case: &Case) -> Option<String> {
         .folder
         .ancestors()
         .nth(2)
-        .filter(|folder| Night::is_one(folder))?;
-    let mut runs = Night::at(suite_run).lines().ok()?;
+        .filter(|folder| SuiteRunDir::exists_at(folder))?;
+    let mut runs = SuiteRunDir::at(suite_run).lines().ok()?;
     runs.retain(|run| run.test == case.stored.run.name);
     let checks = super::invalid_checks(&case.results);
     let mut failed = 0;
     for run in runs.iter().filter(|run| !run.run.is_empty()) {
-        let results = Folder::open(&suite_run.join(&run.run))
+        let results = RunDir::open(&suite_run.join(&run.run))
             .ok()?
             .read_results()
             .ok()?;
@@ -170,19 +170,19 @@ fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
     if frequency.is_empty() {
         frequency.push("This is one run; how often the test fails was not measured.".into());
     }
-    let section = Section::new("again", "How to reproduce").say(&*frequency.join(" "));
+    let section = Section::new("again", "How to reproduce").push(&*frequency.join(" "));
     let section = match no_replay {
-        Some(why) => section.say(&*format!("There is no replay script for this run: {why}.")),
+        Some(why) => section.push(&*format!("There is no replay script for this run: {why}.")),
         None => section
-            .say("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and reports how many tries showed a violation.")
-            .say(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
+            .push("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and reports how many tries showed a violation.")
+            .push(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
     };
     section
-        .say(Block::Command(
+        .push(Block::Command(
             "with shakedown, and the same release first in PATH",
             "shakedown test run/spec.yaml".into(),
         ))
-        .say_all(
+        .push_all(
             finding_command(case)
                 .map(|command| Block::Command("the same faults, repeated for longer", command)),
         )
@@ -218,7 +218,7 @@ pub fn index(summary: &Summary) -> String {
     Document {
         heading: format!("Findings of an exploration of {}", exploration.system).into(),
         said: vec!["shakedown injected faults before and after the store's file operations, and checked its recovery and its data. Each directory has one finding and the run that shows it.".into()],
-        sections: vec![Section::new("findings", "Findings").say(Block::List(findings.collect()))],
+        sections: vec![Section::new("findings", "Findings").push(Block::List(findings.collect()))],
         ..Document::default()
     }
     .markdown()
@@ -237,7 +237,7 @@ fn tested_section(case: &Case) -> Section {
         )
         .with(
             "load",
-            crate::campaigns::shrink::search::in_words(spec)
+            crate::campaigns::shrink::search::describe_size(spec)
                 .split_once(", ")
                 .unwrap_or_default()
                 .1,
@@ -263,9 +263,9 @@ fn tested_section(case: &Case) -> Section {
         .iter()
         .map(|(name, value)| code(format!("{name}={value}")));
     Section::new("tested", "What was tested")
-        .say(facts)
-        .say("The configuration files and logs of each server are in run/nodes/. A described store was started as specified in run/system.yaml, with these settings:")
-        .say(Block::List(settings.collect()))
+        .push(facts)
+        .push("The configuration files and logs of each server are in run/nodes/. A described store was started as specified in run/system.yaml, with these settings:")
+        .push(Block::List(settings.collect()))
 }
 
 /// Returns the names and contents of `README.md` and `around.txt`.
@@ -279,7 +279,7 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         .iter()
         .filter(|(_, verdict)| verdict.valid == Validity::Invalid)
     {
-        let shown = Explanation::of(verdict)
+        let shown = Explanation::from_verdict(verdict)
             .map(|why| why.operations)
             .unwrap_or_default();
         let core = operations.iter().filter(|one| {
@@ -303,9 +303,9 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         }
         let steps = steps(case, core);
         violation = violation
-            .say(strong(check) + format!(": {}", verdict.first_line()))
-            .say_all(verdict.second_line())
-            .say_all(
+            .push(strong(check) + format!(": {}", verdict.first_line()))
+            .push_all(verdict.second_line())
+            .push_all(
                 steps
                     .chunks(MAX_STEPS_PER_BLOCK)
                     .map(|steps| Block::Verbatim(steps.join("\n"))),
@@ -318,7 +318,7 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         )],
         sections: vec![
             violation,
-            Section::new("crashes", "Crashes").say_all(crashes(case)),
+            Section::new("crashes", "Crashes").push_all(crashes(case)),
             reproduction_section(case, no_replay),
             tested_section(case),
         ],

@@ -1,6 +1,6 @@
 //! Determines which faults each shipped store supports, by the same rules as a run.
 
-use nemesis::{Kind, Surroundings};
+use nemesis::{Capabilities, Kind};
 use std::sync::Arc;
 use systems::System;
 use systems::described::{Described, shipped};
@@ -20,7 +20,7 @@ const FAULTS: [Kind; 8] = [
 
 /// Returns each store with those of [`FAULTS`] that it supports on three nodes in `netns`. Nothing has to be installed.
 pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
-    let netns = Surroundings {
+    let netns = Capabilities {
         name: "netns".into(),
         nodes: 3,
         cuts: true,

@@ -2,7 +2,7 @@
 //! `system try`.
 
 use crate::exit::Result;
-use results::hold::Hold;
+use results::hold::DirLock;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -14,7 +14,7 @@ const MARKER_FILE: &str = ".removed-by-the-next-try";
 /// A temporary directory that is removed on drop.
 pub struct Scratch {
     directory: TempDir,
-    _hold: Option<Hold>,
+    _hold: Option<DirLock>,
 }
 
 impl Scratch {
@@ -28,14 +28,14 @@ impl Scratch {
             let path = entry.path();
             if entry.file_name().to_string_lossy().starts_with(PREFIX)
                 && path.join(MARKER_FILE).exists()
-                && let Ok(Some(_hold)) = Hold::take(&path)
+                && let Ok(Some(_hold)) = DirLock::take(&path)
             {
                 // The directory may belong to another user.
                 let _ = fs::remove_dir_all(&path);
             }
         }
         let directory = TempDir::with_prefix(PREFIX)?;
-        let _hold = Hold::take(directory.path())?;
+        let _hold = DirLock::take(directory.path())?;
         fs::write(directory.path().join(MARKER_FILE), "")?;
         Ok(Self { directory, _hold })
     }

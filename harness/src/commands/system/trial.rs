@@ -47,7 +47,7 @@ pub fn run(args: &Try) -> Result<u8> {
         settings: spec.system_settings(),
     };
     let system = systems::by_name(&args.system, options).map_err(Failure::usage)?;
-    servers::of(system.as_ref())?;
+    servers::require(system.as_ref())?;
     if !(1..=9).contains(&args.nodes) {
         return Err(Failure::usage("--nodes: must be from 1 to 9"));
     }
@@ -235,12 +235,12 @@ impl Trial {
     }
 
     fn ready_timeout(&self) -> Duration {
-        servers::answer_within(self.system.as_ref()).max(READY_TIMEOUT)
+        servers::startup_timeout(self.system.as_ref()).max(READY_TIMEOUT)
     }
 
     /// Starts the servers that are not running, and waits until the cluster is ready.
     async fn start_missing(&self) -> Result<()> {
-        let servers = servers::of(self.system.as_ref())?;
+        let servers = servers::require(self.system.as_ref())?;
         for node in self.environment.nodes() {
             if servers.processes().get(node.id()).is_none() {
                 servers.start(node.id()).await?;
@@ -449,7 +449,7 @@ fn compare(
         (Outcome::Ok(given), Ok(expected)) => {
             let is_set = op
                 .key()
-                .is_some_and(|key| store::shape(key) == store::Shape::Set);
+                .is_some_and(|key| store::object_type(key) == store::ObjectType::Set);
             let same = match (given, expected) {
                 (Ret::List(given), Ret::List(expected)) if is_set => {
                     let mut given = given.clone();
@@ -509,7 +509,7 @@ impl Report {
             Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),
             Outcome::Info(reason) => format!("info, so it may have happened: {reason}"),
         };
-        let asked = format!("{{{}}}", single::asked(op));
+        let asked = format!("{{{}}}", single::encode_request(op));
         if self.json {
             self.lines.push(json!({
                 "step": "operation", "operation": asked, "network": lines, "taken for": verdict, "wrong": wrong,

@@ -4,7 +4,7 @@ use super::{DEFAULT_TIME, MIN_TIME, TuneArgs};
 use crate::campaigns::sweep::spec::{OURS, SweepSpec};
 use crate::commands::sweep::{self, SweepArgs};
 use crate::exit::{Failure, Result};
-use crate::flags::RunsFolder;
+use crate::flags::RunsDir;
 use crate::run::prepare;
 use crate::spec::{Span, Spec};
 use itertools::Itertools;
@@ -111,7 +111,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
         part: None,
         seed: args.seed,
         binary: args.binary.clone(),
-        store: RunsFolder {
+        store: RunsDir {
             runs: args.store.runs.clone(),
         },
         pages: args.pages.clone(),

@@ -2,7 +2,7 @@
 
 use super::{TuneArgs, can_restart, fixes_prefill};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::prepare::Checked;
+use crate::run::prepare::ValidatedSpec;
 use crate::spec::{Background, Size, Span, Spec};
 use clap::Args;
 use results::sweep::Scenario;
@@ -76,7 +76,11 @@ impl SizingArgs {
 }
 
 /// Returns the sizing of a new tuning, or `None` if all its variants get the same writes instead (docs/tuning.md).
-pub fn new(args: &TuneArgs, checked: &Checked, setting: IntervalSetting) -> Result<Option<Sizing>> {
+pub fn new(
+    args: &TuneArgs,
+    checked: &ValidatedSpec,
+    setting: IntervalSetting,
+) -> Result<Option<Sizing>> {
     let (flags, spec, tunable) = (&args.sizing, &checked.spec, checked.system.tunable());
     let is_lag = args.after == Scenario::Lag;
     if flags.away.is_some() && !is_lag {

@@ -1,7 +1,7 @@
 use super::*;
-use results::Folder;
-use results::suite::store::SuiteFolder;
-use results::suite::{Because, Ended, Gate, Plan, Run};
+use results::RunDir;
+use results::suite::store::SuiteDir;
+use results::suite::{Plan, Run, RunOutcome, RunReason, ThresholdResult};
 use std::os::unix::fs::symlink;
 
 const SPEC: &str =
@@ -9,7 +9,7 @@ const SPEC: &str =
 
 /// Creates a run with this verdict, or an unfinished run if `valid` is empty.
 fn run(root: &Path, name: &str, seed: u64, valid: &str) -> PathBuf {
-    let folder = Folder::create(root, name, seed).unwrap();
+    let folder = RunDir::create(root, name, seed).unwrap();
     folder.write_spec(SPEC).unwrap();
     if !valid.is_empty() {
         fs::write(folder.results(), format!("{{\"valid\":\"{valid}\"}}")).unwrap();
@@ -42,7 +42,7 @@ fn a_locked_or_recently_modified_run_may_be_in_progress() {
     let held = run(root.path(), "a", 1, "valid");
     let cut = run(root.path(), "a", 2, "");
     run(root.path(), "a", 3, "valid");
-    let hold = Hold::take(&held).unwrap();
+    let hold = DirLock::take(&held).unwrap();
     assert_eq!(claims(root.path(), &held), [Claim::GoingOn]);
     assert_eq!(claims(root.path(), &cut), [Claim::GoingOn]);
     drop(hold);
@@ -75,10 +75,10 @@ fn foreign_directories_and_symlinks_are_ignored() {
 #[test]
 fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() {
     let root = tempfile::tempdir().unwrap();
-    let left = Folder::create(root.path(), "a", 7).unwrap();
+    let left = RunDir::create(root.path(), "a", 7).unwrap();
     fs::write(left.log(), "run begins\n").unwrap();
     left.node("n1").unwrap();
-    let used = Folder::create(root.path(), "a", 8).unwrap();
+    let used = RunDir::create(root.path(), "a", 8).unwrap();
     fs::write(used.path().join("notes.txt"), "mine\n").unwrap();
     fs::create_dir_all(root.path().join("a/20260102-plans")).unwrap();
     let found = survey(root.path()).unwrap();
@@ -86,16 +86,16 @@ fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() 
     let path = fs::canonicalize(left.path()).unwrap();
     assert_eq!(listed, [(path.as_path(), true)]);
     assert_eq!(found[0].claims, BTreeSet::new());
-    let _hold = Hold::take(&path).unwrap();
+    let _hold = DirLock::take(&path).unwrap();
     assert_eq!(claims(root.path(), &path), [Claim::GoingOn]);
 }
 
 #[test]
 fn runs_of_suites_and_sweeps_belong_to_them() {
     let root = tempfile::tempdir().unwrap();
-    let suite_dir = SuiteFolder::open(root.path(), "nightly").unwrap().unwrap();
+    let suite_dir = SuiteDir::open(root.path(), "nightly").unwrap().unwrap();
     let night = suite_dir.begin("n").unwrap();
-    night.settle(&Plan::default()).unwrap();
+    night.write_header(&Plan::default()).unwrap();
     let made: Vec<PathBuf> = (1..=3)
         .map(|seed| run(night.path(), "kills", seed, "valid"))
         .collect();
@@ -103,10 +103,10 @@ fn runs_of_suites_and_sweeps_belong_to_them() {
     let line = |number: u32, ended, passed| Run {
         night: "n".into(),
         number,
-        because: Because::Planned,
+        because: RunReason::Planned,
         ended,
         run: relative(&made[number as usize - 1]),
-        gates: vec![Gate {
+        gates: vec![ThresholdResult {
             metric: "rpo.lost".into(),
             expected: "0".into(),
             found: None,
@@ -115,9 +115,9 @@ fn runs_of_suites_and_sweeps_belong_to_them() {
         }],
         ..Run::default()
     };
-    night.append(&line(1, Ended::Valid, true)).unwrap();
-    night.append(&line(2, Ended::Valid, false)).unwrap();
-    night.append(&line(3, Ended::Invalid, true)).unwrap();
+    night.append(&line(1, RunOutcome::Valid, true)).unwrap();
+    night.append(&line(2, RunOutcome::Valid, false)).unwrap();
+    night.append(&line(3, RunOutcome::Invalid, true)).unwrap();
     suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
     assert_eq!(claims(root.path(), &made[0]), [Claim::Suite]);
     assert_eq!(claims(root.path(), &made[1]), [Claim::Failed, Claim::Suite]);

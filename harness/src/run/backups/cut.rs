@@ -286,7 +286,7 @@ impl<'a> Cut<'a> {
             .iter()
             .map(|write| write.acknowledged.unwrap_or(u64::MAX))
             .max();
-        let is_unwritten = *value == Value::Nil || *value == checker::store::unwritten(key);
+        let is_unwritten = *value == Value::Nil || *value == checker::store::initial_value(key);
         if first.is_none() && !is_unwritten {
             return Err(format!(
                 "has {value} in register {key}, although no such write can have happened"

@@ -20,7 +20,7 @@ use crate::interpreter::Clock;
 use crate::progress::Progress;
 use crate::spec::Spec;
 use nemesis::Kind;
-use results::Folder;
+use results::RunDir;
 use results::lines::{Lines, read_lines};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -100,7 +100,7 @@ impl Prepared {
 /// Takes backups until `load` completes. Fails if they cannot be recorded.
 pub(super) async fn beside<T>(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     clock: Clock,
     progress: &Progress,
     load: impl Future<Output = T>,
@@ -167,11 +167,11 @@ async fn take_regularly(
     }
 }
 
-fn open(folder: &Folder) -> Result<Lines<Record>> {
+fn open(folder: &RunDir) -> Result<Lines<Record>> {
     Ok(Lines::open(folder.path().join(FILE))?)
 }
 
-fn read(folder: &Folder) -> Result<Vec<Record>> {
+fn read(folder: &RunDir) -> Result<Vec<Record>> {
     Ok(read_lines(&folder.path().join(FILE))?.items)
 }
 

@@ -3,9 +3,9 @@
 use super::{Record, Taken, Verified};
 use checker::history::faults::{FaultRecord, Step};
 use checker::{Validity, Verdict};
-use results::Folder;
-use results::amounts::several;
-use results::backups::{BackupFigures, LossFigures};
+use results::RunDir;
+use results::amounts::pluralize;
+use results::backups::{BackupMetrics, LossMetrics};
 
 /// Returns the records of the `lose-everything` faults, each with the number of the backup to restore.
 pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultRecord, u32)> {
@@ -15,10 +15,10 @@ pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultReco
     effective.filter_map(|record| Some((record, record.proof.get("backup")?.as_u64()? as u32)))
 }
 
-pub fn check(folder: &Folder, faults: &[FaultRecord]) -> Verdict {
+pub fn check(folder: &RunDir, faults: &[FaultRecord]) -> Verdict {
     match super::read(folder) {
         Ok(records) => verdict(&records).with(
-            BackupFigures::DETAIL,
+            BackupMetrics::DETAIL,
             serde_json::json!(metrics(&records, faults)),
         ),
         Err(error) => Verdict::unknown(error.to_string()),
@@ -77,7 +77,7 @@ fn verdict(records: &[Record]) -> Verdict {
     let mut verdict = Verdict::valid();
     verdict.reason = format!(
         "{} restored and consistent with the history",
-        several(due.len(), "backup")
+        pluralize(due.len(), "backup")
     );
     if !skipped.is_empty() {
         verdict.reason += &format!("; {} more not restored (backup.verify=last)", skipped.len());
@@ -85,8 +85,8 @@ fn verdict(records: &[Record]) -> Verdict {
     verdict
 }
 
-fn metrics(records: &[Record], faults: &[FaultRecord]) -> BackupFigures {
-    let mut metrics = BackupFigures::default();
+fn metrics(records: &[Record], faults: &[FaultRecord]) -> BackupMetrics {
+    let mut metrics = BackupMetrics::default();
     for taken in super::taken(records) {
         metrics.taken += 1;
         metrics.incremental += u64::from(!taken.bases.is_empty());
@@ -96,7 +96,7 @@ fn metrics(records: &[Record], faults: &[FaultRecord]) -> BackupFigures {
     metrics.failed = errors(records).count() as u64;
     for (lost, backup) in losses(faults) {
         let loss = verified(records, backup).and_then(|verified| verified.loss);
-        let mut fault_metrics = LossFigures::default();
+        let mut fault_metrics = LossMetrics::default();
         (fault_metrics.fault, fault_metrics.backup) = (lost.fault, backup);
         let taken = super::taken(records).find(|taken| taken.backup == backup);
         fault_metrics.backup_age_s = taken.map_or(0.0, |taken| {

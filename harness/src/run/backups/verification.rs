@@ -12,7 +12,7 @@ use checker::history::taken_back;
 use checker::{Op, Outcome, Ret, Validity};
 use futures::future::try_join_all;
 use nemesis::{Clock, Context, ProcessJournal};
-use results::Folder;
+use results::RunDir;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Verifies the backups, and removes all but the first invalid one. It stops there, since a failed restore may take long.
 pub async fn verify(
     prepared: &Prepared,
-    folder: &Folder,
+    folder: &RunDir,
     processes: Arc<ProcessJournal>,
     progress: &Progress,
     interrupt: &Interrupt,
@@ -90,7 +90,7 @@ pub async fn verify(
         ));
         let verified = tokio::select! {
             biased;
-            () = interrupt.comes() => break,
+            () = interrupt.wait() => break,
             verified = verifier.verify(taken, backup) => verified,
         };
         let is_invalid = verified.valid == Validity::Invalid;

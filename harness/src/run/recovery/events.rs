@@ -1,6 +1,6 @@
 //! `recovery.jsonl`: the recovery monitor's findings during a run, one event per line.
 
-use results::Folder;
+use results::RunDir;
 use results::lines::{Lines, read_lines};
 use serde::{Deserialize, Serialize};
 
@@ -64,11 +64,11 @@ pub struct Finding {
 }
 
 /// Opens the file of a run for appending.
-pub fn create(folder: &Folder) -> Result<Lines<Event>, results::Error> {
+pub fn create(folder: &RunDir) -> Result<Lines<Event>, results::Error> {
     Lines::open(folder.path().join(FILE))
 }
 
 /// Returns the events of a run. Runs of earlier releases have none.
-pub fn read(folder: &Folder) -> Result<Vec<Event>, results::Error> {
+pub fn read(folder: &RunDir) -> Result<Vec<Event>, results::Error> {
     Ok(read_lines(&folder.path().join(FILE))?.items)
 }

@@ -298,7 +298,7 @@ impl Server {
         }
         let cpu = node.processor_time(&process).await.unwrap_or_default();
         // A file may vanish while the directory is being measured.
-        let data_bytes = node.bytes(&systems::data_folder(node)).await.unwrap_or(0);
+        let data_bytes = node.bytes(&systems::data_dir(node)).await.unwrap_or(0);
         let log = ctx.servers().ok()?.processes().log(node.id())?;
         let log_bytes = node.bytes(&log).await.ok()?;
         let log_end = sample.and_then(|sample| sample.last_index.max(sample.commit));

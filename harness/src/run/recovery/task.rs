@@ -14,7 +14,7 @@ use crate::watch::recent::Recent;
 use checker::history::faults::FaultRecord;
 use nemesis::{Context, FaultJournal, Supervisor};
 use parking_lot::Mutex;
-use results::Folder;
+use results::RunDir;
 use results::lines::Lines;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -100,13 +100,13 @@ impl RecoveryMonitor {
     pub fn start(
         prepared: &Prepared,
         ctx: Context,
-        folder: &Folder,
+        folder: &RunDir,
         (recent, written): (Recent, Written),
         progress: crate::progress::Progress,
         violated: watch::Sender<bool>,
     ) -> Result<Self> {
         let control = Arc::new(Control::default());
-        let answers_within = crate::run::servers::answer_within(ctx.system.as_ref());
+        let answers_within = crate::run::servers::startup_timeout(ctx.system.as_ref());
         let reporter = Reporter {
             events: events::create(folder)?,
             clock: ctx.clock,
@@ -160,7 +160,7 @@ impl RecoveryMonitor {
         *self.control.finishing.lock() = Some(hurry);
         let joined = tokio::select! {
             joined = self.task.join_next() => joined,
-            () = interrupt.comes() => {
+            () = interrupt.wait() => {
                 *self.control.finishing.lock() = Some(true);
                 self.task.join_next().await
             }

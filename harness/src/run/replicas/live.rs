@@ -12,7 +12,7 @@
 use super::written::{Object, Written};
 use super::{Difference, Held, read_once};
 use crate::run::recovery::events::Finding;
-use checker::store::{self, Shape};
+use checker::store::{self, ObjectType};
 use futures::future::join_all;
 use itertools::Itertools;
 use nemesis::Context;
@@ -245,7 +245,7 @@ impl LiveComparison {
 
 impl Suspect {
     fn is_ordered(&self) -> bool {
-        matches!(&self.object, Object::List(key) if store::shape(key) != Shape::Set)
+        matches!(&self.object, Object::List(key) if store::object_type(key) != ObjectType::Set)
     }
 
     /// Returns the node whose copy conflicts with most others, if any two conflict.

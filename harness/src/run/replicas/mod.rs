@@ -16,7 +16,7 @@ use super::prepare::Prepared;
 use super::{background, prefill};
 use crate::exit::Result;
 use crate::interrupt::Interrupt;
-use checker::store::{self, Shape};
+use checker::store::{self, ObjectType};
 use checker::{Key, Outcome, Ret, Value};
 use futures::future::join_all;
 use itertools::Itertools;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use systems::Client;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
-use workloads::keys::FILLING;
+use workloads::keys::PRELOAD;
 
 /// The name of the check, and its file.
 pub const CHECK: &str = "replicas";
@@ -99,7 +99,7 @@ pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
     let step = |count: u64, max_keys: u64| count.div_ceil(max_keys).max(1) as usize;
     let filling = (0..filled)
         .step_by(step(filled, max_keys))
-        .map(|at| Object::Register(Key::Int(FILLING + at as i64)));
+        .map(|at| Object::Register(Key::Int(PRELOAD + at as i64)));
     let every = step(written.len() as u64, MAX_WORKLOAD_KEYS);
     let all = written.into_iter().step_by(every).chain(filling);
     all.filter(|object| system.supports_own(&object.read()))
@@ -111,7 +111,7 @@ pub async fn compare(
     prepared: &Prepared,
     objects: &[Object],
     end: EndOfRun<'_>,
-    folder: &results::Folder,
+    folder: &results::RunDir,
     interrupt: &Interrupt,
 ) -> Result<Option<String>> {
     let clients = prepared.clients(0..prepared.spec.nodes).await?;
@@ -136,7 +136,7 @@ pub async fn compare(
     let limit = if end.has_failed {
         2 * PAUSE
     } else {
-        super::servers::answer_within(prepared.system.as_ref())
+        super::servers::startup_timeout(prepared.system.as_ref())
     };
     let began = Instant::now();
     while !open.is_empty() && began.elapsed() < limit && !interrupt.happened() {
@@ -268,7 +268,7 @@ async fn read_once(
     match client.read_own(&object.read(), deadline).await {
         Outcome::Ok(Ret::Value(value)) => Ok(Held::Value(value)),
         Outcome::Ok(Ret::List(mut list)) => {
-            if store::shape(object.key()) == Shape::Set {
+            if store::object_type(object.key()) == ObjectType::Set {
                 list.sort_unstable();
             }
             Ok(Held::List(list))

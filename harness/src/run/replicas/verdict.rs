@@ -6,7 +6,7 @@
 use super::{Copies, Difference, FILE, Held};
 use crate::run::recovery::events::{Event, EventKind, Finding};
 use crate::run::recovery::seconds;
-use checker::store::{self, Shape};
+use checker::store::{self, ObjectType};
 use checker::{History, Key, Op, Phase, Value, Verdict};
 use itertools::Itertools;
 use results::amounts::count;
@@ -17,7 +17,7 @@ const MAX_SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 24;
 
 /// Returns the verdict of all comparisons, or `None` if replicas were not compared.
-pub fn judge(folder: &results::Folder, history: &History, events: &[Event]) -> Option<Verdict> {
+pub fn judge(folder: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
     let at_end = read(folder).map(|copies| {
         copies.map_or_else(
             |error| Verdict::unknown(format!("{FILE}: {error}")),
@@ -50,7 +50,7 @@ pub fn judge(folder: &results::Folder, history: &History, events: &[Event]) -> O
 }
 
 /// Returns the server that most often differed from all others in the final comparison, if any did.
-pub fn final_finding(folder: &results::Folder) -> Option<Finding> {
+pub fn final_finding(folder: &results::RunDir) -> Option<Finding> {
     let copies = read(folder)?.ok().filter(|copies| copies.time > 0)?;
     let outliers = copies.differences.iter().filter_map(|difference| {
         let holders = difference
@@ -81,7 +81,7 @@ pub fn final_finding(folder: &results::Folder) -> Option<Finding> {
     })
 }
 
-fn read(folder: &results::Folder) -> Option<std::io::Result<Copies>> {
+fn read(folder: &results::RunDir) -> Option<std::io::Result<Copies>> {
     match std::fs::read(folder.path().join(FILE)) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         read => Some(read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))),
@@ -157,7 +157,9 @@ impl Copies {
             .flatten()
             .all(|applied| applied.len() <= 1);
         let lists = self.differences.iter().filter(|difference| {
-            has_one_log && difference.stable && store::shape(&difference.key) != Shape::Set
+            has_one_log
+                && difference.stable
+                && store::object_type(&difference.key) != ObjectType::Set
         });
         let pairs = lists
             .flat_map(Difference::pairs)
@@ -170,7 +172,7 @@ impl Copies {
             let both_ahead = ahead.contains(&(a, b)) && ahead.contains(&(b, a));
             let forks = match (of_a, of_b) {
                 (Held::List(a), Held::List(b)) => {
-                    store::shape(&difference.key) != Shape::Set
+                    store::object_type(&difference.key) != ObjectType::Set
                         && !a.starts_with(b)
                         && !b.starts_with(a)
                 }
@@ -251,7 +253,7 @@ impl std::fmt::Display for Difference {
                 Held::Value(Value::Nil) => "nothing".to_owned(),
                 Held::Value(Value::Int(number)) => number.to_string(),
                 Held::Value(Value::Text(text)) => {
-                    format!("\"{}\"", text::shown::short(text, SHOWN_BYTES))
+                    format!("\"{}\"", text::shown::abbreviate(text, SHOWN_BYTES))
                 }
                 Held::List(list) => {
                     let lacks = Vec::from_iter(

@@ -1,6 +1,6 @@
 //! Tracks the objects that the workload writes, if they can be read without side effects.
 
-use checker::store::{self, Shape};
+use checker::store::{self, ObjectType};
 use checker::{Event, Key, Mop, Op, Phase};
 use nemesis::Clock;
 use parking_lot::{Mutex, MutexGuard};
@@ -118,7 +118,7 @@ fn for_each_written(op: &Op, mut note: impl FnMut(Object)) {
     let list = |key: &Key| Object::List(key.clone());
     let register = |key: &Key| Object::Register(key.clone());
     match op {
-        Op::Add { key, .. } if store::shape(key) == Shape::Set => note(list(key)),
+        Op::Add { key, .. } if store::object_type(key) == ObjectType::Set => note(list(key)),
         Op::Append { key, .. } => note(list(key)),
         Op::Write { key, .. }
         | Op::Cas { key, .. }

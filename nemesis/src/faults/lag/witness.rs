@@ -89,7 +89,7 @@ impl<'a> Witness<'a> {
             let logged = String::from_utf8_lossy(&logged);
             let matches = |line: &&str| patterns.iter().any(|pattern| line.contains(pattern));
             if let Some(line) = logged.lines().find(matches) {
-                return Some(text::shown::short(line.trim(), MAX_LINE_CHARS).to_string());
+                return Some(text::shown::abbreviate(line.trim(), MAX_LINE_CHARS).to_string());
             }
         }
         None

@@ -6,7 +6,7 @@ use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role, fault};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
-use crate::{Aim, Error, Kind, PlannedFault, Result, Target, View};
+use crate::{Error, FaultTarget, Kind, PlannedFault, Result, Target, View};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -178,7 +178,7 @@ impl Round<'_, '_> {
         reached: &Reached,
         view: &View,
         trap: &mut Trap<'_>,
-    ) -> Result<Aim> {
+    ) -> Result<FaultTarget> {
         let (node, point) = (&reached.node, &reached.site.point);
         trap.keep_only(std::slice::from_ref(node)).await?;
         let mut view = view.clone();
@@ -189,7 +189,7 @@ impl Round<'_, '_> {
         if named.target == Target::Matched {
             named.target = Target::Node(node.clone());
         }
-        let mut aim = crate::of(&named).aim(&named, &view, &mut self.stream.lock())?;
+        let mut aim = crate::create(&named).aim(&named, &view, &mut self.stream.lock())?;
         trap.close(&mut aim, node, point).await?;
         aim.shape
             .insert(WHEN.into(), format!("{node} reached `{point}`").into());
@@ -200,7 +200,7 @@ impl Round<'_, '_> {
         &self,
         reached: Reached,
         fault: &PlannedFault,
-        aim: Aim,
+        aim: FaultTarget,
     ) -> Result<Option<(Reached, Injection, Instant)>> {
         if fault.traits().ends_servers {
             self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
@@ -245,7 +245,7 @@ impl Round<'_, '_> {
             (change.details.peers, named.details.peers) =
                 (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        let aim = crate::of(&named).aim(&named, &view, &mut self.stream.lock());
+        let aim = crate::create(&named).aim(&named, &view, &mut self.stream.lock());
         let Some(aim) = aim.ok().filter(|aim| !aim.nodes.contains(&reached.node)) else {
             return Ok(None);
         };

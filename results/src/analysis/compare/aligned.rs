@@ -1,7 +1,7 @@
 //! Aligns recoveries for overlay plots: the throughput around each fault, relative to the time at which it took effect.
 
 use super::Entry;
-use crate::analysis::measure::{lives, successes};
+use crate::analysis::measure::{lifecycles, successes};
 use crate::analysis::statistics::quantile;
 use crate::records::recorded::Recorded;
 use itertools::Itertools;
@@ -47,7 +47,7 @@ pub struct Band {
 pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
     let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     let marks = &recorded.marks;
-    let lives = lives(recorded);
+    let lives = lifecycles(recorded);
     let faults = lives.iter().filter_map(|life| {
         let t0 = life.effective?;
         // Stop at the next fault, because later effects are attributed to it.

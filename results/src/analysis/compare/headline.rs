@@ -6,6 +6,9 @@ use crate::analysis::metrics::{Metric, value};
 use crate::analysis::statistics::family::Design;
 use crate::analysis::trials::{Effect, Finding};
 
+#[doc(hidden)]
+pub use crate::compat::analysis_compare_headline::*;
+
 /// Name of the effect on recovery time.
 pub const RECOVERY: &str = "recovery_ms";
 
@@ -59,7 +62,7 @@ const ALL: [Headline; 6] = [
 ];
 
 /// Returns the headline metrics that both sides of a group have.
-pub fn of(group: &Group) -> Vec<(&'static Headline, &Row)> {
+pub fn shared_by(group: &Group) -> Vec<(&'static Headline, &Row)> {
     let mut found = Vec::from_iter(ALL.iter().filter_map(|headline| {
         let row = group
             .rows
@@ -118,16 +121,18 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
         return Vec::new();
     }
     let what = varied(group).unwrap_or(["variant", &comparison.base, &comparison.new]);
-    let effects = of(group).into_iter().filter_map(|(headline, row)| {
+    let effects = shared_by(group).into_iter().filter_map(|(headline, row)| {
         let metric = Metric::by_name(headline.metric)?;
         let pair = |ours: &Entry| {
             let theirs = new
                 .runs
                 .iter()
                 .find(|run| run.results.seed == ours.results.seed)?;
-            metric.of(&ours.results).zip(metric.of(&theirs.results))
+            metric
+                .exact_value(&ours.results)
+                .zip(metric.exact_value(&theirs.results))
         };
-        let mut effect = Effect::of(
+        let mut effect = Effect::estimate(
             what,
             headline.on,
             &Vec::from_iter(base.runs.iter().filter_map(pair)),
@@ -147,7 +152,7 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
         [group] if group.not_comparable.is_none() => group,
         _ => return comparison.sentence(),
     };
-    let (headlines, names) = (of(group), names(group));
+    let (headlines, names) = (shared_by(group), names(group));
     let mut clauses = Vec::new();
     for (runs, name) in [&group.base, &group.new]
         .into_iter()
@@ -207,7 +212,7 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
             group.base.paths.len(),
             group.new.paths.len()
         ),
-        joined if joined.starts_with("the ") => format!("{}.", text::shown::capital(&joined)),
+        joined if joined.starts_with("the ") => format!("{}.", text::shown::capitalize(&joined)),
         joined => joined + ".",
     }
 }

@@ -239,7 +239,7 @@ fn arranged<'a>(
     let seeds = |side: &[&Entry]| -> Vec<u64> { side.iter().map(|e| e.results.seed).collect() };
     let (ours, theirs) = (seeds(&base), seeds(&new));
     let each_once = ours.windows(2).all(|two| two[0] != two[1]);
-    let enough = family::least_p(ours.len(), theirs.len(), Design::Paired) <= alpha;
+    let enough = family::min_p_value(ours.len(), theirs.len(), Design::Paired) <= alpha;
     let design = if ours == theirs && each_once && enough {
         Design::Paired
     } else {

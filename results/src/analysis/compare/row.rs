@@ -118,10 +118,10 @@ impl Row {
 
 /// Returns an explanation if there are too few runs to reach significance.
 pub(super) fn too_few(base: usize, new: usize, design: Design, alpha: f64) -> Option<String> {
-    if family::least_p(base, new, design) <= alpha {
+    if family::min_p_value(base, new, design) <= alpha {
         return None;
     }
-    let enough = (2..).find(|n| family::least_p(*n, *n, design) <= alpha)?;
+    let enough = (2..).find(|n| family::min_p_value(*n, *n, design) <= alpha)?;
     Some(format!(
         "too few repeats: {base} and {new}; at least {enough} per side are needed"
     ))
@@ -332,7 +332,7 @@ fn change(base: &[f64], new: &[f64], design: Design) -> Option<Change> {
         Design::Free => student::difference(&a, &b, CONFIDENCE),
         Design::Paired => {
             let steps: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
-            student::of_mean(&steps, CONFIDENCE)
+            student::mean_interval(&steps, CONFIDENCE)
         }
     };
     Some(if positive {

@@ -267,7 +267,7 @@ impl Outages {
     }
 
     /// Returns whether an outage was still ongoing when probing stopped.
-    pub fn goes_on(&self) -> bool {
+    pub fn is_ongoing(&self) -> bool {
         self.intervals.iter().any(|outage| !outage.ended)
     }
 
@@ -364,7 +364,7 @@ mod tests {
         assert_eq!(service.probes, 51);
         let outage = service.outages.intervals[0];
         assert_eq!((outage.from_ms, outage.to_ms), (900.0, 1_600.0));
-        assert!(outage.ended && !service.outages.goes_on());
+        assert!(outage.ended && !service.outages.is_ongoing());
         assert_eq!(service.outages.longest_ms, 700.0);
         // Only the part within the load phase counts, which is about a tenth of that phase.
         assert!(
@@ -374,7 +374,7 @@ mod tests {
         recorded.probes.truncate(70);
         let outages = availability(&recorded).service.outages;
         assert!(
-            outages.goes_on() && outages.longest_ms == 500.0,
+            outages.is_ongoing() && outages.longest_ms == 500.0,
             "{outages:?}"
         );
     }

@@ -14,13 +14,13 @@ pub struct Checkpoints {
     /// False if no server reported a checkpoint. The other fields are then meaningless.
     pub measured: bool,
     #[serde(flatten)]
-    pub all: CheckpointFigures,
-    pub by_node: BTreeMap<String, CheckpointFigures>,
+    pub all: CheckpointMetrics,
+    pub by_node: BTreeMap<String, CheckpointMetrics>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct CheckpointFigures {
+pub struct CheckpointMetrics {
     pub written: u64,
     pub bytes_written: u64,
     /// Total size of the pages that changed between checkpoints.
@@ -42,12 +42,12 @@ pub(super) fn checkpoints(recorded: &Recorded) -> Checkpoints {
 pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
     let up = recorded.samples.iter().filter(|sample| sample.up);
     let nodes = up.into_group_map_by(|sample| &sample.node);
-    let by_node: BTreeMap<String, CheckpointFigures> = nodes
+    let by_node: BTreeMap<String, CheckpointMetrics> = nodes
         .into_iter()
         .map(|(node, samples)| {
             let (before, counted) =
                 samples.split_at(samples.partition_point(|sample| sample.time < from));
-            let figures = CheckpointFigures::from_samples(before.last().copied(), counted);
+            let figures = CheckpointMetrics::from_samples(before.last().copied(), counted);
             (node.to_owned(), figures)
         })
         .collect();
@@ -55,12 +55,12 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
         measured: by_node
             .values()
             .any(|one| one.chain_longest > 0 || one.bytes_written > 0),
-        all: CheckpointFigures::sum(by_node.values()),
+        all: CheckpointMetrics::sum(by_node.values()),
         by_node,
     }
 }
 
-impl CheckpointFigures {
+impl CheckpointMetrics {
     /// Computes the metrics of one node. `before` is the sample that holds the initial values of the counters.
     fn from_samples(before: Option<&Sample>, samples: &[&Sample]) -> Self {
         let grown = |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);

@@ -1,7 +1,7 @@
 //! Reconstructs the lifecycle of each fault from the journal, and summarizes it.
 
 use super::ms;
-use super::returns::{self, Return};
+use super::returns::{self, CatchUp};
 use super::rto::{self, Rto};
 use crate::records::recorded::Recorded;
 use checker::history::faults::{FaultColor, FaultRecord, FaultTraits, Step};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The lifecycle of one fault. Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct FaultLife {
+pub struct FaultLifecycle {
     pub id: u32,
     pub kind: String,
     pub traits: FaultTraits,
@@ -65,7 +65,7 @@ pub struct FaultSummary {
     /// How the targets caught up. This is recorded after faults that keep a server away for long, and whenever a
     /// snapshot was installed.
     #[serde(default)]
-    pub returns: Vec<Return>,
+    pub returns: Vec<CatchUp>,
     /// The faults that overlapped with this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub together: Vec<u32>,
@@ -73,9 +73,9 @@ pub struct FaultSummary {
     pub rto: Option<Rto>,
 }
 
-impl FaultLife {
+impl FaultLifecycle {
     /// Returns whether the fault counts toward the RTO, because it hit the leader or a majority.
-    pub fn rto_due(&self) -> bool {
+    pub fn counts_toward_rto(&self) -> bool {
         self.hit_leader || self.hit_majority
     }
 
@@ -143,7 +143,7 @@ impl FaultSummary {
     /// Returns the color of the fault in plots, with a fallback for older results.
     pub fn color(&self) -> FaultColor {
         self.color
-            .unwrap_or_else(|| FaultTraits::of_old_record(&self.kind, &self.variant).color)
+            .unwrap_or_else(|| FaultTraits::from_old_record(&self.kind, &self.variant).color)
     }
 
     pub fn title(&self) -> String {
@@ -160,13 +160,13 @@ fn title(kind: &str, variant: &str) -> String {
 }
 
 /// Returns the faults in the order of their first journal entry, each with the window that is attributed to it.
-pub fn lives(recorded: &Recorded) -> Vec<FaultLife> {
-    let mut lives: Vec<FaultLife> = Vec::new();
+pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
+    let mut lives: Vec<FaultLifecycle> = Vec::new();
     for record in recorded.faults.iter().filter(|record| !record.is_exit()) {
         let at = match lives.iter().position(|life| life.id == record.fault) {
             Some(at) => at,
             None => {
-                lives.push(FaultLife::begin(record));
+                lives.push(FaultLifecycle::begin(record));
                 lives.len() - 1
             }
         };
@@ -183,8 +183,10 @@ pub fn lives(recorded: &Recorded) -> Vec<FaultLife> {
             }
         }
         let from = life.effective.unwrap_or(life.intend);
-        let ends_window = |other: &&FaultLife| {
-            other.rto_due() || !life.rto_due() || !life.together.contains(&other.id)
+        let ends_window = |other: &&FaultLifecycle| {
+            other.counts_toward_rto()
+                || !life.counts_toward_rto()
+                || !life.together.contains(&other.id)
         };
         let starts = all
             .iter()
@@ -197,7 +199,7 @@ pub fn lives(recorded: &Recorded) -> Vec<FaultLife> {
     lives
 }
 
-pub(super) fn summaries(recorded: &Recorded, lives: &[FaultLife]) -> Vec<FaultSummary> {
+pub(super) fn summaries(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec<FaultSummary> {
     let rtos = rto::measure_each(recorded, lives);
     lives
         .iter()

@@ -1,8 +1,8 @@
 //! Gates that prevent vacuous success: a run that did not really test anything is unknown, never valid.
 
-use super::faults::{FaultLife, FaultSummary};
+use super::faults::{FaultLifecycle, FaultSummary};
 use super::{Ops, returns};
-use crate::amounts::{count, several};
+use crate::amounts::{count, pluralize};
 use crate::records::recorded::Recorded;
 use checker::history::faults::RUN_STOPPED;
 use checker::{Validity, Verdict};
@@ -72,7 +72,7 @@ pub fn overall_reason(
         return "no checker ran".into();
     }
     let effective = faults.iter().filter(|fault| fault.effective).count();
-    let checks = several(verdicts.len(), "check");
+    let checks = pluralize(verdicts.len(), "check");
     match effective {
         0 => format!("{checks} passed; no fault was injected"),
         1 => format!("{checks} passed through 1 fault, shown to have taken effect"),
@@ -82,7 +82,7 @@ pub fn overall_reason(
 
 pub(super) fn gates(
     recorded: &Recorded,
-    lives: &[FaultLife],
+    lives: &[FaultLifecycle],
     faults: &[FaultSummary],
     ops: &Ops,
 ) -> BTreeMap<String, Gate> {
@@ -137,7 +137,7 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
     Gate::unless(silent, "every checker gave its verdict")
 }
 
-fn faults_injected(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
+fn faults_injected(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate {
     let requested = recorded.run.faults_asked;
     let effective = lives.iter().filter(|life| life.effective.is_some()).count();
     Gate {
@@ -146,13 +146,13 @@ fn faults_injected(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
             0 => "no fault was asked for".into(),
             _ => format!(
                 "{effective} of {} asked for took effect",
-                several(requested as usize, "fault")
+                pluralize(requested as usize, "fault")
             ),
         },
     }
 }
 
-fn every_fault_effective(lives: &[FaultLife]) -> Gate {
+fn every_fault_effective(lives: &[FaultLifecycle]) -> Gate {
     let idle = lives
         .iter()
         .filter(|life| life.effective.is_none() && life.error.as_deref() != Some(RUN_STOPPED));
@@ -161,7 +161,7 @@ fn every_fault_effective(lives: &[FaultLife]) -> Gate {
     Gate::unless(idle, "every fault injected has its proof")
 }
 
-fn every_fault_healed(lives: &[FaultLife]) -> Gate {
+fn every_fault_healed(lives: &[FaultLifecycle]) -> Gate {
     let broken = lives
         .iter()
         .filter(|life| life.effective.is_some() && life.healed.is_none());
@@ -171,7 +171,7 @@ fn every_fault_healed(lives: &[FaultLife]) -> Gate {
     Gate::unless(broken, "every fault was healed")
 }
 
-fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
+fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate {
     let lags = lives
         .iter()
         .filter(|life| life.traits.forces_image && life.effective.is_some());
@@ -179,7 +179,7 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLife]) -> Gate {
         0 => "no lag fault was injected".to_owned(),
         n => format!(
             "{}, each ended in an InstallSnapshot",
-            several(n, "lag fault")
+            pluralize(n, "lag fault")
         ),
     };
     let plain = lags.filter(|life| returns::images(recorded, lives, life) == 0);
@@ -202,7 +202,7 @@ fn probes_recorded(recorded: &Recorded) -> Gate {
     let probes = recorded.probes.len();
     Gate {
         passed: probes > 0,
-        reason: format!("{} recorded", several(probes, "probe")),
+        reason: format!("{} recorded", pluralize(probes, "probe")),
     }
 }
 
@@ -244,7 +244,7 @@ impl Gate {
     }
 }
 
-fn describe_fault(life: &FaultLife, what: &str) -> String {
+fn describe_fault(life: &FaultLifecycle, what: &str) -> String {
     format!(
         "fault {} ({} {}): {what}",
         life.id,

@@ -1,7 +1,7 @@
 //! The timeline of the recovery from one fault: when each milestone was reached, relative to t0 (the time at which the
 //! fault took effect), or why it was not reached.
 
-use super::faults::FaultLife;
+use super::faults::FaultLifecycle;
 use super::rto::Rto;
 use super::steady::Steady;
 use super::{ms, ms_between};
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// A kind of milestone in the recovery from a fault. It is serialized in kebab-case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Moment {
+pub enum MilestoneKind {
     Effective,
     FirstFailed,
     Detected,
@@ -29,7 +29,7 @@ pub enum Moment {
 /// The time at which a milestone was reached.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Milestone {
-    pub moment: Moment,
+    pub moment: MilestoneKind,
     /// Time after t0, or null if the milestone was not reached or not observed.
     pub at_ms: Option<f64>,
     /// Resolution of `at_ms`. 0 means the resolution of the clock.
@@ -39,7 +39,7 @@ pub struct Milestone {
     pub reason: Option<String>,
 }
 
-impl Moment {
+impl MilestoneKind {
     /// All milestones, in the order in which a recovery usually reaches them.
     pub const ALL: [Self; 12] = [
         Self::Effective,
@@ -105,10 +105,10 @@ impl Moment {
     }
 }
 
-/// Returns the milestones of an effective fault, in the order of [`Moment::ALL`].
+/// Returns the milestones of an effective fault, in the order of [`MilestoneKind::ALL`].
 pub(super) fn milestones(
     method: &Method,
-    life: &FaultLife,
+    life: &FaultLifecycle,
     rto: &Rto,
     steady: &Steady,
     first_failure: Option<u64>,
@@ -151,39 +151,39 @@ pub(super) fn milestones(
             .unwrap_or_else(|| "not observed".into())
     };
     let not_healed = |at: Option<u64>| step(at).ok_or_else(|| "not recorded".to_owned());
-    Moment::ALL
+    MilestoneKind::ALL
         .into_iter()
         .map(|moment| {
             let (found, resolution_ms) = match moment {
-                Moment::Effective => (Ok(0.0), 0.0),
-                Moment::FirstFailed => {
+                MilestoneKind::Effective => (Ok(0.0), 0.0),
+                MilestoneKind::FirstFailed => {
                     let failed = first_failure.map(ms);
                     (failed.ok_or_else(|| no_outage.to_owned()), probe)
                 }
-                Moment::Detected => (
+                MilestoneKind::Detected => (
                     from_status(rto.detect_ms, "no server was observed to detect the fault"),
                     sample,
                 ),
-                Moment::Elected => (
+                MilestoneKind::Elected => (
                     from_status(
                         elected,
                         "no new leader was observed before the next fault or the end of the run",
                     ),
                     sample,
                 ),
-                Moment::FirstOkNew => {
+                MilestoneKind::FirstOkNew => {
                     (served(rto.first_success_new_ms, "first_success_new"), probe)
                 }
-                Moment::FirstOkKept => (
+                MilestoneKind::FirstOkKept => (
                     served(rto.first_success_kept_ms, "first_success_kept"),
                     probe,
                 ),
-                Moment::FirstWrite => (served(rto.first_write_ms, "first_write"), probe),
-                Moment::ThroughputBack => (back(steady.throughput), window),
-                Moment::P99Back => (back(steady.p99), window),
-                Moment::HealBegun => (not_healed(life.heal), 0.0),
-                Moment::Healed => (not_healed(life.healed), 0.0),
-                Moment::Rejoined => (rejoined.ok_or_else(not_rejoined), sample),
+                MilestoneKind::FirstWrite => (served(rto.first_write_ms, "first_write"), probe),
+                MilestoneKind::ThroughputBack => (back(steady.throughput), window),
+                MilestoneKind::P99Back => (back(steady.p99), window),
+                MilestoneKind::HealBegun => (not_healed(life.heal), 0.0),
+                MilestoneKind::Healed => (not_healed(life.healed), 0.0),
+                MilestoneKind::Rejoined => (rejoined.ok_or_else(not_rejoined), sample),
             };
             Milestone {
                 moment,

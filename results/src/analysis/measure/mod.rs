@@ -26,26 +26,29 @@ mod stored;
 pub(crate) use availability::served;
 pub use availability::{Availability, Lane, Outage, Outages};
 use checkpoints::checkpoints_since;
-pub use checkpoints::{CheckpointFigures, Checkpoints};
-pub use faults::{FaultLife, FaultSummary, lives};
+pub use checkpoints::{CheckpointMetrics, Checkpoints};
+pub use faults::{FaultLifecycle, FaultSummary, lifecycles};
 pub(crate) use gates::deciding_check;
 pub use gates::{Gate, overall, overall_reason};
 pub use latency::Latency;
 pub(crate) use latency::{completions, successes};
-pub use milestones::{Milestone, Moment};
+pub use milestones::{Milestone, MilestoneKind};
 pub(crate) use observed::{Observed, RecoveryStep};
 pub use onset::Onset;
 pub use quantiles::{Distribution, Quantiles};
-pub use returns::{By, Return};
+pub use returns::{CatchUp, CatchUpMethod};
 pub use rpo::Rpo;
 pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
 use crate::records::recorded::{Marks, Method, Recorded, Run};
-use crate::records::stretch::Stretch;
+use crate::records::stretch::RunInterval;
 use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+#[doc(hidden)]
+pub use crate::compat::analysis_measure::*;
 
 /// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -88,7 +91,7 @@ pub struct Ops {
 
 /// Computes the metrics and the overall verdict of a run.
 pub fn measure(recorded: &Recorded) -> Results {
-    let lives = faults::lives(recorded);
+    let lives = faults::lifecycles(recorded);
     let ops = Ops::from_events(&recorded.history.events);
     let mut faults = faults::summaries(recorded, &lives);
     faults.iter_mut().for_each(restore::complete);
@@ -154,7 +157,7 @@ impl Results {
     }
 }
 
-impl Stretch {
+impl RunInterval {
     /// Computes the metrics of this interval, but keeps the verdict of the whole run.
     pub fn measure(&self, part: &Recorded, whole: &Results) -> Results {
         Results {

@@ -40,7 +40,7 @@ impl Observed<'_> {
             return None;
         }
         let exact_or_bound =
-            |ms, longer: Option<f64>| Reading::of(ms, longer.map(|ms| ms.max(0.0)));
+            |ms, longer: Option<f64>| Reading::from_parts(ms, longer.map(|ms| ms.max(0.0)));
         let served = |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
         match step {
             RecoveryStep::FirstSuccess => served(rto.first_success_ms, "first_success"),

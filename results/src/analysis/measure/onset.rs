@@ -50,7 +50,7 @@ pub(super) fn by_kind(faults: &[FaultSummary]) -> BTreeMap<String, Onset> {
     let kinds = kinds.into_group_map();
     let onset = |took: Vec<Option<f64>>| Onset {
         unknown: took.iter().filter(|took| took.is_none()).count() as u64,
-        took: Distribution::of(took.into_iter().flatten()),
+        took: Distribution::from_values(took.into_iter().flatten()),
     };
     kinds
         .into_iter()

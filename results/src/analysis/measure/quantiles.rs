@@ -70,11 +70,11 @@ impl Latencies {
 
 impl Distribution {
     /// Computes the distribution of uncensored values.
-    pub fn of(values_ms: impl IntoIterator<Item = f64>) -> Self {
-        Self::of_readings(values_ms.into_iter().map(Reading::Exactly))
+    pub fn from_values(values_ms: impl IntoIterator<Item = f64>) -> Self {
+        Self::from_readings(values_ms.into_iter().map(Reading::Exactly))
     }
 
-    pub fn of_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
+    pub fn from_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
         let readings: Vec<Reading> = readings_ms.into_iter().collect();
         let at = |quantile: f64| {
             let found = censored::quantile(&readings, |values| {
@@ -101,15 +101,15 @@ impl Distribution {
     }
 
     pub fn p50(&self) -> Option<Reading> {
-        Reading::of(self.p50_ms, self.p50_at_least_ms)
+        Reading::from_parts(self.p50_ms, self.p50_at_least_ms)
     }
 
     pub fn p95(&self) -> Option<Reading> {
-        Reading::of(self.p95_ms, self.p95_at_least_ms)
+        Reading::from_parts(self.p95_ms, self.p95_at_least_ms)
     }
 
     pub fn max(&self) -> Option<Reading> {
-        Reading::of(self.max_ms, self.max_at_least_ms)
+        Reading::from_parts(self.max_ms, self.max_at_least_ms)
     }
 }
 
@@ -145,19 +145,19 @@ mod tests {
 
     #[test]
     fn few_values_are_ranked_not_interpolated() {
-        let d = Distribution::of([30.0, 10.0, 20.0, 40.0]);
+        let d = Distribution::from_values([30.0, 10.0, 20.0, 40.0]);
         assert_eq!(d.n, 4);
         assert_eq!(d.p50_ms, Some(20.0));
         assert_eq!(d.p95_ms, Some(40.0));
         assert_eq!(d.max_ms, Some(40.0));
-        assert_eq!(Distribution::of([]).p50_ms, None);
+        assert_eq!(Distribution::from_values([]).p50_ms, None);
     }
 
     #[test]
     fn a_quantile_on_a_censored_value_is_a_lower_bound() {
         let ended = [900.0, 1_100.0, 1_200.0].map(Reading::Exactly);
         let cut_off = [700.0, 800.0, 1_500.0].map(Reading::AtLeast);
-        let d = Distribution::of_readings(ended.into_iter().chain(cut_off));
+        let d = Distribution::from_readings(ended.into_iter().chain(cut_off));
         assert_eq!((d.n, d.cut_off), (6, 3));
         assert_eq!(d.p50(), Some(Reading::Exactly(1_200.0)));
         assert_eq!((d.p95_ms, d.p95_at_least_ms), (None, Some(1_500.0)));

@@ -1,7 +1,7 @@
 //! Measures catch-up, elections and restarts after a fault. All times come from status samples, so their resolution is
 //! the sampling interval.
 
-use super::faults::FaultLife;
+use super::faults::FaultLifecycle;
 use super::ms;
 use super::rto::Recovery;
 use crate::records::recorded::Recorded;
@@ -18,8 +18,8 @@ pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has com
 /// first response after the heal started.
 pub(crate) fn rejoin(
     recorded: &Recorded,
-    lives: &[FaultLife],
-    fault: &FaultLife,
+    lives: &[FaultLifecycle],
+    fault: &FaultLifecycle,
 ) -> Result<u64, String> {
     let heal = fault.heal.ok_or("not healed")?;
     let reports_progress = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
@@ -72,7 +72,7 @@ fn rejoined_at(
 }
 
 /// Returns the time of the next fault on this node, if any.
-pub(super) fn next_on(lives: &[FaultLife], fault: &FaultLife, node: &str) -> Option<u64> {
+pub(super) fn next_on(lives: &[FaultLifecycle], fault: &FaultLifecycle, node: &str) -> Option<u64> {
     let from = fault.effective.unwrap_or(fault.intend);
     lives
         .iter()
@@ -91,7 +91,7 @@ pub(crate) struct Election {
     pub elected: Option<u64>,
 }
 
-pub(crate) fn election(recorded: &Recorded, fault: &FaultLife, t0: u64) -> Election {
+pub(crate) fn election(recorded: &Recorded, fault: &FaultLifecycle, t0: u64) -> Election {
     let up = || recorded.samples.iter().filter(|sample| sample.up);
     let term = up()
         .filter(|sample| sample.time <= t0)
@@ -122,8 +122,8 @@ pub(crate) fn election(recorded: &Recorded, fault: &FaultLife, t0: u64) -> Elect
 /// Returns the recovery statistics that restarted servers reported, by node.
 pub(crate) fn recoveries(
     recorded: &Recorded,
-    lives: &[FaultLife],
-    fault: &FaultLife,
+    lives: &[FaultLifecycle],
+    fault: &FaultLifecycle,
 ) -> BTreeMap<String, Recovery> {
     let Some(heal) = fault.heal else {
         return BTreeMap::new();

@@ -9,7 +9,7 @@
 //! the first response counts. Otherwise any outage was shorter than the probe interval.
 
 use super::availability::served;
-use super::faults::FaultLife;
+use super::faults::FaultLifecycle;
 use crate::records::recorded::{Method, Recorded};
 use checker::history::observed::{Connection, Probe};
 
@@ -46,13 +46,13 @@ pub(crate) struct FaultProbes<'a> {
     probes: Vec<&'a Probe>,
     /// The probes of the remaining nodes, which the fault hit.
     target_probes: Vec<&'a Probe>,
-    fault: &'a FaultLife,
+    fault: &'a FaultLifecycle,
     t0: u64,
     method: &'a Method,
 }
 
 impl<'a> FaultProbes<'a> {
-    pub fn new(recorded: &'a Recorded, fault: &'a FaultLife, t0: u64) -> Self {
+    pub fn new(recorded: &'a Recorded, fault: &'a FaultLifecycle, t0: u64) -> Self {
         let mut probes: Vec<&Probe> = recorded
             .probes
             .iter()
@@ -110,7 +110,8 @@ impl<'a> FaultProbes<'a> {
         let answered = sent().filter(|probe| probe.ok).map(|probe| probe.done);
         match first.zip(answered.min()) {
             Some((first, answered))
-                if self.fault.rto_due() && answered > first + self.method.probe_interval =>
+                if self.fault.counts_toward_rto()
+                    && answered > first + self.method.probe_interval =>
             {
                 Restoration::After(answered - self.t0)
             }
@@ -141,7 +142,7 @@ impl<'a> FaultProbes<'a> {
 /// stopped serving, were not probed, or did not recover within the window.
 pub(crate) fn reconnect(
     recorded: &Recorded,
-    fault: &FaultLife,
+    fault: &FaultLifecycle,
     connection: Connection,
 ) -> Option<u64> {
     let (t0, heal) = (fault.effective?, fault.heal?);
@@ -163,7 +164,7 @@ pub(crate) fn reconnect(
 }
 
 /// Returns the scheduled time of the first probe that failed because of the fault.
-fn broken_from(probes: &[&Probe], fault: &FaultLife, t0: u64, method: &Method) -> Option<u64> {
+fn broken_from(probes: &[&Probe], fault: &FaultLifecycle, t0: u64, method: &Method) -> Option<u64> {
     let mut missed: Vec<u64> = probes
         .iter()
         .filter(|probe| !served(probe, method) && probe.intended <= t0 + method.attribution)
@@ -191,7 +192,7 @@ fn broken_from(probes: &[&Probe], fault: &FaultLife, t0: u64, method: &Method) -
     missed.into_iter().find(|from| {
         let window = *from..*from + method.window;
         // Failures just before the next fault is confirmed are attributed to that fault.
-        fault.rto_due()
+        fault.counts_toward_rto()
             && window.end <= fault.window_end
             && !probes
                 .iter()

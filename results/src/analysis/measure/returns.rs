@@ -1,7 +1,7 @@
 //! Determines how a server caught up after a fault: from the log, from delta snapshots, or from a full snapshot. This
 //! is derived from the differences between the counters in status samples.
 
-use super::faults::FaultLife;
+use super::faults::FaultLifecycle;
 use super::growth::{growth, increase};
 use super::rejoin::next_on;
 use crate::records::recorded::Recorded;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// The means by which a server caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum By {
+pub enum CatchUpMethod {
     /// Log entries only.
     Log,
     /// Snapshots that contained only changes.
@@ -22,9 +22,9 @@ pub enum By {
 
 /// How one server caught up after one fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Return {
+pub struct CatchUp {
     pub node: String,
-    pub by: By,
+    pub by: CatchUpMethod,
     /// Number of snapshots installed. `deltas` is how many of them contained only changes.
     pub images: u64,
     pub deltas: u64,
@@ -37,19 +37,23 @@ pub struct Return {
     pub ratio: Option<f64>,
 }
 
-impl By {
+impl CatchUpMethod {
     pub fn name(self) -> &'static str {
         match self {
-            By::Log => "log",
-            By::Delta => "delta",
-            By::Full => "full",
+            CatchUpMethod::Log => "log",
+            CatchUpMethod::Delta => "delta",
+            CatchUpMethod::Full => "full",
         }
     }
 }
 
 /// Returns how each target of a fault caught up before the next fault on that node. Catching up from the log is the
 /// normal case, so it is listed only for faults that are meant to keep a server away for long.
-pub(super) fn returns(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife) -> Vec<Return> {
+pub(super) fn returns(
+    recorded: &Recorded,
+    lives: &[FaultLifecycle],
+    fault: &FaultLifecycle,
+) -> Vec<CatchUp> {
     if fault.effective.is_none() {
         return Vec::new();
     }
@@ -66,7 +70,12 @@ pub(super) fn returns(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLif
         .collect()
 }
 
-fn catch_up(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Return {
+fn catch_up(
+    recorded: &Recorded,
+    lives: &[FaultLifecycle],
+    fault: &FaultLifecycle,
+    node: &str,
+) -> CatchUp {
     let window = Window::new(recorded, lives, fault, node);
     let images = window.images();
     let delta = |sample: &Sample| sample.snapshots_installed_delta;
@@ -81,12 +90,12 @@ fn catch_up(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &
         let received = |sample: &Sample| sample.snapshot_bytes_received;
         bytes = growth(window.before, window.after.iter().copied(), received);
     }
-    Return {
+    CatchUp {
         node: node.to_owned(),
         by: match (images, deltas) {
-            (0, _) => By::Log,
-            (images, deltas) if images == deltas => By::Delta,
-            _ => By::Full,
+            (0, _) => CatchUpMethod::Log,
+            (images, deltas) if images == deltas => CatchUpMethod::Delta,
+            _ => CatchUpMethod::Full,
         },
         images,
         deltas,
@@ -98,7 +107,7 @@ fn catch_up(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife, node: &
 }
 
 /// Returns the number of snapshots that the targets received because of this fault.
-pub(crate) fn images(recorded: &Recorded, lives: &[FaultLife], fault: &FaultLife) -> u64 {
+pub(crate) fn images(recorded: &Recorded, lives: &[FaultLifecycle], fault: &FaultLifecycle) -> u64 {
     let of = |node: &String| Window::new(recorded, lives, fault, node).images();
     fault.targets.iter().map(of).sum()
 }
@@ -114,7 +123,12 @@ struct Window<'a> {
 }
 
 impl<'a> Window<'a> {
-    fn new(recorded: &'a Recorded, lives: &[FaultLife], fault: &FaultLife, node: &str) -> Self {
+    fn new(
+        recorded: &'a Recorded,
+        lives: &[FaultLifecycle],
+        fault: &FaultLifecycle,
+        node: &str,
+    ) -> Self {
         let until = next_on(lives, fault, node).unwrap_or(u64::MAX);
         let own = || recorded.status_of(node);
         // Removing a node's data also resets its counters, so they start from zero when the fault is healed.

@@ -1,6 +1,6 @@
 //! Recovery point (RPO): the acknowledged writes that were lost, according to the durability ledgers.
 
-use crate::records::recorded::{LedgerFigures, Recorded};
+use crate::records::recorded::{LedgerMetrics, Recorded};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -18,12 +18,12 @@ pub struct Rpo {
     /// Number of writes with an unknown outcome. `unacknowledged_survived` is how many of them survived.
     pub unacknowledged: u64,
     pub unacknowledged_survived: u64,
-    pub ledgers: Vec<LedgerFigures>,
+    pub ledgers: Vec<LedgerMetrics>,
 }
 
 pub(super) fn rpo(recorded: &Recorded) -> Rpo {
     let ledgers = &recorded.ledgers;
-    let sum = |of: fn(&LedgerFigures) -> u64| ledgers.iter().map(of).sum();
+    let sum = |of: fn(&LedgerMetrics) -> u64| ledgers.iter().map(of).sum();
     let lists = ledgers.iter().map(|ledger| recorded.lists(ledger));
     let was_read = |(lists, unread): (u64, u64)| lists == 0 || unread < lists;
     Rpo {
@@ -73,7 +73,7 @@ impl Rpo {
         if self.unread_lists > 0 {
             sentence += &format!(
                 "; possibly more, because the final read of {} failed",
-                crate::amounts::several(self.unread_lists as usize, "list")
+                crate::amounts::pluralize(self.unread_lists as usize, "list")
             );
         }
         if self.unacknowledged > 0 {
@@ -96,10 +96,10 @@ mod tests {
     fn unread_lists_do_not_count_as_intact() {
         let of = |lists: u64, unread: u64| {
             let mut recorded = Recorded {
-                ledgers: vec![LedgerFigures {
+                ledgers: vec![LedgerMetrics {
                     name: "ledger".into(),
                     acknowledged: 900,
-                    ..LedgerFigures::default()
+                    ..LedgerMetrics::default()
                 }],
                 ..Recorded::default()
             };

@@ -1,6 +1,6 @@
 //! Recovery time (RTO): the time from when a fault took effect until service was restored, per fault and aggregated.
 
-use super::faults::{FaultLife, FaultSummary};
+use super::faults::{FaultLifecycle, FaultSummary};
 use super::milestones::{Milestone, milestones};
 use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
@@ -79,7 +79,7 @@ impl Rto {
     }
 
     /// Returns how long the service was down, or a lower bound if it did not recover within the window.
-    pub fn away_ms(&self) -> f64 {
+    pub fn downtime_ms(&self) -> f64 {
         let open = (self.due && self.is_open()).then_some(self.window_ms);
         self.first_success_ms.or(open).unwrap_or_default()
     }
@@ -140,7 +140,7 @@ pub struct KindRto {
     pub censored: u64,
 }
 
-pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Option<Rto>> {
+pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec<Option<Rto>> {
     let load = Load::new(recorded);
     let first_t0 = lives.iter().filter_map(|life| life.effective).min();
     let first_quiet = load.baseline(0, first_t0.unwrap_or(recorded.marks.load_end));
@@ -172,14 +172,14 @@ pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLife]) -> Vec<Opti
 
 fn measure_one(
     recorded: &Recorded,
-    lives: &[FaultLife],
-    life: &FaultLife,
+    lives: &[FaultLifecycle],
+    life: &FaultLifecycle,
     t0: u64,
     load: &Load,
     baseline: Option<Rate>,
 ) -> (Rto, Steady) {
     let mut rto = Rto {
-        due: life.rto_due(),
+        due: life.counts_toward_rto(),
         baseline,
         window_ms: ms_between(t0, life.window_end),
         recovery: rejoin::recoveries(recorded, lives, life),
@@ -272,7 +272,7 @@ fn distributions(observed: &Observed<'_>, faults: &[(&FaultSummary, &Rto)]) -> K
         let readings = faults
             .iter()
             .filter_map(|(fault, _)| observed.reading(fault, step));
-        Distribution::of_readings(readings)
+        Distribution::from_readings(readings)
     };
     KindRto {
         effective: faults.len() as u64,

@@ -1,12 +1,12 @@
 //! Reads and writes the results in a run directory.
 
 use super::Results;
-use crate::records::folder::{Error, Folder, Result, io_error, write_document};
+use crate::records::folder::{Error, Result, RunDir, io_error, write_document};
 use crate::records::recorded::Recorded;
 use checker::History;
 use std::fs;
 
-impl Folder {
+impl RunDir {
     pub fn write_results(&self, results: &Results) -> Result<()> {
         write_document(&self.results(), results)
     }

@@ -11,8 +11,11 @@ use super::median;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::analysis_statistics_change::*;
+
 /// Minimum number of values on each side of a split.
-pub const SHORTEST: usize = 3;
+pub const MIN_SEGMENT: usize = 3;
 const SHUFFLES: usize = 999;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -69,7 +72,7 @@ fn search(
     random: &mut Random,
     found: &mut Vec<(usize, f64)>,
 ) {
-    if values.len() < 2 * SHORTEST {
+    if values.len() < 2 * MIN_SEGMENT {
         return;
     }
     let mut ranks = centred_ranks(values);
@@ -99,11 +102,13 @@ pub(super) fn centred_ranks(values: &[f64]) -> Vec<i64> {
 
 /// Returns Pettitt's K: the largest absolute sum of ranks to the left of any split.
 fn best_split(ranks: &[i64]) -> i64 {
-    let sums = ranks[..ranks.len() - SHORTEST].iter().scan(0, |sum, rank| {
-        *sum += rank;
-        Some(*sum)
-    });
-    let sizes = sums.skip(SHORTEST - 1).map(i64::abs);
+    let sums = ranks[..ranks.len() - MIN_SEGMENT]
+        .iter()
+        .scan(0, |sum, rank| {
+            *sum += rank;
+            Some(*sum)
+        });
+    let sizes = sums.skip(MIN_SEGMENT - 1).map(i64::abs);
     sizes.max().unwrap_or_default()
 }
 
@@ -114,9 +119,9 @@ fn nearest_split(values: &[f64]) -> usize {
         side.iter().map(|value| (value - middle).abs()).sum()
     };
     let cost = |at: &usize| away(&values[..*at]) + away(&values[*at..]);
-    let splits = SHORTEST..=values.len() - SHORTEST;
+    let splits = MIN_SEGMENT..=values.len() - MIN_SEGMENT;
     let nearest = splits.min_by(|a, b| cost(a).total_cmp(&cost(b)));
-    nearest.unwrap_or(SHORTEST)
+    nearest.unwrap_or(MIN_SEGMENT)
 }
 
 #[cfg(test)]

@@ -13,6 +13,9 @@ use super::mean;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::compat::analysis_statistics_family::*;
+
 /// Maximum number of permutations. If more exist, this many are sampled at random.
 const MAX_PERMUTATIONS: usize = 10_000;
 
@@ -125,7 +128,7 @@ impl Measure {
 }
 
 /// Returns the smallest p-value that these sample sizes can produce. In a paired design, both are the number of pairs.
-pub fn least_p(base: usize, new: usize, design: Design) -> f64 {
+pub fn min_p_value(base: usize, new: usize, design: Design) -> f64 {
     match design {
         Design::Free if base == new => 2.0 / binomial(base + new, new),
         Design::Free => 1.0 / binomial(base + new, new),
@@ -293,9 +296,9 @@ mod tests {
 
     #[test]
     fn significance_needs_four_runs_per_side() {
-        assert!(least_p(3, 3, Design::Free) > 0.05);
-        assert!(least_p(4, 4, Design::Free) <= 0.05);
-        assert!((least_p(4, 4, Design::Free) - 2.0 / 70.0).abs() < 1e-12);
+        assert!(min_p_value(3, 3, Design::Free) > 0.05);
+        assert!(min_p_value(4, 4, Design::Free) <= 0.05);
+        assert!((min_p_value(4, 4, Design::Free) - 2.0 / 70.0).abs() < 1e-12);
     }
 
     #[test]
@@ -365,7 +368,7 @@ mod tests {
 
     #[test]
     fn significance_needs_six_pairs() {
-        assert!(least_p(5, 5, Design::Paired) > 0.05);
-        assert!(least_p(6, 6, Design::Paired) <= 0.05);
+        assert!(min_p_value(5, 5, Design::Paired) > 0.05);
+        assert!(min_p_value(6, 6, Design::Paired) <= 0.05);
     }
 }

@@ -5,6 +5,9 @@ use super::{Interval, bisect, mean, variance};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::analysis_statistics_student::*;
+
 /// Returns the logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
 fn ln_gamma(x: f64) -> f64 {
     const TERMS: [f64; 8] = [
@@ -70,19 +73,19 @@ fn fraction(x: f64, a: f64, b: f64) -> f64 {
 }
 
 /// Returns the cumulative distribution function at `t`, for `freedom` degrees of freedom.
-pub fn below(t: f64, freedom: f64) -> f64 {
+pub fn cdf(t: f64, freedom: f64) -> f64 {
     let tail = 0.5 * incomplete_beta(freedom / (freedom + t * t), freedom / 2.0, 0.5);
     if t > 0.0 { 1.0 - tail } else { tail }
 }
 
-/// Returns the inverse of [`below`]. `share` must be strictly between 0 and 1.
+/// Returns the inverse of [`cdf`]. `share` must be strictly between 0 and 1.
 pub fn quantile(share: f64, freedom: f64) -> f64 {
     thread_local! {
         /// A cache, because planners request the same few quantiles after every round.
         static KNOWN: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
     }
     let search = || {
-        let (low, high) = bisect((-1e9, 1e9), 200, |t| below(t, freedom) < share);
+        let (low, high) = bisect((-1e9, 1e9), 200, |t| cdf(t, freedom) < share);
         0.5 * (low + high)
     };
     if freedom.fract() == 0.0 {
@@ -97,7 +100,7 @@ pub fn quantile(share: f64, freedom: f64) -> f64 {
 }
 
 /// Returns the confidence interval of the population mean, or `None` for fewer than two values.
-pub fn of_mean(values: &[f64], confidence: f64) -> Option<Interval> {
+pub fn mean_interval(values: &[f64], confidence: f64) -> Option<Interval> {
     let (mean, variance) = (mean(values)?, variance(values)?);
     let n = values.len() as f64;
     let half_width = quantile(0.5 + confidence / 2.0, n - 1.0) * (variance / n).sqrt();
@@ -154,7 +157,7 @@ mod tests {
     #[test]
     fn the_paired_difference_of_two_drugs_is_the_published_one() {
         let steps = [-1.2, -2.4, -1.3, -1.3, 0.0, -1.0, -1.8, -0.8, -4.6, -1.4];
-        let found = of_mean(&steps, 0.95).unwrap();
+        let found = mean_interval(&steps, 0.95).unwrap();
         assert!((found.low + 2.459_885_8).abs() < 1e-6, "{found:?}");
         assert!((found.high + 0.700_114_2).abs() < 1e-6, "{found:?}");
     }

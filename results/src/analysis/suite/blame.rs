@@ -6,7 +6,7 @@
 use super::reds::NOT_FOUND;
 use super::summary::{Outcome, outcome_of};
 use crate::analysis::measure::{Results, deciding_check};
-use crate::records::suite::{Blame, Ended, Run};
+use crate::records::suite::{Blame, Run, RunOutcome};
 use checker::{Validity, Verdict};
 
 /// Checks that a correct store can fail on an unhealthy machine. All others check responses, which no machine problem
@@ -91,15 +91,15 @@ impl Run {
             .any(|check| !HEALTH_CHECKS.contains(&check.as_str()));
         Some(match self.ended {
             _ if outcome_of(self) == Outcome::Valid => return None,
-            Ended::Invalid if cause == Some(Blame::Test) => Blame::Test,
-            Ended::Invalid if wrong_response => Blame::Store,
+            RunOutcome::Invalid if cause == Some(Blame::Test) => Blame::Test,
+            RunOutcome::Invalid if wrong_response => Blame::Store,
             _ if !self.trouble.is_empty() => Blame::Machine,
-            Ended::Invalid => Blame::Store,
-            Ended::Broken => cause.unwrap_or(Blame::Machine),
-            Ended::Unknown if cause.is_some() => return cause,
+            RunOutcome::Invalid => Blame::Store,
+            RunOutcome::Broken => cause.unwrap_or(Blame::Machine),
+            RunOutcome::Unknown if cause.is_some() => return cause,
             _ if self.missed().any(|gate| gate.found.is_some()) => Blame::Store,
             // The test has a threshold on a metric that it does not measure, or did too little to be conclusive.
-            Ended::Valid | Ended::Unknown => Blame::Test,
+            RunOutcome::Valid | RunOutcome::Unknown => Blame::Test,
         })
     }
 
@@ -111,9 +111,9 @@ impl Run {
         let phrase = phrases.find(|(phrase, _)| reason.contains(phrase));
         let cause = Blame::for_os_error(&reason).or(phrase.map(|(_, blame)| blame));
         self.blame_given(match self.ended {
-            Ended::Invalid => reason.ends_with(NOT_FOUND).then_some(Blame::Test),
-            Ended::Broken => cause.or(Some(fallback)),
-            Ended::Valid | Ended::Unknown => cause,
+            RunOutcome::Invalid => reason.ends_with(NOT_FOUND).then_some(Blame::Test),
+            RunOutcome::Broken => cause.or(Some(fallback)),
+            RunOutcome::Valid | RunOutcome::Unknown => cause,
         })
     }
 }
@@ -121,12 +121,12 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::suite::Gate;
+    use crate::records::suite::ThresholdResult;
     use crate::{Recorded, measure};
 
     #[test]
     fn a_stored_failure_is_attributed_to_the_store_the_test_or_the_machine() {
-        use {Blame::*, Ended::*};
+        use {Blame::*, RunOutcome::*};
         let full = "the disk is full";
         for (ended, reason, trouble, found, blame) in [
             (Valid, "6 checks passed", full, None, None),
@@ -163,7 +163,7 @@ mod tests {
             (Valid, "", full, Some(Some(1.0)), Some(Machine)),
             (Valid, "", "", Some(None), Some(Test)),
         ] {
-            let missed = |found| Gate {
+            let missed = |found| ThresholdResult {
                 metric: "rpo.lost".into(),
                 expected: "== 0".into(),
                 found,

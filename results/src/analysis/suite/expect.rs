@@ -10,13 +10,16 @@
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
-pub use crate::records::suite::Gate;
+pub use crate::records::suite::ThresholdResult;
 use itertools::Itertools;
 use serde::Serialize;
 use std::cmp::Ordering::{self, Equal, Greater, Less};
 use std::collections::BTreeMap;
 use std::fmt;
 use text::{similar, units};
+
+#[doc(hidden)]
+pub use crate::compat::analysis_suite_expect::*;
 
 /// Thresholds, keyed by metric name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -123,7 +126,7 @@ impl Expectations {
     }
 
     /// Evaluates every fixed threshold against the results of a run.
-    pub fn judge(&self, results: &Results) -> Vec<Gate> {
+    pub fn evaluate(&self, results: &Results) -> Vec<ThresholdResult> {
         self.0
             .iter()
             .filter_map(|(name, expected)| {
@@ -162,8 +165,8 @@ impl Threshold {
         is_certain && ordering.is_some_and(|ordering| self.allowed.contains(&ordering))
     }
 
-    fn gate(&self, metric: &str, found: Option<Reading>) -> Gate {
-        Gate {
+    fn gate(&self, metric: &str, found: Option<Reading>) -> ThresholdResult {
+        ThresholdResult {
             metric: metric.to_owned(),
             expected: self.text.clone(),
             found: found.map(Reading::known),
@@ -179,17 +182,19 @@ impl Serialize for Threshold {
     }
 }
 
-impl Gate {
+impl ThresholdResult {
     /// Formats the measured value.
     pub fn found(&self) -> String {
         match self.found {
             None => "not measured".to_owned(),
-            Some(found) => metrics::said(Reading::new(found, self.at_least), &self.metric),
+            Some(found) => {
+                metrics::format_in_sentence(Reading::new(found, self.at_least), &self.metric)
+            }
         }
     }
 }
 
-impl fmt::Display for Gate {
+impl fmt::Display for ThresholdResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -235,7 +240,7 @@ fn expected(unit: Unit) -> String {
 
 fn unknown(name: &str) -> String {
     let known = || metrics::ALL.iter().map(|metric| metric.name);
-    match similar::to(name, known()) {
+    match similar::closest(name, known()) {
         Some(near) => format!("{name}: no such metric; did you mean {near}?"),
         None => format!(
             "{name}: no such metric; the metrics are {}",

@@ -1,18 +1,18 @@
 //! Looks up and formats the metrics of a suite's runs and tests, which may be exact or censored.
 
-use super::summary::Tested;
+use super::summary::TestSummary;
 use crate::amounts::{duration, percent};
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::Reading;
-use crate::records::suite::{Gate, Resolution, Run};
+use crate::records::suite::{Resolution, Run, ThresholdResult};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
 impl Run {
     /// Records every metric that the results provide.
     pub fn measured(&mut self, results: &Results) {
-        self.resolution = Resolution::of(results);
+        self.resolution = Resolution::from_results(results);
         for metric in metrics::ALL {
             // JSON cannot represent infinity.
             let reading = metric.reading(results);
@@ -24,12 +24,12 @@ impl Run {
 
     /// Describes the missed thresholds, or returns an empty string if there are none.
     pub fn misses(&self) -> String {
-        let describe = |gate: &Gate| match gate.found {
+        let describe = |gate: &ThresholdResult| match gate.found {
             None => gate.to_string(),
             Some(found) => {
                 let found = self
                     .resolution
-                    .said(Reading::new(found, gate.at_least), &gate.metric);
+                    .format_in_sentence(Reading::new(found, gate.at_least), &gate.metric);
                 format!("{} is {found}, expected {}", gate.metric, gate.expected)
             }
         };
@@ -39,12 +39,12 @@ impl Run {
     /// Returns the exact value or the lower bound of the named metric.
     pub fn reading(&self, metric: &str) -> Option<Reading> {
         let bound = self.at_least.get(metric).copied();
-        Reading::of(self.metrics.get(metric).copied(), bound)
+        Reading::from_parts(self.metrics.get(metric).copied(), bound)
     }
 }
 
 impl Resolution {
-    pub fn of(results: &Results) -> Self {
+    pub fn from_results(results: &Results) -> Self {
         Self {
             probes_ms: results.rto.resolution_ms,
             status_ms: results.rto.sample_resolution_ms,
@@ -52,7 +52,7 @@ impl Resolution {
     }
 
     /// Returns the smallest observable value of a metric.
-    pub fn least(self, metric: &str) -> f64 {
+    pub fn min_observable(self, metric: &str) -> f64 {
         match metric.split('_').next() {
             Some("rto.first") => self.probes_ms,
             Some("rto.detect" | "rto.elect" | "rto.rejoin") => self.status_ms,
@@ -66,28 +66,28 @@ impl Resolution {
         if metric.starts_with("availability.") {
             return reading.exact().map(percent);
         }
-        let least = self.least(metric);
+        let least = self.min_observable(metric);
         (reading.exact()? < least).then(|| format!("< {}", duration(least)))
     }
 
     /// Formats a value for a table, in the same way as a run's report.
-    pub fn shown(self, reading: Reading, metric: &Metric) -> String {
+    pub fn format_in_table(self, reading: Reading, metric: &Metric) -> String {
         self.reported(reading, metric.name)
             .unwrap_or_else(|| metrics::reading(reading, metric.unit))
     }
 
-    /// Like [`Self::shown`], for use in a sentence.
-    pub fn said(self, reading: Reading, metric: &str) -> String {
+    /// Like [`Self::format_in_table`], for use in a sentence.
+    pub fn format_in_sentence(self, reading: Reading, metric: &str) -> String {
         self.reported(reading, metric)
-            .unwrap_or_else(|| metrics::said(reading, metric))
+            .unwrap_or_else(|| metrics::format_in_sentence(reading, metric))
     }
 }
 
-impl Tested {
+impl TestSummary {
     /// Returns the median of the named metric, or a lower bound on it.
     pub fn median(&self, metric: &str) -> Option<Reading> {
         let bound = self.at_least.get(metric).copied();
-        Reading::of(self.medians.get(metric).copied(), bound)
+        Reading::from_parts(self.medians.get(metric).copied(), bound)
     }
 }
 

@@ -2,17 +2,20 @@
 //! blame. HTML reports, JUnit files and annotations all take their text from here.
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
-use crate::records::suite::{Blame, Ended, Run};
+use crate::records::suite::{Blame, Run, RunOutcome};
 use itertools::Itertools;
 use std::cmp::Reverse;
 use std::fmt;
+
+#[doc(hidden)]
+pub use crate::compat::analysis_suite_reds::*;
 
 /// Suffix of the reason of a run whose test has `finds` but found no violation.
 pub const NOT_FOUND: &str = "had to find a violation and found none";
 
 /// One reason why a test did not pass.
 #[derive(Clone, Debug)]
-pub struct Red<'a> {
+pub struct TestFailure<'a> {
     pub test: &'a str,
     pub outcome: Outcome,
     pub blame: Blame,
@@ -24,12 +27,14 @@ pub struct Red<'a> {
 
 impl Run {
     /// Returns the reasons why the run did not pass, most severe first.
-    pub fn complaint(&self) -> String {
+    pub fn failure_reasons(&self) -> String {
         let misses = self.misses();
         let parts = match self.ended {
-            Ended::Valid => [misses.as_str(), "", &self.trouble],
-            Ended::Unknown => [misses.as_str(), &self.reason, &self.trouble],
-            Ended::Invalid | Ended::Broken => [self.reason.as_str(), &misses, &self.trouble],
+            RunOutcome::Valid => [misses.as_str(), "", &self.trouble],
+            RunOutcome::Unknown => [misses.as_str(), &self.reason, &self.trouble],
+            RunOutcome::Invalid | RunOutcome::Broken => {
+                [self.reason.as_str(), &misses, &self.trouble]
+            }
         };
         let mut parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
         let last = parts.pop();
@@ -41,22 +46,22 @@ impl Run {
 
 impl Summary {
     /// Returns the failures, most severe first.
-    pub fn reds(&self) -> Vec<Red<'_>> {
-        let failed_runs = self.made().filter_map(|run| {
+    pub fn failures(&self) -> Vec<TestFailure<'_>> {
+        let failed_runs = self.original_runs().filter_map(|run| {
             let mut violations = self
                 .violations
                 .iter()
-                .filter(|_| run.ended == Ended::Invalid);
-            Some(Red {
+                .filter(|_| run.ended == RunOutcome::Invalid);
+            Some(TestFailure {
                 test: &run.test,
                 outcome: outcome_of(run),
                 blame: run.blamed()?,
-                reason: run.complaint(),
+                reason: run.failure_reasons(),
                 run: Some(run),
                 violation: violations.find(|one| (&one.test, one.seed) == (&run.test, run.seed)),
             })
         });
-        let regressed = self.regressed().map(|watch| Red {
+        let regressed = self.regressed().map(|watch| TestFailure {
             test: &watch.test,
             outcome: Outcome::Missed,
             blame: Blame::Store,
@@ -64,7 +69,7 @@ impl Summary {
             run: None,
             violation: None,
         });
-        let mut reds: Vec<Red> = failed_runs.chain(regressed).collect();
+        let mut reds: Vec<TestFailure> = failed_runs.chain(regressed).collect();
         // Violations come before broken runs, and shrunk violations before the others.
         reds.sort_by_key(|red| {
             Reverse((red.violation.map(|one| one.smallest.is_some()), red.outcome))
@@ -73,7 +78,7 @@ impl Summary {
     }
 }
 
-impl Red<'_> {
+impl TestFailure<'_> {
     /// Returns sentences about the reproduction rate and the result of shrinking.
     pub fn details(&self) -> Vec<String> {
         let again = self.violation.and_then(Violation::reproduction);
@@ -94,7 +99,7 @@ impl Red<'_> {
                     smallest.from,
                     smallest.to,
                     smallest.failed,
-                    crate::amounts::several(smallest.runs as usize, "run")
+                    crate::amounts::pluralize(smallest.runs as usize, "run")
                 )
             }
         });
@@ -150,7 +155,7 @@ impl Red<'_> {
     }
 }
 
-impl fmt::Display for Red<'_> {
+impl fmt::Display for TestFailure<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "[{}] {}", self.blame, self.reason)
     }

@@ -11,15 +11,18 @@
 //! No state is stored. The history is replayed from the start, so `history.jsonl` is the only input.
 
 use super::expect::no_regression_since;
-use super::summary::{Summary, Tested};
-use crate::amounts::several;
+use super::summary::{Summary, TestSummary};
+use crate::amounts::pluralize;
 use crate::analysis::metrics::{Better, Metric};
 use crate::analysis::statistics::censored::Reading;
 use crate::analysis::statistics::family::FLOOR;
 use crate::analysis::statistics::{mean, median, student, variance};
-use crate::records::suite::{Because, Ended, Run};
+use crate::records::suite::{Run, RunOutcome, RunReason};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+#[doc(hidden)]
+pub use crate::compat::analysis_suite_regression::*;
 
 /// Pairs of the number of latest suite runs to test and the significance level. The longer window detects smaller
 /// changes.
@@ -40,7 +43,7 @@ const EPSILON: f64 = 1e-3;
 /// The state of a `no regression` threshold after a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Watch {
+pub struct RegressionStatus {
     pub test: String,
     pub metric: String,
     /// The suite run in which an ongoing regression started.
@@ -116,7 +119,7 @@ impl Series {
         })
     }
 
-    /// Returns [`Watch::finds`] as a logarithm, assuming normally distributed values.
+    /// Returns [`RegressionStatus::finds`] as a logarithm, assuming normally distributed values.
     fn finds(&self) -> Option<f64> {
         let (nights, level) = WINDOWS[0];
         let base = self.usual.len();
@@ -166,7 +169,7 @@ fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
         let freedom = (m + n - 2) as f64;
         let squares = variance(base)? * (m - 1) as f64 + variance(latest)? * (n - 1) as f64;
         let t = sign * (mean(latest)? - mean(base)?) / error((squares / freedom).sqrt(), m, n);
-        Some(student::below(-t, freedom))
+        Some(student::cdf(-t, freedom))
     };
     m >= MIN_BASELINE
         && (rank_p_value(beyond, m, n) <= level
@@ -175,7 +178,7 @@ fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
 }
 
 /// Evaluates all `no regression` thresholds of a suite run.
-pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<Watch> {
+pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus> {
     let wanted = summary.tests.iter().flat_map(|test| {
         test.expect.iter().filter_map(move |(metric, expected)| {
             Some((
@@ -216,8 +219,9 @@ fn nights<'a>(
         changed |= !is_same && !run.load.is_empty();
         // Runs without a recorded load are assumed to have used the earliest recorded one.
         let is_comparable = is_same || !changed;
-        let counts =
-            run.because == Because::Planned && run.ended == Ended::Valid && run.trouble.is_empty();
+        let counts = run.because == RunReason::Planned
+            && run.ended == RunOutcome::Valid
+            && run.trouble.is_empty();
         if let Some(reading) = run.reading(metric.name).filter(|_| is_comparable && counts) {
             nights.entry(&run.night).or_default().push(reading.known());
         }
@@ -236,14 +240,14 @@ fn sign(metric: &Metric) -> f64 {
 }
 
 fn evaluate(
-    test: &Tested,
+    test: &TestSummary,
     metric: &Metric,
     nights: &[(&str, f64)],
     current: &str,
     mut series: Series,
-) -> Watch {
+) -> RegressionStatus {
     // Clamp values to just below the resolution.
-    let least = (0.999 * test.resolution.least(metric.name)).max(EPSILON);
+    let least = (0.999 * test.resolution.min_observable(metric.name)).max(EPSILON);
     for (_, value) in nights {
         series.push(sign(metric) * value.max(least).ln());
     }
@@ -253,7 +257,7 @@ fn evaluate(
     };
     let format_level = |values: &[f64]| {
         test.resolution
-            .said(Reading::Exactly(level(values)), metric.name)
+            .format_in_sentence(Reading::Exactly(level(values)), metric.name)
     };
     let since = nights
         .get(nights.len() - series.worse.len())
@@ -265,9 +269,9 @@ fn evaluate(
     let sentence = match (&since, finds) {
         (Some(since), _) => format!(
             "regressed from {usual} ({}) to {} ({}, since {since})",
-            several(count, "suite run"),
+            pluralize(count, "suite run"),
             format_level(&series.worse),
-            several(series.worse.len(), "suite run")
+            pluralize(series.worse.len(), "suite run")
         ),
         _ if nights.last().is_none_or(|(night, _)| *night != current) => {
             "not evaluated: no valid planned run measured it in this suite run".to_owned()
@@ -280,7 +284,7 @@ fn evaluate(
             "worse than in any earlier suite run, {} against {}, but only for {} so far",
             format_level(latest),
             format_level(base),
-            several(latest.len(), "suite run")
+            pluralize(latest.len(), "suite run")
         ),
         (None, Some(_)) if series.finds() > Some(3f64.ln()) => format!(
             "too noisy to detect even a factor of 3: {usual} over {count} suite runs; increase `repeats`"
@@ -295,7 +299,7 @@ fn evaluate(
             }
         ),
     };
-    Watch {
+    RegressionStatus {
         test: test.name.clone(),
         metric: metric.name.to_owned(),
         since,

@@ -1,19 +1,24 @@
 //! The summary of a suite run: its verdict, its violations with their reproduction rates, and the missed thresholds.
 
 use super::readings::keep;
-use super::regression::{self, Watch};
+use super::regression::{self, RegressionStatus};
 use super::trend::Shift;
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
 use crate::records::folder::{Result, read_document, write_document};
 use crate::records::recorded::Program;
-use crate::records::suite::{Because, Ended, Night, Plan, Resolution, Run, Smallest, Test};
-use ::text::shown::capital;
+use crate::records::suite::{
+    Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, SuiteRunDir, Test,
+};
+use ::text::shown::capitalize;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+
+#[doc(hidden)]
+pub use crate::compat::analysis_suite_summary::*;
 
 /// The contents of the `results.json` of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -32,7 +37,7 @@ pub struct Summary {
     pub finished: bool,
     /// The command that resumes an unfinished suite run.
     pub resume: String,
-    pub tests: Vec<Tested>,
+    pub tests: Vec<TestSummary>,
     pub violations: Vec<Violation>,
     /// Planned runs that were not executed.
     pub missing: Vec<Missing>,
@@ -43,7 +48,7 @@ pub struct Summary {
     /// All runs, in execution order.
     pub runs: Vec<Run>,
     /// The state of each `no regression` threshold.
-    pub watched: Vec<Watch>,
+    pub watched: Vec<RegressionStatus>,
     /// The run directories that no longer existed when this summary was read.
     #[serde(skip)]
     pub removed: BTreeSet<String>,
@@ -69,7 +74,7 @@ pub enum Outcome {
 /// The results of one test in a suite run. Reruns are excluded, because they are biased toward failing seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Tested {
+pub struct TestSummary {
     pub name: String,
     pub runs: u32,
     pub valid: u32,
@@ -103,19 +108,19 @@ pub struct Violation {
     pub reruns: u32,
     /// The result of shrinking, if the run was shrunk.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub smallest: Option<Smallest>,
+    pub smallest: Option<ShrinkResult>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Missing {
     pub test: String,
     pub seed: u64,
-    pub because: Because,
+    pub because: RunReason,
 }
 
 impl Summary {
     /// Summarizes the runs of a plan. `interrupted` is set if the suite run stopped before it was complete.
-    pub fn of(plan: &Plan, runs: Vec<Run>, interrupted: bool, remarks: Vec<String>) -> Self {
+    pub fn new(plan: &Plan, runs: Vec<Run>, interrupted: bool, remarks: Vec<String>) -> Self {
         let runs = counted(runs);
         let missing = missing(plan, &runs);
         let mut summary = Self {
@@ -140,27 +145,27 @@ impl Summary {
     }
 
     /// Evaluates the `no regression` thresholds. `history` holds the runs of all suite runs, including this one.
-    pub fn hold_against(&mut self, history: &[Run]) {
+    pub fn check_regressions(&mut self, history: &[Run]) {
         self.watched = regression::watch(self, history);
         self.outcome = self.worst();
         self.sentence = self.describe();
     }
 
-    pub fn regressed(&self) -> impl Iterator<Item = &Watch> {
+    pub fn regressed(&self) -> impl Iterator<Item = &RegressionStatus> {
         self.watched.iter().filter(|watch| watch.since.is_some())
     }
 
     /// Describes the numbers of tests, runs and reruns. All reports of a suite run use this text.
     pub fn size(&self) -> String {
-        let made = self.made().count();
+        let made = self.original_runs().count();
         let size = format!(
             "{}, {}",
-            several(self.tests.len(), "test"),
-            several(made, "run")
+            pluralize(self.tests.len(), "test"),
+            pluralize(made, "run")
         );
         match self.runs.len() - made {
             0 => size,
-            reruns => format!("{size} and {}", several(reruns, "rerun")),
+            reruns => format!("{size} and {}", pluralize(reruns, "rerun")),
         }
     }
 
@@ -169,29 +174,38 @@ impl Summary {
         let missing = self.missing.iter().map(|_| Outcome::Unknown);
         // A violation counts even if only a rerun found it.
         let proved = self.violations.iter().map(|_| Outcome::Invalid);
-        let all = self.made().map(outcome_of).chain(regressed).chain(missing);
+        let all = self
+            .original_runs()
+            .map(outcome_of)
+            .chain(regressed)
+            .chain(missing);
         // Without any run, the outcome is unknown.
         all.chain(proved).max().unwrap_or_default()
     }
 
     /// Returns the number of runs with this outcome, excluding reruns.
-    pub fn count(&self, ended: Ended) -> usize {
-        self.made().filter(|run| run.ended == ended).count()
+    pub fn count(&self, ended: RunOutcome) -> usize {
+        self.original_runs()
+            .filter(|run| run.ended == ended)
+            .count()
     }
 
     /// Returns all runs except reruns.
-    pub fn made(&self) -> impl Iterator<Item = &Run> {
-        self.runs.iter().filter(|run| run.because != Because::Rerun)
+    pub fn original_runs(&self) -> impl Iterator<Item = &Run> {
+        self.runs
+            .iter()
+            .filter(|run| run.because != RunReason::Rerun)
     }
 
     /// Returns the runs that missed a threshold.
     pub fn missed(&self) -> impl Iterator<Item = &Run> {
-        self.made().filter(|run| run.missed().next().is_some())
+        self.original_runs()
+            .filter(|run| run.missed().next().is_some())
     }
 
     /// Returns the outcome as a complete sentence.
-    pub fn said(&self) -> String {
-        capital(&self.sentence) + "."
+    pub fn sentence(&self) -> String {
+        capitalize(&self.sentence) + "."
     }
 
     fn describe(&self) -> String {
@@ -207,7 +221,7 @@ impl Summary {
             "seeds proved violations",
         );
         part(
-            self.count(Ended::Broken),
+            self.count(RunOutcome::Broken),
             "run could not be executed",
             "runs could not be executed",
         );
@@ -222,7 +236,7 @@ impl Summary {
             "metrics regressed",
         );
         part(
-            self.count(Ended::Unknown),
+            self.count(RunOutcome::Unknown),
             "run was inconclusive",
             "runs were inconclusive",
         );
@@ -231,7 +245,7 @@ impl Summary {
             "planned run was not executed",
             "planned runs were not executed",
         );
-        let all = self.made().count();
+        let all = self.original_runs().count();
         match (parts.is_empty(), all) {
             (true, 0) => "no run was executed".to_owned(),
             (true, 1) => "the only run is valid and met its thresholds".to_owned(),
@@ -246,8 +260,8 @@ impl Summary {
 fn counted(runs: Vec<Run>) -> Vec<Run> {
     let key = |run: &Run| (run.test.clone(), run.seed, run.because);
     let superseded = |at: usize, run: &Run| {
-        run.ended == Ended::Broken
-            && run.because != Because::Rerun
+        run.ended == RunOutcome::Broken
+            && run.because != RunReason::Rerun
             && runs[at + 1..].iter().any(|later| key(later) == key(run))
     };
     let counted = (0..).zip(&runs).filter(|(at, run)| !superseded(*at, run));
@@ -257,10 +271,10 @@ fn counted(runs: Vec<Run>) -> Vec<Run> {
 /// Returns the outcome that a single run contributes to its suite run.
 pub fn outcome_of(run: &Run) -> Outcome {
     let verdict = match run.ended {
-        Ended::Valid => Outcome::Valid,
-        Ended::Invalid => Outcome::Invalid,
-        Ended::Unknown => Outcome::Unknown,
-        Ended::Broken => Outcome::Broken,
+        RunOutcome::Valid => Outcome::Valid,
+        RunOutcome::Invalid => Outcome::Invalid,
+        RunOutcome::Unknown => Outcome::Unknown,
+        RunOutcome::Broken => Outcome::Broken,
     };
     match run.missed().next() {
         Some(_) => verdict.max(Outcome::Missed),
@@ -279,8 +293,8 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
         runs.iter().any(same)
     };
     let planned = plan.tests.iter().flat_map(|test| {
-        let corpus = test.corpus.iter().map(|seed| (Because::Corpus, *seed));
-        let seeds = corpus.chain(test.seeds.iter().map(|seed| (Because::Planned, *seed)));
+        let corpus = test.corpus.iter().map(|seed| (RunReason::Corpus, *seed));
+        let seeds = corpus.chain(test.seeds.iter().map(|seed| (RunReason::Planned, *seed)));
         seeds.map(|(because, seed)| Missing {
             test: test.name.clone(),
             seed,
@@ -290,24 +304,24 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
     planned.filter(|one| !made(one)).collect()
 }
 
-fn tested(test: &Test, runs: &[Run]) -> Tested {
-    let mut tested = Tested {
+fn tested(test: &Test, runs: &[Run]) -> TestSummary {
+    let mut tested = TestSummary {
         name: test.name.clone(),
         expect: test.expect.clone(),
-        ..Tested::default()
+        ..TestSummary::default()
     };
     let mut readings: BTreeMap<&str, Vec<Reading>> = BTreeMap::new();
-    let is_counted = |run: &&Run| run.test == test.name && run.because != Because::Rerun;
+    let is_counted = |run: &&Run| run.test == test.name && run.because != RunReason::Rerun;
     for run in runs.iter().filter(is_counted) {
         tested.runs += 1;
-        if run.ended != Ended::Broken {
+        if run.ended != RunOutcome::Broken {
             tested.resolution = run.resolution;
         }
         *match run.ended {
-            Ended::Valid => &mut tested.valid,
-            Ended::Invalid => &mut tested.invalid,
-            Ended::Unknown => &mut tested.unknown,
-            Ended::Broken => &mut tested.broken,
+            RunOutcome::Valid => &mut tested.valid,
+            RunOutcome::Invalid => &mut tested.invalid,
+            RunOutcome::Unknown => &mut tested.unknown,
+            RunOutcome::Broken => &mut tested.broken,
         } += 1;
         for gate in run.missed() {
             *tested.missed.entry(gate.metric.clone()).or_default() += 1;
@@ -331,10 +345,12 @@ fn violations(runs: &[Run]) -> Vec<Violation> {
         let known = found
             .iter_mut()
             .find(|violation| violation.test == run.test && violation.seed == run.seed);
-        let invalid = run.ended == Ended::Invalid;
+        let invalid = run.ended == RunOutcome::Invalid;
         match known {
             // A rerun that could not be executed says nothing about the failure rate.
-            Some(violation) if run.because == Because::Rerun && run.ended != Ended::Broken => {
+            Some(violation)
+                if run.because == RunReason::Rerun && run.ended != RunOutcome::Broken =>
+            {
                 violation.reruns += 1;
                 violation.failed_again += u32::from(invalid);
             }
@@ -383,7 +399,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-impl Night {
+impl SuiteRunDir {
     pub fn write_results(&self, summary: &Summary) -> Result<()> {
         write_document(&self.results(), summary)
     }
@@ -392,7 +408,7 @@ impl Night {
     pub fn summary(&self) -> Result<Summary> {
         let mut summary = match self.read_results()? {
             Some(summary) => summary,
-            None => Summary::of(&self.header()?, self.lines()?, true, Vec::new()),
+            None => Summary::new(&self.header()?, self.lines()?, true, Vec::new()),
         };
         self.mark_removed(&mut summary);
         Ok(summary)

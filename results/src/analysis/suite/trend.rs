@@ -4,12 +4,12 @@
 //! because they were selected for failing. The significance level of [`change_points`] is corrected for the number of
 //! series.
 
-use super::summary::{Summary, Tested};
+use super::summary::{Summary, TestSummary};
 use crate::analysis::metrics::{Better, Metric};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::change::{ChangePoint, change_points, levels};
 use crate::analysis::statistics::median;
-use crate::records::suite::{Because, Resolution, Run};
+use crate::records::suite::{Resolution, Run, RunReason};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -70,7 +70,7 @@ impl Trend {
     }
 
     /// Returns the start index, exclusive end index and median of each segment between change points.
-    pub fn stretches(&self) -> Vec<(usize, usize, Reading)> {
+    pub fn segments(&self) -> Vec<(usize, usize, Reading)> {
         levels(&self.readings(), &self.changes)
     }
 }
@@ -87,7 +87,7 @@ pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
     for trend in &mut trends {
         let values = censored::ranked(&trend.readings());
         trend.changes = change_points(&values, alpha, 1);
-        let levels: Vec<Reading> = trend.stretches().iter().map(|(.., level)| *level).collect();
+        let levels: Vec<Reading> = trend.segments().iter().map(|(.., level)| *level).collect();
         let mut pairs = levels.windows(2);
         trend.changes.retain(|_| match pairs.next() {
             Some([Reading::Exactly(before), Reading::Exactly(after)]) => {
@@ -100,10 +100,10 @@ pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
     trends
 }
 
-fn test_trends(test: &Tested, history: &[Run]) -> Vec<Trend> {
+fn test_trends(test: &TestSummary, history: &[Run]) -> Vec<Trend> {
     let planned = history
         .iter()
-        .filter(|run| run.test == test.name && run.because == Because::Planned);
+        .filter(|run| run.test == test.name && run.because == RunReason::Planned);
     let nights = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
     let skipped = nights.len().saturating_sub(MAX_SUITE_RUNS);
     crate::analysis::metrics::ALL
@@ -134,7 +134,7 @@ pub fn shifts(trends: &[Trend]) -> Vec<Shift> {
         .iter()
         .filter_map(|trend| {
             let change = trend.changes.last()?;
-            let mut levels = trend.stretches().into_iter().map(|(_, _, level)| level);
+            let mut levels = trend.segments().into_iter().map(|(_, _, level)| level);
             let (after, before) = (levels.next_back()?, levels.next_back()?);
             let rose = match (before, after) {
                 (Reading::Exactly(_), Reading::AtLeast(_)) => true,
@@ -164,7 +164,7 @@ impl std::fmt::Display for Shift {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let format_level = |value, at_least| {
             self.resolution
-                .said(Reading::new(value, at_least), &self.metric)
+                .format_in_sentence(Reading::new(value, at_least), &self.metric)
         };
         write!(
             f,
@@ -175,7 +175,7 @@ impl std::fmt::Display for Shift {
             format_level(self.before, self.before_at_least),
             format_level(self.after, self.after_at_least),
             self.night,
-            crate::amounts::several(self.nights, "suite run")
+            crate::amounts::pluralize(self.nights, "suite run")
         )
     }
 }
@@ -184,7 +184,7 @@ impl std::fmt::Display for Shift {
 mod tests {
     use super::super::summary::tests::{plan, run};
     use super::*;
-    use crate::records::suite::Ended;
+    use crate::records::suite::RunOutcome;
 
     /// Returns the history of a test whose throughput drops after the first 15 suite runs.
     fn history(nights: u32) -> Vec<Run> {
@@ -192,20 +192,20 @@ mod tests {
             .flat_map(|night| {
                 let level = if night < 15 { 500.0 } else { 400.0 };
                 let noise = f64::from(night * 7919 % 13);
-                [Because::Planned, Because::Corpus].map(|because| Run {
+                [RunReason::Planned, RunReason::Corpus].map(|because| Run {
                     night: format!("2026{night:04}"),
                     because,
                     metrics: BTreeMap::from([
                         (
                             "throughput.ok".to_owned(),
                             match because {
-                                Because::Planned => level + noise,
+                                RunReason::Planned => level + noise,
                                 _ => 1.0,
                             },
                         ),
                         ("latency.p99".to_owned(), 10.0 + noise),
                     ]),
-                    ..run(1, "a", night.into(), Ended::Valid)
+                    ..run(1, "a", night.into(), RunOutcome::Valid)
                 })
             })
             .collect()
@@ -213,7 +213,7 @@ mod tests {
 
     fn found(nights: u32) -> Vec<Trend> {
         let history = history(nights);
-        let summary = Summary::of(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
+        let summary = Summary::new(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
         trends(&summary, &history)
     }
 
@@ -241,7 +241,7 @@ mod tests {
                 let ms = 900.0 + f64::from(night * 7919 % 13);
                 let mut run = Run {
                     night: format!("2026{night:04}"),
-                    ..run(1, "a", night.into(), Ended::Valid)
+                    ..run(1, "a", night.into(), RunOutcome::Valid)
                 };
                 // A slow recovery that is censored early has a small lower bound.
                 if night < 15 {
@@ -252,7 +252,7 @@ mod tests {
                 run
             })
             .collect();
-        let summary = Summary::of(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
+        let summary = Summary::new(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
         let shifts = shifts(&trends(&summary, &history));
         let shift = shifts.iter().find(|shift| shift.metric == name).unwrap();
         assert!(shift.worse && shift.night == "20260015", "{shift:?}");

@@ -5,8 +5,8 @@
 use super::waiting::Summary;
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::mean;
-use crate::records::backups::BackupFigures;
-use crate::records::sweep::{Cell, Interval, Measure, Repeat, Scenario, Sweep, Waited};
+use crate::records::backups::BackupMetrics;
+use crate::records::sweep::{Cell, Interval, Measure, Repeat, Scenario, Sweep, WaitTime};
 
 /// The setting that such a sweep varies.
 pub const BACKUP_INTERVAL: &str = "backup.seconds";
@@ -19,7 +19,7 @@ pub(crate) struct BackupCell<'a> {
     pub interval_s: f64,
     /// For each loss: the acknowledged writes that were lost, and the time that they span.
     pub lost: Vec<(u64, f64)>,
-    pub rto: Vec<Waited>,
+    pub rto: Vec<WaitTime>,
     /// Mean duration of each of [`RESTORE_PHASES`].
     pub phases_ms: [Option<f64>; 4],
     /// Means over all backups with these settings.
@@ -44,7 +44,7 @@ impl Repeat {
     /// Replaces the checkpoint metrics with those of the run's backups, for a cell with a [backup
     /// interval](Cell::backup_interval_s).
     pub fn count_backups(&mut self, results: &Results) {
-        let figures = BackupFigures::from_checks(&results.checks).unwrap_or_default();
+        let figures = BackupMetrics::from_checks(&results.checks).unwrap_or_default();
         (self.cost.checkpoints, self.cost.checkpoint_bytes) = (figures.taken, figures.bytes);
         self.cost.checkpoint_ms =
             (figures.taken > 0).then(|| figures.seconds * 1e3 / figures.taken as f64);
@@ -131,6 +131,6 @@ impl<'a> BackupCell<'a> {
     }
 
     pub fn rto_summary(&self) -> Summary {
-        Summary::of(&self.rto)
+        Summary::new(&self.rto)
     }
 }

@@ -9,7 +9,7 @@
 use crate::analysis::statistics::{line, median};
 use crate::records::folder::Result;
 use crate::records::sweep::{
-    Calibrated, Calibration, Measured, Recovered, Scenario, Store, Sweep, Waited,
+    Calibration, CalibrationRun, Measured, Recovered, Scenario, Store, Sweep, WaitTime,
 };
 use itertools::Itertools;
 use std::path::Path;
@@ -29,7 +29,7 @@ impl Store {
     pub fn read(path: &Path) -> Result<Sweep> {
         let store = Self::at(path);
         Ok(Sweep {
-            calibration: Calibration::of(&store.calibrated()?),
+            calibration: Calibration::from_runs(&store.calibrated()?),
             repeats: store.lines()?,
             ..store.header()?
         })
@@ -37,7 +37,7 @@ impl Store {
 }
 
 impl Calibration {
-    pub fn of(runs: &[Calibrated]) -> Self {
+    pub fn from_runs(runs: &[CalibrationRun]) -> Self {
         let faults = |scenarios: &'static [Scenario]| {
             let runs = runs.iter();
             let runs = runs.filter(move |run| scenarios.contains(&run.scenario));
@@ -50,7 +50,7 @@ impl Calibration {
         let (replay_per_s, replay_of_one_per_s) = (
             replayed_per_s(restarts.iter().copied()),
             slope(faults(OF_ONE).filter_map(|one| {
-                let Waited::Ms(ms) = one.restart? else {
+                let WaitTime::Ms(ms) = one.restart? else {
                     return None;
                 };
                 Some((one.replayed_entries?, ms - phase(one, "load")?))
@@ -61,17 +61,17 @@ impl Calibration {
             (amount >= least && ms > 0.0).then(|| amount as f64 / ms * 1e3)
         };
         // The part of a duration that is neither loading nor replay.
-        let besides = |one: &Recovered, whole: Option<Waited>, per_s: Option<Measured>| match whole?
-        {
-            Waited::Ms(ms) => {
-                let replaying = match one.replayed_entries? {
-                    0 => 0.0,
-                    entries => entries as f64 / per_s?.mean * 1e3,
-                };
-                Some((ms - phase(one, "load")? - replaying).max(0.0))
-            }
-            _ => None,
-        };
+        let besides =
+            |one: &Recovered, whole: Option<WaitTime>, per_s: Option<Measured>| match whole? {
+                WaitTime::Ms(ms) => {
+                    let replaying = match one.replayed_entries? {
+                        0 => 0.0,
+                        entries => entries as f64 / per_s?.mean * 1e3,
+                    };
+                    Some((ms - phase(one, "load")? - replaying).max(0.0))
+                }
+                _ => None,
+            };
         let costs = || runs.iter().map(|run| &run.repeat.cost);
         let controls = runs.iter().filter(|run| run.scenario == Scenario::Control);
         let written = controls.map(|run| run.repeat.cost.entries_per_s);
@@ -144,7 +144,7 @@ fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a R
 /// Returns `None` if a recovery is censored, because the mean without it would be too low.
 fn all_ended<'a>(
     faults: impl IntoIterator<Item = &'a Recovered>,
-    waited: fn(&Recovered) -> Option<Waited>,
+    waited: fn(&Recovered) -> Option<WaitTime>,
     value: impl Fn(&Recovered) -> Option<f64>,
 ) -> Option<Measured> {
     let faults: Vec<&Recovered> = faults.into_iter().collect();
@@ -187,7 +187,7 @@ fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
 }
 
 fn measured(values: impl Iterator<Item = f64>) -> Option<Measured> {
-    Measured::of(&values.collect::<Vec<_>>())
+    Measured::from_values(&values.collect::<Vec<_>>())
 }
 
 #[cfg(test)]
@@ -207,7 +207,7 @@ mod tests {
             ("join", 5.0 + thousands * 3.0),
         ];
         Recovered {
-            restart: Some(Waited::Ms(45.0 + load_ms + thousands * 8.0)),
+            restart: Some(WaitTime::Ms(45.0 + load_ms + thousands * 8.0)),
             replayed_entries: Some(replayed),
             loaded_bytes: Some(loaded),
             phases_ms: BTreeMap::from(phases.map(|(name, ms)| (name.to_owned(), ms))),
@@ -215,8 +215,8 @@ mod tests {
         }
     }
 
-    fn killed(recoveries: Vec<Recovered>) -> Calibrated {
-        Calibrated {
+    fn killed(recoveries: Vec<Recovered>) -> CalibrationRun {
+        CalibrationRun {
             scenario: Scenario::KillFollower,
             case: 1,
             repeat: Repeat {
@@ -239,7 +239,7 @@ mod tests {
             restart(50_000, 0, 0.0),
             restart(500, 4 << 20, 2.0),
         ])];
-        let calibration = Calibration::of(&runs);
+        let calibration = Calibration::from_runs(&runs);
         assert_eq!(near(calibration.replay_per_s, 200_000.0), 3);
         assert_eq!(near(calibration.replay_of_one_per_s, 125_000.0), 3);
         assert_eq!(near(calibration.load_per_s, (4 << 20) as f64 * 500.0), 1);
@@ -247,15 +247,16 @@ mod tests {
         assert_eq!(calibration.failover_ms, None);
         assert!(!calibration.loads_nothing);
         let later = [1_000, 50_000].map(|entries| restart(entries, 0, 0.0));
-        assert!(Calibration::of(&[killed(later.into())]).loads_nothing);
+        assert!(Calibration::from_runs(&[killed(later.into())]).loads_nothing);
     }
 
     #[test]
     fn logs_of_the_same_length_yield_no_rate() {
         let alike =
-            Calibration::of(&[killed(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
+            Calibration::from_runs(&[killed(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
         assert_eq!((alike.replay_per_s, alike.restart_ms), (None, None));
-        let short = Calibration::of(&[killed(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
+        let short =
+            Calibration::from_runs(&[killed(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
         assert_eq!(short.replay_per_s, None);
     }
 
@@ -264,11 +265,13 @@ mod tests {
         let mut recoveries: Vec<Recovered> = (1..=3).map(|n| restart(n * 1_000, 0, 0.0)).collect();
         // One slow restart and one censored restart, neither of which may affect the constant part.
         let mut slow = restart(200_000, 0, 0.0);
-        slow.restart = Some(Waited::Ms(2_645.0));
+        slow.restart = Some(WaitTime::Ms(2_645.0));
         let mut open = restart(300_000, 0, 0.0);
-        open.restart = Some(Waited::LongerThanMs(3_000.0));
+        open.restart = Some(WaitTime::LongerThanMs(3_000.0));
         recoveries.extend([slow, open]);
-        let besides = Calibration::of(&[killed(recoveries)]).restart_ms.unwrap();
+        let besides = Calibration::from_runs(&[killed(recoveries)])
+            .restart_ms
+            .unwrap();
         assert_eq!(besides.n, 3);
         assert!((35.0..45.0).contains(&besides.mean), "{besides:?}");
     }
@@ -276,8 +279,8 @@ mod tests {
     #[test]
     fn a_censored_restart_yields_no_duration() {
         let mut open = restart(50_000, 0, 0.0);
-        open.restart = Some(Waited::LongerThanMs(900.0));
-        let calibration = Calibration::of(&[killed(vec![open])]);
+        open.restart = Some(WaitTime::LongerThanMs(900.0));
+        let calibration = Calibration::from_runs(&[killed(vec![open])]);
         assert_eq!(calibration.restart_ms, None);
     }
 }

@@ -4,7 +4,7 @@ use super::predicted::{self, Predicted};
 use super::waiting::Summary;
 use crate::analysis::statistics::line::r_squared;
 use crate::analysis::statistics::mean;
-use crate::records::sweep::{Calibration, Cell, Interval, Measure, Scenario, Sweep, Waited};
+use crate::records::sweep::{Calibration, Cell, Interval, Measure, Scenario, Sweep, WaitTime};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub struct CurveCell {
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Point {
-    pub waited: Waited,
+    pub waited: WaitTime,
     pub predicted: Option<Predicted>,
     pub replayed_entries: Option<u64>,
 }
@@ -100,7 +100,7 @@ pub fn unplaced(sweep: &Sweep) -> Vec<Unplaced> {
             scenario: cell.scenario,
             measure,
             settings: others(sweep, cell, &[]),
-            summary: Summary::of(&waited),
+            summary: Summary::new(&waited),
         })
     });
     waits.collect()
@@ -199,13 +199,13 @@ fn place(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> Cu
         .iter()
         .filter_map(|recovered| {
             Some(Point {
-                waited: measure.of(recovered)?,
+                waited: measure.value_in(recovered)?,
                 predicted: predicted::predict(calibration, cell.scenario, measure, recovered),
                 replayed_entries: recovered.replayed_entries,
             })
         })
         .collect();
-    let waited: Vec<Waited> = points.iter().map(|point| point.waited).collect();
+    let waited: Vec<WaitTime> = points.iter().map(|point| point.waited).collect();
     let predictions: Option<Vec<f64>> = points
         .iter()
         .map(|point| point.predicted.map(|one| one.total_ms()))
@@ -215,7 +215,7 @@ fn place(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> Cu
     CurveCell {
         cell: cell.number,
         interval,
-        summary: Summary::of(&waited),
+        summary: Summary::new(&waited),
         points,
         predicted_ms: predictions.and_then(|all| mean(&all)),
         expected_ms: predicted::expected(calibration, cell, measure).map(|one| one.total_ms()),

@@ -50,7 +50,7 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
         ours.mean_ms(measure).zip(theirs.mean_ms(measure))
     });
     let what = [name, &base.settings[name], &cell.settings[name]];
-    let effect = Effect::of(what, "recovery_ms", &Vec::from_iter(pairs), resolution)?;
+    let effect = Effect::estimate(what, "recovery_ms", &Vec::from_iter(pairs), resolution)?;
     Some(CellEffect {
         scenario,
         held,
@@ -61,7 +61,7 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::sweep::{Recovered, Repeat, Waited};
+    use crate::records::sweep::{Recovered, Repeat, WaitTime};
 
     #[test]
     fn only_cells_that_differ_in_one_setting_are_compared() {
@@ -79,7 +79,7 @@ mod tests {
             });
             sweep.repeats.extend((1..=4).map(|number| {
                 // The machine gets slower from round to round.
-                let service = Some(Waited::Ms(f64::from(100 * every + 300 * number)));
+                let service = Some(WaitTime::Ms(f64::from(100 * every + 300 * number)));
                 Repeat {
                     cell,
                     number,

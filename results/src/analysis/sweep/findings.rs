@@ -7,7 +7,7 @@ use super::effects::{CellEffect, effects};
 use super::loss::{Loss, is_allowed, losses};
 use super::optimum::{Optimum, Overhead, optima, overheads};
 use super::recommend::{Recommendation, recommend};
-use crate::amounts::{count, several};
+use crate::amounts::{count, pluralize};
 use crate::records::sweep::{Calibration, Cell, Repeat, Scenario, Sweep, Target};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -104,25 +104,25 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     let unknown = unknown.unique_by(|one| &one.run).count();
     let of_checkpoints = !sweep.varies_backups();
     let remarks = [
-        (empty > 0).then(|| format!("No recovery has been measured yet in {}.", several(empty, "cell"))),
-        (few > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", several(few, "cell"))),
+        (empty > 0).then(|| format!("No recovery has been measured yet in {}.", pluralize(empty, "cell"))),
+        (few > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", pluralize(few, "cell"))),
         (wanted < MIN_RECOVERIES).then(|| format!(
             "The results are preliminary: a reliable curve needs at least {MIN_RECOVERIES} recoveries per cell, and this sweep requested {wanted}."
         )),
         (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. Predictions that need these parameters are omitted.")),
-        (!broken.is_empty()).then(|| format!("{} failed to start.", several(broken.len(), "run"))),
+        (!broken.is_empty()).then(|| format!("{} failed to start.", pluralize(broken.len(), "run"))),
         (of_checkpoints && all_runs > 0).then(|| format!(
             "For {}, the checkpoint bytes come from all runs, because the controls were too short to include enough \
-            checkpoints.", several(all_runs, "setting")
+            checkpoints.", pluralize(all_runs, "setting")
         )),
         (of_checkpoints && unseen > 0).then(|| format!(
-            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", several(unseen, "setting")
+            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", pluralize(unseen, "setting")
         )),
         (as_promised > 0).then(|| format!(
             "In {}, a power loss dropped writes that the durability settings do not protect. Such a history is invalid as \
-            expected, and does not count as a violation.", several(as_promised, "run")
+            expected, and does not count as a violation.", pluralize(as_promised, "run")
         )),
-        (unknown > 0).then(|| format!("The results include the recovery times of {} with an unknown verdict.", several(unknown, "run"))),
+        (unknown > 0).then(|| format!("The results include the recovery times of {} with an unknown verdict.", pluralize(unknown, "run"))),
     ];
     let mut remarks = Vec::from_iter(remarks.into_iter().flatten());
     for chart in charts
@@ -189,7 +189,7 @@ fn fit_warning(chart: &Chart) -> Option<String> {
         )),
         None => Some(format!(
             "Prediction of {name}: replay dominates in only {}, too few to assess the fit. Add longer intervals.",
-            several(fit.replay_cells as usize, "cell")
+            pluralize(fit.replay_cells as usize, "cell")
         )),
     }
 }

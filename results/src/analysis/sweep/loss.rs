@@ -139,7 +139,7 @@ fn verdict(durability: Option<Durability>, run: &Repeat) -> Verdict {
 }
 
 impl Verdict {
-    pub fn words(self) -> &'static str {
+    pub fn label(self) -> &'static str {
         match self {
             Verdict::Nothing => "no loss, as required",
             Verdict::Within => "within the allowed loss",

@@ -84,8 +84,8 @@ impl MadeUp {
                 fault: 1,
                 service: scenario
                     .takes_service()
-                    .then(|| Waited::Ms(noisy(COLD + parts))),
-                restart: Some(Waited::Ms(noisy(RESTART + parts))),
+                    .then(|| WaitTime::Ms(noisy(COLD + parts))),
+                restart: Some(WaitTime::Ms(noisy(RESTART + parts))),
                 phases_ms: BTreeMap::from([
                     ("load".to_owned(), STATE / LOAD * 1e3),
                     ("replay".to_owned(), age / REPLAY * 1e3 * self.slower),
@@ -135,7 +135,7 @@ impl MadeUp {
 }
 
 fn calibration() -> Calibration {
-    let measured = |mean: f64| Measured::of(&[mean * 0.95, mean, mean * 1.05]);
+    let measured = |mean: f64| Measured::from_values(&[mean * 0.95, mean, mean * 1.05]);
     Calibration {
         loads_nothing: false,
         replay_per_s: measured(REPLAY),

@@ -22,12 +22,12 @@ pub use findings::{Findings, analyse};
 pub use loss::{Loss, Verdict, is_allowed};
 pub use optimum::{Optimum, Overhead};
 pub use predicted::Predicted;
-pub use recommend::{ENOUGH, Judged, Recommendation, STEP, Slowest};
+pub use recommend::{CheckedCandidate, MIN_SAMPLES_FOR_P95, Recommendation, STEP, Slowest};
 pub use recovered::repeat;
 pub use waiting::{Quantile, Summary};
 
 #[cfg(test)]
 pub(crate) mod made_up;
 
-#[deprecated(note = "renamed to CurveCell")]
-pub type Place = CurveCell;
+#[doc(hidden)]
+pub use crate::compat::analysis_sweep::*;

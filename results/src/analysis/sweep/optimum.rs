@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn the_cost_of_a_checkpoint_is_its_overhead_and_not_its_latency() {
         let calibration = Calibration {
-            checkpoint_ms: Measured::of(&[4_000.0]),
+            checkpoint_ms: Measured::from_values(&[4_000.0]),
             ..Calibration::default()
         };
         let costs = [
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn an_overhead_within_the_noise_is_an_upper_bound() {
         let calibration = Calibration {
-            checkpoint_ms: Measured::of(&[4_000.0]),
+            checkpoint_ms: Measured::from_values(&[4_000.0]),
             ..Calibration::default()
         };
         let of = |kept| overheads(&[control(Interval::Seconds(10.0), kept)], &calibration);

@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     fn measured(mean: f64) -> Option<Measured> {
-        Measured::of(&[mean])
+        Measured::from_values(&[mean])
     }
 
     fn calibration() -> Calibration {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 /// One combination of settings, checked against the target.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Judged {
+pub struct CheckedCandidate {
     /// The number of its control cell.
     pub cell: u32,
     pub settings: String,
@@ -45,7 +45,7 @@ pub struct Slowest {
 pub struct Recommendation {
     pub target: Target,
     /// From the cheapest to the most expensive.
-    pub judged: Vec<Judged>,
+    pub judged: Vec<CheckedCandidate>,
     /// Index of the cheapest setting that meets the target.
     pub chosen: Option<usize>,
 }
@@ -54,9 +54,9 @@ pub struct Recommendation {
 /// precise.
 pub const STEP: f64 = 0.1;
 /// With fewer recoveries than this, the 95th percentile is simply the maximum.
-pub const ENOUGH: u64 = 20;
+pub const MIN_SAMPLES_FOR_P95: u64 = 20;
 
-impl Candidate for Judged {
+impl Candidate for CheckedCandidate {
     fn miss_count(&self) -> usize {
         self.misses.len()
     }
@@ -67,21 +67,21 @@ impl Candidate for Judged {
 }
 
 impl Recommendation {
-    pub(crate) fn ranking(&self) -> Ranking<'_, Judged> {
+    pub(crate) fn ranking(&self) -> Ranking<'_, CheckedCandidate> {
         Ranking::new(&self.judged)
     }
 
-    pub fn chosen(&self) -> Option<&Judged> {
+    pub fn chosen(&self) -> Option<&CheckedCandidate> {
         self.judged.get(self.chosen?)
     }
 
     /// Returns the setting that is one step cheaper than the chosen one, and so misses the target.
-    pub fn cheaper(&self) -> Option<&Judged> {
+    pub fn cheaper(&self) -> Option<&CheckedCandidate> {
         self.judged.get(self.chosen?.checked_sub(1)?)
     }
 
     /// Returns the setting with the shortest recovery, for when none meets the target.
-    pub fn closest(&self) -> Option<&Judged> {
+    pub fn closest(&self) -> Option<&CheckedCandidate> {
         self.ranking().fastest()
     }
 
@@ -100,7 +100,7 @@ pub fn recommend(
 ) -> Recommendation {
     let rates = costs.iter().filter_map(|cost| cost.entries_per_s);
     let best = rates.reduce(|a, b| if b.mean > a.mean { b } else { a });
-    let mut judged: Vec<Judged> = costs
+    let mut judged: Vec<CheckedCandidate> = costs
         .iter()
         .filter_map(|cost| {
             let control = sweep.cell(cost.cell)?;
@@ -109,7 +109,7 @@ pub fn recommend(
         })
         .collect();
     judged.sort_by(|a, b| {
-        let key = |one: &Judged| {
+        let key = |one: &CheckedCandidate| {
             let known = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
             (known(one.lost_share), known(one.bytes_per_entry))
         };
@@ -117,7 +117,7 @@ pub fn recommend(
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
     });
     // Backups follow a schedule, so the longest interval is the cheapest.
-    let backup_interval = |one: &Judged| {
+    let backup_interval = |one: &CheckedCandidate| {
         sweep
             .cell(one.cell)
             .and_then(Cell::backup_interval_s)
@@ -152,14 +152,14 @@ fn judge(
     lost_share: Option<f64>,
     losses: &[Loss],
     target: Target,
-) -> Judged {
+) -> CheckedCandidate {
     let cells = || sweep.cells.iter().filter(|cell| cell.belongs_to(control));
     let mut slowest: Option<Slowest> = None;
     let mut least_n = None;
     let mut unseen = Vec::new();
     for cell in cells().filter(|cell| cell.scenario != Scenario::Control) {
         let measure = cell.scenario.measure();
-        let summary = Summary::of(&sweep.waited(cell.number, measure));
+        let summary = Summary::new(&sweep.waited(cell.number, measure));
         least_n = Some(least_n.unwrap_or(u64::MAX).min(summary.n));
         if summary.n == 0 {
             unseen.push(cell.scenario);
@@ -197,7 +197,7 @@ fn judge(
         .chain(worst(&is_own))
         .reduce(f64::max);
     let lost_s = lost_own.or_else(|| worst(&is_alike));
-    let mut judged = Judged {
+    let mut judged = CheckedCandidate {
         cell: control.number,
         settings: crate::amounts::assigned(&control.settings, " "),
         lost_share,
@@ -214,7 +214,7 @@ fn judge(
     judged
 }
 
-fn misses(one: &Judged, target: Target) -> Vec<String> {
+fn misses(one: &CheckedCandidate, target: Target) -> Vec<String> {
     let mut misses = Vec::new();
     if let Some(limit) = target.rto_ms {
         match one.slowest {

@@ -3,7 +3,7 @@
 use super::backups::RESTORE_PHASES;
 use crate::analysis::measure::{FaultSummary, Recovery, Results, Rto};
 use crate::records::recorded::Recorded;
-use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, Waited};
+use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, WaitTime};
 use checker::history::observed::Sample;
 use std::collections::BTreeMap;
 
@@ -61,8 +61,8 @@ fn recovered(
             .then(|| service(scenario, recorded, rto, down_ms))
             .flatten(),
         restart: Some(match rto.rejoin_ms {
-            Some(ms) => Waited::Ms(ms),
-            None => Waited::LongerThanMs((rto.window_ms - down_ms).max(0.0)),
+            Some(ms) => WaitTime::Ms(ms),
+            None => WaitTime::LongerThanMs((rto.window_ms - down_ms).max(0.0)),
         }),
         phases_ms: phases(rto, decisive.map(|(_, own)| own)),
         age_entries,
@@ -81,7 +81,7 @@ fn recovered(
     Some(Recovered {
         service: Some(
             rto.first_write_ms
-                .map_or(Waited::LongerThanMs(rto.window_ms), Waited::Ms),
+                .map_or(WaitTime::LongerThanMs(rto.window_ms), WaitTime::Ms),
         ),
         phases_ms: phases.collect(),
         age_entries: None,
@@ -99,17 +99,17 @@ fn calm_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
 
 /// Returns the outage. If all servers were hit, their downtime is excluded, because the schedule chose it and not the
 /// system.
-fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> Option<Waited> {
+fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> Option<WaitTime> {
     let before = if scenario.hits_all() { down_ms } else { 0.0 };
     let censored = rto.cut_off("first_success");
     match rto.first_success_ms {
         // The outage belongs to the previous fault.
         _ if rto.carried_over => None,
-        _ if rto.below_resolution => Some(Waited::ShorterThanMs(
+        _ if rto.below_resolution => Some(WaitTime::ShorterThanMs(
             recorded.method.probe_interval as f64 / 1e6,
         )),
-        Some(ms) => Some(Waited::Ms((ms - before).max(0.0))),
-        None if censored => Some(Waited::LongerThanMs((rto.window_ms - before).max(0.0))),
+        Some(ms) => Some(WaitTime::Ms((ms - before).max(0.0))),
+        None if censored => Some(WaitTime::LongerThanMs((rto.window_ms - before).max(0.0))),
         None => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{bootstrap, by_rank, mean};
-use crate::records::sweep::Waited;
+use crate::records::sweep::WaitTime;
 use serde::{Deserialize, Serialize};
 
 /// Summary statistics of durations.
@@ -37,25 +37,20 @@ impl Quantile {
     pub fn reading(&self) -> Reading {
         Reading::new(self.ms, self.longer)
     }
-
-    #[deprecated(note = "use `reading()`")]
-    pub fn is_within(&self, limit_ms: f64) -> bool {
-        self.reading().is_within(limit_ms)
-    }
 }
 
 /// A fixed seed makes the intervals reproducible.
 const SEED: u64 = 11;
 
 impl Summary {
-    pub fn of(waited: &[Waited]) -> Self {
+    pub fn new(waited: &[WaitTime]) -> Self {
         let readings = waited.iter().map(|one| one.reading());
         // A mean without the censored durations would be too low.
         let ended: Option<Vec<f64>> = readings.clone().map(Reading::exact).collect();
         let ended = ended.unwrap_or_default();
         let mut readings: Vec<Reading> = readings.collect();
         readings.sort_by(|a, b| a.order(*b));
-        let below = |one: &&Waited| matches!(one, Waited::ShorterThanMs(_));
+        let below = |one: &&WaitTime| matches!(one, WaitTime::ShorterThanMs(_));
         let interval = bootstrap::interval(&ended, 0.95, SEED, mean);
         Self {
             n: waited.len() as u64,
@@ -90,13 +85,13 @@ fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
 mod tests {
     use super::*;
 
-    fn ended(values: &[f64]) -> Vec<Waited> {
-        values.iter().map(|ms| Waited::Ms(*ms)).collect()
+    fn ended(values: &[f64]) -> Vec<WaitTime> {
+        values.iter().map(|ms| WaitTime::Ms(*ms)).collect()
     }
 
     #[test]
     fn uncensored_durations_have_a_mean_with_a_confidence_interval() {
-        let summary = Summary::of(&ended(&[10.0, 20.0, 30.0, 40.0]));
+        let summary = Summary::new(&ended(&[10.0, 20.0, 30.0, 40.0]));
         assert_eq!((summary.n, summary.mean_ms), (4, Some(25.0)));
         let (low, high) = (summary.mean_low_ms.unwrap(), summary.mean_high_ms.unwrap());
         assert!((10.0..25.0).contains(&low) && (25.0..=40.0).contains(&high));
@@ -107,8 +102,8 @@ mod tests {
     #[test]
     fn a_censored_duration_ranks_last_and_leaves_no_mean() {
         let mut waited = ended(&[10.0, 20.0, 30.0]);
-        waited.insert(0, Waited::LongerThanMs(5.0));
-        let summary = Summary::of(&waited);
+        waited.insert(0, WaitTime::LongerThanMs(5.0));
+        let summary = Summary::new(&waited);
         assert_eq!((summary.censored, summary.mean_ms), (1, None));
         assert_eq!(summary.p50.unwrap().ms, 20.0);
         let worst = summary.p95.unwrap();
@@ -118,16 +113,16 @@ mod tests {
 
     #[test]
     fn a_duration_below_the_resolution_counts_as_the_resolution() {
-        let summary = Summary::of(&[Waited::ShorterThanMs(20.0), Waited::Ms(40.0)]);
+        let summary = Summary::new(&[WaitTime::ShorterThanMs(20.0), WaitTime::Ms(40.0)]);
         assert_eq!((summary.below_resolution, summary.mean_ms), (1, Some(30.0)));
-        assert!(Waited::ShorterThanMs(20.0).reading().is_within(20.0));
+        assert!(WaitTime::ShorterThanMs(20.0).reading().is_within(20.0));
     }
 
     #[test]
     fn empty_and_fully_censored_samples_have_no_exact_statistics() {
-        let none = Summary::of(&[]);
+        let none = Summary::new(&[]);
         assert_eq!((none.n, none.p50, none.mean_ms), (0, None, None));
-        let all = Summary::of(&[Waited::LongerThanMs(9.0), Waited::LongerThanMs(8.0)]);
+        let all = Summary::new(&[WaitTime::LongerThanMs(9.0), WaitTime::LongerThanMs(8.0)]);
         assert!(all.p50.unwrap().longer && all.p50.unwrap().high_ms.is_none());
     }
 }

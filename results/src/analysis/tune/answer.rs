@@ -1,11 +1,11 @@
 //! The result of a tuning: the longest checkpoint interval with which recoveries still finish in time.
 
-use super::beyond::Beyond;
-use super::controlled::Controlled;
+use super::beyond::Extrapolation;
+use super::controlled::ControlledExperiment;
 use super::model::{Model, log_length};
 use crate::analysis::statistics::proportion;
 use crate::analysis::sweep::Summary;
-use crate::records::sweep::{Durability, Interval, Scenario, Waited};
+use crate::records::sweep::{Durability, Interval, Scenario, WaitTime};
 use crate::records::tune::{Design, Purpose, Trial, Tuning};
 use checker::Validity;
 use serde::{Deserialize, Serialize};
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 pub struct Answer {
     pub outcome: Outcome,
     /// Every setting that was tried, from the most frequent checkpoints to the rarest.
-    pub tried: Vec<Tried>,
+    pub tried: Vec<SettingRuns>,
     /// Index of the recommended setting in `tried`.
     pub chosen: Option<usize>,
     pub model: Option<Model>,
@@ -25,12 +25,12 @@ pub struct Answer {
     /// Runs that proved a violation.
     pub violations: Vec<String>,
     /// Untested extrapolations to larger states and rarer failures.
-    pub beyond: Option<Beyond>,
+    pub beyond: Option<Extrapolation>,
     /// The settings for other targets, from the shortest RTO to the longest.
     pub choices: Vec<Choice>,
     /// The underlying comparison, if the tuning has a design.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub controlled: Option<Controlled>,
+    pub controlled: Option<ControlledExperiment>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +48,7 @@ pub enum Outcome {
 
 /// The runs of one setting.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Tried {
+pub struct SettingRuns {
     pub number: u64,
     pub assignment: String,
     pub runs: u64,
@@ -92,14 +92,14 @@ const MIN_RECOVERIES: u64 = 5;
 /// Number of settings that are computed for other targets.
 const CHOICES: u32 = 60;
 
-impl Tried {
+impl SettingRuns {
     /// Summarizes the trials of a setting, without the model.
     fn of(tuning: &Tuning, number: u64, trials: &[&Trial]) -> Self {
         let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let runs = trials
             .iter()
             .map(|trial| trial.repeat.waited(tuning.measure()));
-        let in_time = |one: Waited| one.reading().is_within(limit);
+        let in_time = |one: WaitTime| one.reading().is_within(limit);
         let waited = Vec::from_iter(runs.clone().flatten());
         let within = waited.iter().filter(|one| in_time(**one)).count() as u64;
         Self {
@@ -108,7 +108,7 @@ impl Tried {
             runs: trials.len() as u64,
             runs_within: runs.filter(|run| run.clone().all(in_time)).count() as u64,
             within,
-            waited: Summary::of(&waited),
+            waited: Summary::new(&waited),
             share: within as f64 / waited.len().max(1) as f64,
             likely_ms: None,
             per_hour: None,
@@ -128,13 +128,17 @@ impl Tried {
 }
 
 impl Answer {
-    pub fn of(tuning: &Tuning) -> Self {
+    pub fn new(tuning: &Tuning) -> Self {
         if let Some(design) = &tuning.design {
-            return Self::from_controlled(tuning, design, Controlled::of(tuning, design));
+            return Self::from_controlled(
+                tuning,
+                design,
+                ControlledExperiment::new(tuning, design),
+            );
         }
-        let model = Model::of(tuning);
+        let model = Model::fit(tuning);
         let tried = tried(tuning, model.as_ref());
-        let meets = |one: &Tried| one.seems_to_meet() && one.waited.n >= MIN_RECOVERIES;
+        let meets = |one: &SettingRuns| one.seems_to_meet() && one.waited.n >= MIN_RECOVERIES;
         let chosen = tried
             .iter()
             .rposition(|one| meets(one) && !contradicted(&tried, one));
@@ -154,7 +158,11 @@ impl Answer {
         }
     }
 
-    pub(super) fn from_controlled(tuning: &Tuning, design: &Design, found: Controlled) -> Self {
+    pub(super) fn from_controlled(
+        tuning: &Tuning,
+        design: &Design,
+        found: ControlledExperiment,
+    ) -> Self {
         let levels = found.tuned_levels(design);
         let trials_of = |of: usize| {
             let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
@@ -163,14 +171,14 @@ impl Answer {
         let tried = Vec::from_iter(levels.iter().map(|(level, one)| {
             let trials = Vec::from_iter(trials_of(one.variant));
             let has_settings = |trial: &&Trial| trial.cell.settings == design.variants[one.variant];
-            Tried {
+            SettingRuns {
                 assignment: one.name.replace('"', ""),
                 likely_ms: Some(one.p95_ms),
                 per_hour: level
                     .interval
                     .map(|writes| 3_600.0 * design.writes_per_s / writes),
                 bytes_per_entry: bytes_per_entry(tuning.trials.iter().filter(has_settings)),
-                ..Tried::of(tuning, level.number.unwrap_or_default(), &trials)
+                ..SettingRuns::of(tuning, level.number.unwrap_or_default(), &trials)
             }
         }));
         // A setting is only worth choosing for a shorter target if no longer interval is as fast.
@@ -208,7 +216,7 @@ impl Answer {
             .iter()
             .filter(|trial| matches!(trial.purpose, Some(Purpose::State { .. })));
         of_levels.trials.extend(states.cloned());
-        let model = Model::of(&of_levels);
+        let model = Model::fit(&of_levels);
         let chosen = levels
             .iter()
             .position(|(_, one)| Some(one.variant) == found.chosen);
@@ -219,7 +227,7 @@ impl Answer {
             outcome: found.outcome,
             beyond: model
                 .zip(log)
-                .and_then(|(model, log)| Beyond::of(&of_levels, &model, log)),
+                .and_then(|(model, log)| Extrapolation::new(&of_levels, &model, log)),
             off: None,
             loss: loss(tuning),
             violations: violations(tuning),
@@ -231,9 +239,9 @@ impl Answer {
         }
     }
 
-    /// Like [`Self::of`], with the details that only the report needs.
+    /// Like [`Self::new`], with the details that only the report needs.
     pub fn explained(tuning: &Tuning) -> Self {
-        let answer = Self::of(tuning);
+        let answer = Self::new(tuning);
         if answer.controlled.is_some() {
             return answer;
         }
@@ -245,25 +253,25 @@ impl Answer {
                 .as_ref()
                 .zip(answer.chosen())
                 .and_then(|(model, chosen)| {
-                    Beyond::of(tuning, model, model.log_of(tuning.interval(chosen.number)))
+                    Extrapolation::new(tuning, model, model.log_of(tuning.interval(chosen.number)))
                 }),
             choices: choices.unwrap_or_default(),
             ..answer
         }
     }
 
-    pub fn chosen(&self) -> Option<&Tried> {
+    pub fn chosen(&self) -> Option<&SettingRuns> {
         self.tried.get(self.chosen?)
     }
 
     /// Returns whether a shorter interval missed the target, in which case this one met it only by chance.
-    pub fn contradicts(&self, one: &Tried) -> bool {
+    pub fn contradicts(&self, one: &SettingRuns) -> bool {
         contradicted(&self.tried, one)
     }
 
     /// Returns the next longer interval that mostly misses the target. If there is none, it returns the next that is
     /// substantially longer, or else the next longer one.
-    pub fn cheaper(&self) -> Option<&Tried> {
+    pub fn cheaper(&self) -> Option<&SettingRuns> {
         let at = self.chosen?;
         let rarer = self.tried.get(at + 1..)?;
         let enough = self.tried[at].number.saturating_mul(3) / 2;
@@ -273,7 +281,7 @@ impl Answer {
     }
 
     /// Returns the settings between the chosen one and [`Self::cheaper`]. They meet the target too rarely to be chosen.
-    pub fn unsure(&self) -> &[Tried] {
+    pub fn unsure(&self) -> &[SettingRuns] {
         let end = self.cheaper().map_or(0, |cheaper| cheaper.number);
         let rarer = self.chosen.map_or(&[][..], |at| &self.tried[at + 1..]);
         &rarer[..rarer.partition_point(|one| one.number < end)]
@@ -296,13 +304,13 @@ fn bytes_per_entry<'a>(trials: impl Iterator<Item = &'a Trial>) -> Option<f64> {
     (entries > 0 && bytes > 0).then(|| bytes as f64 / entries as f64)
 }
 
-fn contradicted(tried: &[Tried], one: &Tried) -> bool {
-    let misses = |other: &&Tried| other.waited.n >= MIN_RECOVERIES && !other.seems_to_meet();
+fn contradicted(tried: &[SettingRuns], one: &SettingRuns) -> bool {
+    let misses = |other: &&SettingRuns| other.waited.n >= MIN_RECOVERIES && !other.seems_to_meet();
     let mut more = tried.iter().filter(misses);
     more.any(|other| other.number < one.number)
 }
 
-fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
+fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<SettingRuns> {
     let of_target = || tuning.trials_of_target();
     let numbers: BTreeSet<u64> = of_target().filter_map(|trial| trial.number).collect();
     let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
@@ -310,7 +318,7 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<Tried> {
         let trials: Vec<&Trial> = of_target()
             .filter(|trial| trial.number == Some(number) && !trial.repeat.recoveries.is_empty())
             .collect();
-        let mut tried = Tried::of(tuning, number, &trials);
+        let mut tried = SettingRuns::of(tuning, number, &trials);
         if let Some(model) = model {
             let interval = tuning.interval(number);
             let log = model.log_of(interval);
@@ -338,11 +346,11 @@ fn off(tuning: &Tuning) -> Option<f64> {
     let mut shares = Vec::new();
     for trial in &tuning.trials {
         if trial.cell.scenario == tuning.after
-            && let Some(model) = Model::of(&earlier)
+            && let Some(model) = Model::fit(&earlier)
         {
             let pairs = trial.repeat.recoveries.iter().filter_map(|one| {
                 let expected = model.expected_ms(log_length(tuning, trial, one)?);
-                Some((measure.of(one)?.reading().known(), expected))
+                Some((measure.value_in(one)?.reading().known(), expected))
             });
             let (n, measured, expected) = pairs.fold((0, 0.0, 0.0), |(n, a, b), (one, other)| {
                 (n + 1, a + one, b + other)

@@ -11,7 +11,7 @@ use crate::records::tune::Tuning;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Beyond {
+pub struct Extrapolation {
     /// Checkpoint bytes that a restart loads per second while all servers restart on one machine. It is 0 if the store
     /// loads lazily, and `states` is then empty.
     pub load_per_s: f64,
@@ -42,9 +42,9 @@ const YEAR: f64 = 365.25 * 86_400.0;
 const APART: [f64; 3] = [86_400.0, 30.0 * 86_400.0, YEAR];
 const STATES: [u64; 4] = [1 << 28, 1 << 30, 100 << 30, 1 << 40];
 
-impl Beyond {
+impl Extrapolation {
     /// Returns `None` if the system does not report what it loaded. `log` is the longest log of the chosen setting.
-    pub fn of(tuning: &Tuning, model: &Model, log: f64) -> Option<Self> {
+    pub fn new(tuning: &Tuning, model: &Model, log: f64) -> Option<Self> {
         let trials = tuning.trials_of_target();
         let recoveries: Vec<&Recovered> =
             trials.flat_map(|trial| &trial.repeat.recoveries).collect();

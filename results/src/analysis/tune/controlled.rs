@@ -2,11 +2,11 @@
 
 use super::answer::Outcome;
 use super::model::SHARE;
-use super::tested::{Miss, Tested};
+use super::tested::{Miss, VariantResult};
 use crate::analysis::recommendation::Ranking;
 use crate::analysis::trials::Effect;
 use crate::records::sweep::Durability;
-use crate::records::tune::{Design, Factor, Level, Method, STATE_SIZE, TODAY, Tuning};
+use crate::records::tune::{BASELINE, Design, Factor, Level, Method, STATE_SIZE, Tuning};
 use checker::history::promises::Unit;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -17,9 +17,9 @@ const RESOLUTION_MS: f64 = 10.0;
 pub(super) const NEARLY_FULL: f64 = 0.75;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Controlled {
+pub struct ControlledExperiment {
     /// The variant with the current settings comes first.
-    pub tested: Vec<Tested>,
+    pub tested: Vec<VariantResult>,
     /// The effect of each measured level against the first screened level of its factor.
     pub effects: Vec<Effect>,
     /// Index of the tuned factor: the interval with the largest effect.
@@ -33,14 +33,18 @@ pub struct Controlled {
     pub outcome: Outcome,
 }
 
-impl Controlled {
-    pub fn of(tuning: &Tuning, design: &Design) -> Self {
+impl ControlledExperiment {
+    pub fn new(tuning: &Tuning, design: &Design) -> Self {
         Self::adjusted(tuning, design, |_| {})
     }
 
-    /// Like [`Self::of`], but lets `adjust` change each variant before it is checked against the targets.
-    pub(super) fn adjusted(tuning: &Tuning, design: &Design, adjust: impl Fn(&mut Tested)) -> Self {
-        let tested = |variant| Tested::of(tuning, design.method, variant);
+    /// Like [`Self::new`], but lets `adjust` change each variant before it is checked against the targets.
+    pub(super) fn adjusted(
+        tuning: &Tuning,
+        design: &Design,
+        adjust: impl Fn(&mut VariantResult),
+    ) -> Self {
+        let tested = |variant| VariantResult::of(tuning, design.method, variant);
         let mut found = Self {
             tested: (0..design.variants.len()).filter_map(tested).collect(),
             ..Self::default()
@@ -80,12 +84,12 @@ impl Controlled {
         design.factors.get(self.tuned?)
     }
 
-    pub fn variant(&self, variant: usize) -> Option<&Tested> {
+    pub fn variant(&self, variant: usize) -> Option<&VariantResult> {
         self.tested.iter().find(|one| one.variant == variant)
     }
 
     /// Returns the measured levels of a factor, in order.
-    pub fn levels<'a>(&'a self, factor: &'a Factor) -> Vec<(&'a Level, &'a Tested)> {
+    pub fn levels<'a>(&'a self, factor: &'a Factor) -> Vec<(&'a Level, &'a VariantResult)> {
         let levels = factor.levels.iter();
         levels
             .filter_map(|level| Some((level, self.variant(level.variant)?)))
@@ -93,16 +97,19 @@ impl Controlled {
     }
 
     /// Returns the measured levels of the tuned factor.
-    pub(crate) fn tuned_levels<'a>(&'a self, design: &'a Design) -> Vec<(&'a Level, &'a Tested)> {
+    pub(crate) fn tuned_levels<'a>(
+        &'a self,
+        design: &'a Design,
+    ) -> Vec<(&'a Level, &'a VariantResult)> {
         self.factor(design)
             .map_or(Vec::new(), |factor| self.levels(factor))
     }
 
     /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value is cheapest.
-    pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, Tested> {
+    pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, VariantResult> {
         let longest_first = self.levels(factor).into_iter().rev().map(|(_, one)| one);
         Ranking::new(
-            longest_first.sorted_by_key(|one| factor.unit.is_some() || one.variant != TODAY),
+            longest_first.sorted_by_key(|one| factor.unit.is_some() || one.variant != BASELINE),
         )
     }
 
@@ -138,7 +145,7 @@ impl Controlled {
                 .iter()
                 .filter_map(|(round, ms)| Some((*ms, *after.rounds.get(round)?)));
             let what = [&*factor.name, &base.value, &level.value];
-            Effect::of(what, "recovery_ms", &Vec::from_iter(pairs), RESOLUTION_MS)
+            Effect::estimate(what, "recovery_ms", &Vec::from_iter(pairs), RESOLUTION_MS)
         });
         effects.collect()
     }
@@ -219,9 +226,10 @@ impl Controlled {
     /// RTO.
     pub fn may_hide_a_miss(&self, tuning: &Tuning, design: &Design, factor: &Factor) -> bool {
         let at_worst = || {
-            let untried = factor.level_of(TODAY)?.interval? / design.writes as f64 - 1.0;
+            let untried = factor.level_of(BASELINE)?.interval? / design.writes as f64 - 1.0;
             Some(
-                self.variant(TODAY)?.p95_ms + untried.max(0.0) * self.effect(factor)?.high.max(0.0),
+                self.variant(BASELINE)?.p95_ms
+                    + untried.max(0.0) * self.effect(factor)?.high.max(0.0),
             )
         };
         at_worst()
@@ -231,11 +239,11 @@ impl Controlled {
 
     fn choose(&mut self, factor: &Factor) {
         let levels = self.levels(factor);
-        let Some(today) = self.variant(TODAY) else {
+        let Some(today) = self.variant(BASELINE) else {
             return;
         };
         // Recoveries that timed out yield no pairs, but they are a difference too.
-        let differs = self.matters || levels.iter().any(|(_, one)| one.is_cut_off());
+        let differs = self.matters || levels.iter().any(|(_, one)| one.is_censored());
         if !differs && self.effect(factor).is_none() {
             return;
         }
@@ -249,7 +257,7 @@ impl Controlled {
         };
         let chosen = chosen.map(|one| one.variant);
         self.outcome = match chosen {
-            Some(TODAY) if !differs => Outcome::Indifferent,
+            Some(BASELINE) if !differs => Outcome::Indifferent,
             Some(_) => Outcome::Found,
             None => Outcome::Impossible,
         };
@@ -271,7 +279,7 @@ fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
     let today = tuned.and_then(|factor| design.settings.get_key_value(&factor.name));
     let changes = design.variants[variant]
         .iter()
-        .chain(today.filter(|_| variant == TODAY));
+        .chain(today.filter(|_| variant == BASELINE));
     let mut assignments = changes.map(|(key, value)| match key.as_str() {
         STATE_SIZE => format!("--{key} {value}"),
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),

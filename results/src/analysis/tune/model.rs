@@ -32,7 +32,7 @@ const MIN_POINTS: usize = 4;
 
 impl Model {
     /// Returns `None` if there are too few recoveries, or all logs have the same length.
-    pub fn of(tuning: &Tuning) -> Option<Self> {
+    pub fn fit(tuning: &Tuning) -> Option<Self> {
         let measure = tuning.measure();
         let trials = || tuning.trials_of_target();
         let recoveries = || trials().flat_map(|trial| &trial.repeat.recoveries);
@@ -52,7 +52,7 @@ impl Model {
                 };
                 Some((
                     log_length(tuning, trial, one)?,
-                    measure.of(one)?.reading().known() + missing,
+                    measure.value_in(one)?.reading().known() + missing,
                 ))
             })
             .collect();
@@ -103,7 +103,7 @@ impl Model {
         let at = |entries: f64| {
             let away = (entries - self.mean_entries).powi(2) / self.spread;
             let off = residual * (1.0 + 1.0 / n + away).sqrt();
-            student::below((ms - self.expected_ms(entries)) / off, n - 2.0)
+            student::cdf((ms - self.expected_ms(entries)) / off, n - 2.0)
         };
         let ages = (0..AGES).map(|age| (f64::from(age) + 0.5) / f64::from(AGES));
         ages.map(|age| at(age * longest)).sum::<f64>() / f64::from(AGES)

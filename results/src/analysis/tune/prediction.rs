@@ -6,7 +6,7 @@
 //!
 //! Each line is tested by fitting it without its largest point and predicting that point.
 
-use super::tested::Tested;
+use super::tested::VariantResult;
 use crate::analysis::statistics::random::Random;
 use crate::analysis::statistics::{line, median, quantile};
 use crate::records::tune::Sizing;
@@ -116,14 +116,14 @@ fn slope(points: &[Point]) -> Option<f64> {
 }
 
 /// Returns `None` if recoveries timed out, since their times are only lower bounds.
-fn point(x: f64, tested: &Tested) -> Option<Point> {
+fn point(x: f64, tested: &VariantResult) -> Option<Point> {
     let times = tested.recoveries.iter().map(|one| one.reading().known());
-    (!tested.is_cut_off()).then(|| (x, times.collect()))
+    (!tested.is_censored()).then(|| (x, times.collect()))
 }
 
 impl FitCheck {
     /// Predicts the last of `points`, which is that of `held_out`, from the others.
-    fn new(of: Dimension, held_out: &Tested, points: &[Point]) -> Option<Self> {
+    fn new(of: Dimension, held_out: &VariantResult, points: &[Point]) -> Option<Self> {
         let ((x, _), seen) = points.split_last()?;
         let (last_x, last_times) = seen.last()?;
         let predicted_ms = median(last_times)? + Slope::fit(seen)?.value * (x - last_x);
@@ -145,8 +145,8 @@ impl Prediction {
     pub(super) fn new(
         sizing: &Sizing,
         measured_bytes: u64,
-        levels: &[(Option<f64>, &Tested)],
-        all: &[Tested],
+        levels: &[(Option<f64>, &VariantResult)],
+        all: &[VariantResult],
     ) -> Self {
         let mut prediction = Self::default();
         let anchors = Vec::from_iter(sizing.smaller.iter().map(|state| state.full).unique());
@@ -181,7 +181,7 @@ impl Prediction {
                 .chain([PREDICTED_MULTIPLE * measured_bytes]);
             for state_bytes in sizes.sorted().dedup() {
                 let growth = (state_bytes - measured_bytes) as f64;
-                let finished = levels.iter().filter(|(_, one)| !one.is_cut_off());
+                let finished = levels.iter().filter(|(_, one)| !one.is_censored());
                 prediction
                     .recoveries
                     .extend(finished.filter_map(|(log, one)| {
@@ -233,7 +233,7 @@ fn slope_at(
 }
 
 /// Predicts the longest log from those that are at most half as long.
-fn check_log_length(levels: &[(Option<f64>, &Tested)]) -> Option<FitCheck> {
+fn check_log_length(levels: &[(Option<f64>, &VariantResult)]) -> Option<FitCheck> {
     let known = levels
         .iter()
         .filter_map(|(log, one)| Some((point((*log)?, one)?, *one)));

@@ -3,19 +3,19 @@
 use super::model::SHARE;
 use crate::analysis::recommendation::Candidate;
 use crate::analysis::statistics::{mean, median, quantile, student, variance};
-use crate::analysis::trials::FEWEST;
+use crate::analysis::trials::MIN_PAIRS;
 use crate::records::reading::Reading;
-use crate::records::sweep::{Cost, Waited};
+use crate::records::sweep::{Cost, WaitTime};
 use crate::records::tune::{Method, Purpose, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Tested {
+pub struct VariantResult {
     pub variant: usize,
     /// Its changed settings, such as `snapshot.count=5000`.
     pub name: String,
-    pub recoveries: Vec<Waited>,
+    pub recoveries: Vec<WaitTime>,
     pub median_ms: f64,
     /// The 95th percentile, which is checked against the RTO, and its standard error.
     pub p95_ms: f64,
@@ -48,13 +48,13 @@ pub enum Miss {
     Disk,
 }
 
-impl Candidate for Tested {
+impl Candidate for VariantResult {
     fn miss_count(&self) -> usize {
         self.misses.len()
     }
 
     fn p95(&self) -> Option<Reading> {
-        Some(if self.is_cut_off() {
+        Some(if self.is_censored() {
             Reading::AtLeast(self.p95_ms)
         } else {
             Reading::Exactly(self.p95_ms)
@@ -62,7 +62,7 @@ impl Candidate for Tested {
     }
 }
 
-impl Tested {
+impl VariantResult {
     /// Returns `None` if the variant has too few recoveries.
     pub(super) fn of(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
         let (mut recoveries, mut rounds, mut costs, mut log_entries) =
@@ -84,7 +84,7 @@ impl Tested {
                 _ => {}
             }
         }
-        if recoveries.len() < FEWEST {
+        if recoveries.len() < MIN_PAIRS {
             return None;
         }
         let times = Vec::from_iter(recoveries.iter().map(|one| one.reading().known()));
@@ -112,7 +112,7 @@ impl Tested {
     }
 
     /// Returns whether `p95_ms` is censored: too many recoveries timed out, so it is only a lower bound.
-    pub fn is_cut_off(&self) -> bool {
+    pub fn is_censored(&self) -> bool {
         let ended = self
             .recoveries
             .iter()
@@ -124,7 +124,7 @@ impl Tested {
     pub(super) fn judge(&mut self, tuning: &Tuning) {
         let limits = tuning.limits;
         let bytes = |limit: Option<u64>| limit.map(|bytes| bytes as f64);
-        let p95 = (!self.is_cut_off()).then_some(self.p95_ms);
+        let p95 = (!self.is_censored()).then_some(self.p95_ms);
         for (miss, limit, found) in [
             (Miss::Rto, tuning.target.rto_ms, p95),
             (Miss::Memory, bytes(limits.memory_bytes), self.memory_bytes),

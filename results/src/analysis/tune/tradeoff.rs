@@ -1,13 +1,13 @@
 //! The findings of a tuning with a [`Sizing`]: recovery against cost for each setting, and the answer for the user's state size.
 
 use super::answer::{Answer, Outcome};
-use super::controlled::{Controlled, NEARLY_FULL};
+use super::controlled::{ControlledExperiment, NEARLY_FULL};
 use super::prediction::{Dimension, Prediction};
-use super::tested::{Miss, Tested};
+use super::tested::{Miss, VariantResult};
 use crate::analysis::statistics::{mean, median};
 use crate::analysis::sweep::Spread;
 use crate::records::sweep::Durability;
-use crate::records::tune::{Design, LoadCosts, Sample, Sizing, TODAY, Tuning};
+use crate::records::tune::{BASELINE, Design, LoadCosts, Sample, Sizing, Tuning};
 use serde::Serialize;
 
 /// A recovery time counts as extrapolated if at least this share of it is.
@@ -57,7 +57,7 @@ impl Tradeoff {
                 ..Self::default()
             };
         };
-        let measured = Controlled::of(tuning, design);
+        let measured = ControlledExperiment::new(tuning, design);
         let levels = Vec::from_iter(
             (measured.tuned_levels(design).into_iter())
                 .map(|(level, one)| (one.log.map(|log| log as f64).or(level.log), one)),
@@ -65,7 +65,7 @@ impl Tradeoff {
         let prediction = Prediction::new(sizing, design.prefill_bytes, &levels, &measured.tested);
 
         let is_reduced = design.prefill_bytes < sizing.state_bytes;
-        let growth_ms = |one: &Tested| {
+        let growth_ms = |one: &VariantResult| {
             let predicted = prediction.recovery(one.variant, sizing.state_bytes)?;
             Some(predicted.median_ms - one.median_ms)
         };
@@ -76,9 +76,9 @@ impl Tradeoff {
             let planned = level.and_then(|level| level.log.zip(level.interval));
             planned.is_some_and(|(log, interval)| log < NEARLY_FULL * interval)
         };
-        let mut found = Controlled::adjusted(tuning, design, |one| {
+        let mut found = ControlledExperiment::adjusted(tuning, design, |one| {
             // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
-            if !measured.matters && one.variant != TODAY && has_short_log(one.variant) {
+            if !measured.matters && one.variant != BASELINE && has_short_log(one.variant) {
                 one.misses.push(Miss::Unbounded);
             }
             if one.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
@@ -120,7 +120,7 @@ impl Tradeoff {
     }
 }
 
-impl Tested {
+impl VariantResult {
     pub(crate) fn is_extrapolated(&self) -> bool {
         self.computed_ms >= MIN_EXTRAPOLATED_SHARE * self.p95_ms
     }
@@ -132,7 +132,7 @@ impl TradeoffPoint {
         design: &Design,
         sizing: &Sizing,
         interval_writes: Option<f64>,
-        tested: &Tested,
+        tested: &VariantResult,
     ) -> Self {
         let (mut warm, mut snapshots, mut load) = (Vec::new(), Vec::new(), &LoadCosts::default());
         for sample in &sizing.samples {

@@ -3,8 +3,11 @@
 pub mod record;
 pub mod store;
 
-pub use record::{Because, Blame, Ended, Failing, Gate, Plan, Resolution, Run, Smallest, Test};
-pub use store::{Night, SuiteFolder};
+pub use record::{
+    Blame, FailingSeed, Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, Test,
+    ThresholdResult,
+};
+pub use store::{SuiteDir, SuiteRunDir};
 
-#[deprecated(note = "renamed to SuiteFolder")]
-pub type Place = SuiteFolder;
+#[doc(hidden)]
+pub use crate::compat::records_suite::*;

@@ -8,6 +8,9 @@ use crate::records::recorded::Program;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use crate::compat::records_suite_record::*;
+
 /// The plan of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -63,14 +66,14 @@ pub struct Run {
     pub number: u32,
     pub test: String,
     pub seed: u64,
-    pub because: Because,
-    pub ended: Ended,
+    pub because: RunReason,
+    pub ended: RunOutcome,
     /// The reason for the outcome, in one sentence.
     pub reason: String,
     /// The checks that found a violation.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<String>,
-    pub gates: Vec<Gate>,
+    pub gates: Vec<ThresholdResult>,
     /// The exact metrics of the run, by name, each in its own unit.
     pub metrics: BTreeMap<String, f64>,
     /// Lower bounds of the censored metrics.
@@ -116,7 +119,7 @@ pub struct Resolution {
 /// The result of shrinking a run, stored as `shrink/smallest.json` in its directory.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Smallest {
+pub struct ShrinkResult {
     /// Description of the size of the original run. `to` describes the smallest failing one.
     pub from: String,
     pub to: String,
@@ -132,7 +135,7 @@ pub struct Smallest {
 /// The reason why a run was executed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Because {
+pub enum RunReason {
     /// The run was planned, or the time budget had room for it.
     #[default]
     Planned,
@@ -144,7 +147,7 @@ pub enum Because {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Ended {
+pub enum RunOutcome {
     Valid,
     Invalid,
     #[default]
@@ -155,7 +158,7 @@ pub enum Ended {
 
 /// The result of evaluating one threshold for one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Gate {
+pub struct ThresholdResult {
     pub metric: String,
     pub expected: String,
     /// The measured value in the unit of the metric, or `None` if it was not measured.
@@ -169,7 +172,7 @@ pub struct Gate {
 /// A failing seed, stored as a line of `corpus.jsonl`. The newest line for a test and seed takes precedence.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Failing {
+pub struct FailingSeed {
     pub test: String,
     pub seed: u64,
     /// The suite run in which the seed failed.
@@ -183,14 +186,14 @@ pub struct Failing {
 }
 
 impl Run {
-    pub fn missed(&self) -> impl Iterator<Item = &Gate> {
+    pub fn missed(&self) -> impl Iterator<Item = &ThresholdResult> {
         self.gates.iter().filter(|gate| !gate.passed)
     }
 }
 
-impl Failing {
+impl FailingSeed {
     /// Creates the entry for a run that found a violation, taking its spec from the plan.
-    pub fn of(run: &Run, plan: &Plan) -> Self {
+    pub fn from_run(run: &Run, plan: &Plan) -> Self {
         let test = plan.tests.iter().find(|test| test.name == run.test);
         let mut spec = test.map_or(serde_json::Value::Null, |test| test.spec.clone());
         if let Some(fields) = spec.as_object_mut() {
@@ -208,23 +211,23 @@ impl Failing {
     }
 }
 
-impl From<checker::Validity> for Ended {
+impl From<checker::Validity> for RunOutcome {
     fn from(valid: checker::Validity) -> Self {
         match valid {
-            checker::Validity::Valid => Ended::Valid,
-            checker::Validity::Invalid => Ended::Invalid,
-            checker::Validity::Unknown => Ended::Unknown,
+            checker::Validity::Valid => RunOutcome::Valid,
+            checker::Validity::Invalid => RunOutcome::Invalid,
+            checker::Validity::Unknown => RunOutcome::Unknown,
         }
     }
 }
 
-impl std::fmt::Display for Ended {
+impl std::fmt::Display for RunOutcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.pad(match self {
-            Ended::Valid => "valid",
-            Ended::Invalid => "invalid",
-            Ended::Unknown => "unknown",
-            Ended::Broken => "broken",
+            RunOutcome::Valid => "valid",
+            RunOutcome::Invalid => "invalid",
+            RunOutcome::Unknown => "unknown",
+            RunOutcome::Broken => "broken",
         })
     }
 }

@@ -1,15 +1,18 @@
 //! The layout of suites on disk. Each suite run ("night") has the directory `<runs>/suites/<suite>/<utc-time>/`, with
 //! its runs in `<test>/<utc-time>-<seed>/`. `history.jsonl` and `corpus.jsonl` are in `<runs>/suites/<suite>/`.
 
-use super::record::{Because, Ended, Failing, Plan, Run};
+use super::record::{FailingSeed, Plan, Run, RunOutcome, RunReason};
 use crate::records::campaign::{Campaign, Header};
 use crate::records::folder::{Result, create_new, io_error, read_document};
-use crate::records::hold::Hold;
+use crate::records::hold::DirLock;
 use crate::records::lines::{Lines, read_lines};
 use itertools::Itertools;
 use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+#[doc(hidden)]
+pub use crate::compat::records_suite_store::*;
 
 /// Name of the directory that holds all suites in the run store.
 pub const SUITES: &str = "suites";
@@ -20,20 +23,20 @@ pub const INDEX: &str = "index.html";
 pub const CORPUS: &str = "corpus.jsonl";
 
 /// The directory of a suite, with all its suite runs. It is locked against other processes while this value exists.
-pub struct SuiteFolder {
+pub struct SuiteDir {
     path: PathBuf,
-    _hold: Hold,
+    _hold: DirLock,
 }
 
 /// The directory of one suite run.
-pub type Night = Campaign<Plan>;
+pub type SuiteRunDir = Campaign<Plan>;
 
-impl SuiteFolder {
+impl SuiteDir {
     /// Opens the suite's directory, creating it if necessary. Returns `None` if another process has locked it.
     pub fn open(runs: &Path, suite: &str) -> Result<Option<Self>> {
         let path = Self::path_of(runs, suite);
         fs::create_dir_all(&path).map_err(io_error("create", &path))?;
-        let hold = Hold::take(&path).map_err(io_error("lock", &path))?;
+        let hold = DirLock::take(&path).map_err(io_error("lock", &path))?;
         Ok(hold.map(|hold| Self { path, _hold: hold }))
     }
 
@@ -46,17 +49,17 @@ impl SuiteFolder {
     }
 
     /// Creates the directory of a new suite run, named after `time`.
-    pub fn begin(&self, time: &str) -> Result<Night> {
-        Ok(Night::at(&create_new(&self.path, time)?))
+    pub fn begin(&self, time: &str) -> Result<SuiteRunDir> {
+        Ok(SuiteRunDir::at(&create_new(&self.path, time)?))
     }
 
     /// Returns the newest suite run if it did not finish.
-    pub fn unfinished(&self) -> Result<Option<(Night, Plan)>> {
-        let mut nights = nights(&self.path)?;
+    pub fn unfinished(&self) -> Result<Option<(SuiteRunDir, Plan)>> {
+        let mut nights = suite_runs(&self.path)?;
         let Some(path) = nights.pop() else {
             return Ok(None);
         };
-        let night = Night::at(&path);
+        let night = SuiteRunDir::at(&path);
         if night.is_finished()? {
             return Ok(None);
         }
@@ -70,10 +73,10 @@ impl SuiteFolder {
         let path = self.path.join(HISTORY);
         let mut runs: Vec<Run> = read_lines(&path)?.items;
         let lines = Lines::open(path)?;
-        let mut nights = nights(&self.path)?;
+        let mut nights = suite_runs(&self.path)?;
         // Only the newest suite run can have crashed since the last repair.
         if let Some(newest) = nights.pop() {
-            for run in Night::at(&newest).lines()? {
+            for run in SuiteRunDir::at(&newest).lines()? {
                 let known = |other: &Run| (&other.night, other.number) == (&run.night, run.number);
                 if !runs.iter().any(known) {
                     lines.append(&run)?;
@@ -88,20 +91,20 @@ impl SuiteFolder {
     /// appended here.
     pub fn corpus(&self, history: &History) -> Result<Corpus> {
         let path = self.path.join(CORPUS);
-        let mut all: Vec<Failing> = read_lines(&path)?.items;
+        let mut all: Vec<FailingSeed> = read_lines(&path)?.items;
         let lines = Lines::open(path)?;
         let newest = history.runs.last().map(|run| run.night.as_str());
         for run in history.runs.iter().rev() {
             if Some(run.night.as_str()) != newest {
                 break;
             }
-            let known = |line: &Failing| {
+            let known = |line: &FailingSeed| {
                 (&line.night, &line.test, line.seed) == (&run.night, &run.test, run.seed)
             };
-            let fails = run.ended == Ended::Invalid && run.because != Because::Rerun;
+            let fails = run.ended == RunOutcome::Invalid && run.because != RunReason::Rerun;
             if fails && !all.iter().any(known) {
-                let plan = Night::at(&self.path.join(&run.night)).header()?;
-                let failing = Failing::of(run, &plan);
+                let plan = SuiteRunDir::at(&self.path.join(&run.night)).header()?;
+                let failing = FailingSeed::from_run(run, &plan);
                 lines.append(&failing)?;
                 all.push(failing);
             }
@@ -114,15 +117,15 @@ impl SuiteFolder {
 }
 
 /// Reads the failing seeds and the history of a suite without locking or modifying its directory.
-pub fn peek(suite_dir: &Path) -> Result<(Vec<Failing>, Vec<Run>)> {
+pub fn peek(suite_dir: &Path) -> Result<(Vec<FailingSeed>, Vec<Run>)> {
     let failing = read_lines(&suite_dir.join(CORPUS))?.items;
     let runs = read_lines(&suite_dir.join(HISTORY))?.items;
     Ok((newest_first(failing), runs))
 }
 
 /// Returns the newest line for each test and seed, newest first.
-fn newest_first(lines: Vec<Failing>) -> Vec<Failing> {
-    let seed = |line: &Failing| (line.test.clone(), line.seed);
+fn newest_first(lines: Vec<FailingSeed>) -> Vec<FailingSeed> {
+    let seed = |line: &FailingSeed| (line.test.clone(), line.seed);
     lines.into_iter().rev().unique_by(seed).collect()
 }
 
@@ -142,12 +145,12 @@ impl History {
 
 /// The seeds that have failed.
 pub struct Corpus {
-    pub failing: Vec<Failing>,
-    lines: Lines<Failing>,
+    pub failing: Vec<FailingSeed>,
+    lines: Lines<FailingSeed>,
 }
 
 impl Corpus {
-    pub fn append(&self, failing: &Failing) -> Result<()> {
+    pub fn append(&self, failing: &FailingSeed) -> Result<()> {
         self.lines.append(failing)
     }
 }
@@ -161,27 +164,7 @@ impl Header for Plan {
     type Line = Run;
 }
 
-impl Night {
-    #[deprecated(note = "renamed to settle")]
-    pub fn write_plan(&self, plan: &Plan) -> Result<()> {
-        self.settle(plan)
-    }
-
-    #[deprecated(note = "renamed to header")]
-    pub fn read_plan(&self) -> Result<Plan> {
-        self.header()
-    }
-
-    #[deprecated(note = "use append")]
-    pub fn append_runs(&self) -> Result<Lines<Run>> {
-        Lines::open(self.path().join(RUNS))
-    }
-
-    #[deprecated(note = "renamed to lines")]
-    pub fn read_runs(&self) -> Result<Vec<Run>> {
-        self.lines()
-    }
-
+impl SuiteRunDir {
     /// Returns the name of the suite run's directory.
     pub fn name(&self) -> String {
         let name = self.path().file_name().unwrap_or_default();
@@ -205,7 +188,7 @@ impl Night {
 }
 
 /// Returns the directories of a suite's suite runs, oldest first.
-pub fn nights(suite_dir: &Path) -> Result<Vec<PathBuf>> {
+pub fn suite_runs(suite_dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     if !suite_dir.exists() {
         return Ok(found);
@@ -213,7 +196,7 @@ pub fn nights(suite_dir: &Path) -> Result<Vec<PathBuf>> {
     for entry in fs::read_dir(suite_dir).map_err(io_error("read", suite_dir))? {
         let entry = entry.map_err(io_error("read", suite_dir))?;
         let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if is_folder && Night::is_one(&entry.path()) {
+        if is_folder && SuiteRunDir::exists_at(&entry.path()) {
             found.push(entry.path());
         }
     }
@@ -233,8 +216,8 @@ mod tests {
         }
     }
 
-    fn suite_dir(root: &Path) -> SuiteFolder {
-        SuiteFolder::open(root, "nightly")
+    fn suite_dir(root: &Path) -> SuiteDir {
+        SuiteDir::open(root, "nightly")
             .unwrap()
             .expect("the suite is not locked")
     }
@@ -243,9 +226,9 @@ mod tests {
     fn a_suite_is_locked_by_one_process_at_a_time() {
         let root = tempfile::tempdir().unwrap();
         let first = suite_dir(root.path());
-        assert!(SuiteFolder::open(root.path(), "nightly").unwrap().is_none());
+        assert!(SuiteDir::open(root.path(), "nightly").unwrap().is_none());
         drop(first);
-        assert!(SuiteFolder::open(root.path(), "nightly").unwrap().is_some());
+        assert!(SuiteDir::open(root.path(), "nightly").unwrap().is_some());
     }
 
     #[test]
@@ -253,7 +236,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = suite_dir(root.path());
         let night = suite_dir.begin("n").unwrap();
-        night.settle(&Plan::default()).unwrap();
+        night.write_header(&Plan::default()).unwrap();
         suite_dir.history().unwrap().append(&run(1)).unwrap();
         night.append(&run(1)).unwrap();
         night.append(&run(2)).unwrap();
@@ -276,9 +259,9 @@ mod tests {
         let suite_dir = suite_dir(root.path());
         let corpus = suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
         for seed in [1, 2, 1] {
-            let failing = Failing {
+            let failing = FailingSeed {
                 seed,
-                ..Failing::default()
+                ..FailingSeed::default()
             };
             corpus.append(&failing).unwrap();
         }
@@ -295,9 +278,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = suite_dir(root.path());
         let night = suite_dir.begin("n").unwrap();
-        night.settle(&Plan::default()).unwrap();
+        night.write_header(&Plan::default()).unwrap();
         let invalid = Run {
-            ended: Ended::Invalid,
+            ended: RunOutcome::Invalid,
             seed: 5,
             ..run(1)
         };

@@ -6,7 +6,10 @@ mod target;
 
 pub use record::{
     Calibration, Cell, Cost, Durability, Interval, Measured, Recovered, Repeat, Scenario, Sweep,
-    Waited,
+    WaitTime,
 };
-pub use store::{Calibrated, Store};
+pub use store::{CalibrationRun, Store};
 pub use target::{Measure, Target};
+
+#[doc(hidden)]
+pub use crate::compat::records_sweep::*;

@@ -6,7 +6,7 @@
 use super::Measure;
 use crate::records::reading::Reading;
 use crate::records::recorded::Program;
-use crate::records::stretch::Stretch;
+use crate::records::stretch::RunInterval;
 use checker::Validity;
 pub use checker::history::promises::{Durability, Interval};
 use serde::{Deserialize, Serialize};
@@ -128,7 +128,7 @@ pub struct Repeat {
     pub run: String,
     /// The interval of a shared run that belongs to this cell.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub stretch: Option<Stretch>,
+    pub stretch: Option<RunInterval>,
     /// The command that runs this again.
     pub again: String,
     pub valid: Validity,
@@ -155,10 +155,10 @@ pub struct Recovered {
     /// Time until clients were served again. It runs from the fault's effect, or from the restart if all servers were
     /// hit. After a restore from a backup, it runs from the loss to the first write. `None` if the scenario causes no
     /// outage, or it could not be observed.
-    pub service: Option<Waited>,
+    pub service: Option<WaitTime>,
     /// Time from the restart, or the end of the isolation, until the slowest affected node had applied everything that
     /// was committed when it returned.
-    pub restart: Option<Waited>,
+    pub restart: Option<WaitTime>,
     /// The phases that the decisive node reported: open, load (which includes full and deltas), replay and join. That
     /// node is the slowest, or the one that completed a majority if all were hit. The phases detect and elect are
     /// observed from outside.
@@ -177,7 +177,7 @@ pub struct Recovered {
 /// A duration in milliseconds, or a bound on it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Waited {
+pub enum WaitTime {
     Ms(f64),
     /// It was shorter than the resolution of the probes.
     ShorterThanMs(f64),
@@ -185,28 +185,13 @@ pub enum Waited {
     LongerThanMs(f64),
 }
 
-impl Waited {
+impl WaitTime {
     /// Converts it to a reading. A duration below the resolution counts as the resolution.
     pub fn reading(self) -> Reading {
         match self {
-            Waited::Ms(ms) | Waited::ShorterThanMs(ms) => Reading::Exactly(ms),
-            Waited::LongerThanMs(ms) => Reading::AtLeast(ms),
+            WaitTime::Ms(ms) | WaitTime::ShorterThanMs(ms) => Reading::Exactly(ms),
+            WaitTime::LongerThanMs(ms) => Reading::AtLeast(ms),
         }
-    }
-
-    #[deprecated(note = "use `reading()`")]
-    pub fn known_ms(self) -> f64 {
-        self.reading().known()
-    }
-
-    #[deprecated(note = "use `reading()`")]
-    pub fn is_censored(self) -> bool {
-        !self.reading().is_exact()
-    }
-
-    #[deprecated(note = "use `reading()`")]
-    pub fn is_within(self, limit_ms: f64) -> bool {
-        self.reading().is_within(limit_ms)
     }
 }
 
@@ -327,16 +312,16 @@ impl Cell {
 
 impl Repeat {
     /// Returns the durations of its recoveries.
-    pub fn waited(&self, measure: Measure) -> impl Iterator<Item = Waited> + Clone {
+    pub fn waited(&self, measure: Measure) -> impl Iterator<Item = WaitTime> + Clone {
         self.recoveries
             .iter()
-            .filter_map(move |one| measure.of(one))
+            .filter_map(move |one| measure.value_in(one))
     }
 
     /// Returns their mean, unless one is censored.
     pub(crate) fn mean_ms(&self, measure: Measure) -> Option<f64> {
         let ended = self.waited(measure).map(|one| one.reading().exact());
-        Some(Measured::of(&ended.collect::<Option<Vec<_>>>()?)?.mean)
+        Some(Measured::from_values(&ended.collect::<Option<Vec<_>>>()?)?.mean)
     }
 }
 
@@ -352,8 +337,11 @@ impl Sweep {
     }
 
     /// Returns the durations of a cell's recoveries.
-    pub(crate) fn waited(&self, cell: u32, measure: Measure) -> Vec<Waited> {
-        Vec::from_iter(self.recoveries_of(cell).filter_map(|one| measure.of(one)))
+    pub(crate) fn waited(&self, cell: u32, measure: Measure) -> Vec<WaitTime> {
+        Vec::from_iter(
+            self.recoveries_of(cell)
+                .filter_map(|one| measure.value_in(one)),
+        )
     }
 
     /// The runs of a cell, in their order.
@@ -366,7 +354,7 @@ impl Sweep {
 
 impl Measured {
     /// Returns `None` if `values` is empty.
-    pub fn of(values: &[f64]) -> Option<Self> {
+    pub fn from_values(values: &[f64]) -> Option<Self> {
         (!values.is_empty()).then(|| Self {
             n: values.len() as u64,
             mean: values.iter().sum::<f64>() / values.len() as f64,

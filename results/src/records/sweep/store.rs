@@ -19,7 +19,7 @@ const CALIBRATION: &str = "calibration.jsonl";
 
 /// A calibration run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Calibrated {
+pub struct CalibrationRun {
     pub scenario: Scenario,
     /// Its position in the spec's list, from 1.
     pub case: u32,
@@ -27,13 +27,13 @@ pub struct Calibrated {
 }
 
 impl Store {
-    pub fn append_calibration(&self, calibrated: &Calibrated) -> Result<()> {
+    pub fn append_calibration(&self, calibrated: &CalibrationRun) -> Result<()> {
         let lines = Lines::open(self.path().join(CALIBRATION))?;
         lines.append(calibrated)?;
         lines.sync()
     }
 
-    pub fn calibrated(&self) -> Result<Vec<Calibrated>> {
+    pub fn calibrated(&self) -> Result<Vec<CalibrationRun>> {
         Ok(read_lines(&self.path().join(CALIBRATION))?.items)
     }
 }
@@ -56,7 +56,7 @@ mod tests {
             ..Repeat::default()
         };
         store.append(&repeat(1)).unwrap();
-        let calibrated = Calibrated {
+        let calibrated = CalibrationRun {
             scenario: Scenario::KillFollower,
             case: 1,
             repeat: Repeat::default(),

@@ -1,6 +1,6 @@
 //! Recovery targets, and the durations that they apply to.
 
-use super::record::{Recovered, Scenario, Waited};
+use super::record::{Recovered, Scenario, WaitTime};
 use serde::{Deserialize, Serialize};
 
 /// The recovery time objective and the recovery point objective.
@@ -47,7 +47,7 @@ impl Measure {
         }
     }
 
-    pub fn of(self, recovered: &Recovered) -> Option<Waited> {
+    pub fn value_in(self, recovered: &Recovered) -> Option<WaitTime> {
         match self {
             Measure::Service => recovered.service,
             Measure::Restart => recovered.restart,

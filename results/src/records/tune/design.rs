@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The variant with the current settings.
-pub const TODAY: usize = 0;
+pub const BASELINE: usize = 0;
 /// The name of the factor that varies the state size instead of a setting.
 pub const STATE_SIZE: &str = "prefill";
 

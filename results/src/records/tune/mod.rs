@@ -5,7 +5,10 @@ mod record;
 mod sizing;
 mod store;
 
-pub use design::{Design, Factor, Level, Limits, Method, Purpose, STATE_SIZE, TODAY};
+pub use design::{BASELINE, Design, Factor, Level, Limits, Method, Purpose, STATE_SIZE};
 pub use record::{Trial, Tuning};
 pub use sizing::{LoadCosts, Sample, Sizing, SmallerState};
 pub use store::Store;
+
+#[doc(hidden)]
+pub use crate::compat::records_tune::*;

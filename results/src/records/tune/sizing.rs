@@ -5,7 +5,7 @@
 
 use crate::records::campaign::{Campaign, Header};
 use crate::records::folder::Result;
-use crate::records::sweep::Waited;
+use crate::records::sweep::WaitTime;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -60,7 +60,7 @@ pub enum Sample {
     /// The costs of writing a variant's state.
     Load { variant: usize, costs: LoadCosts },
     /// A restart with the data files in the page cache.
-    Warm { variant: usize, recovery: Waited },
+    Warm { variant: usize, recovery: WaitTime },
     /// Whether a returning follower needed a snapshot.
     CatchUp { variant: usize, snapshot: bool },
 }
@@ -91,7 +91,7 @@ impl Header for Sizing {
 impl Sizing {
     /// Reads the records in the directory of a tuning. Returns `None` if it has none.
     pub fn read(directory: &Path) -> Result<Option<Self>> {
-        if !Campaign::<Self>::is_one(directory) {
+        if !Campaign::<Self>::exists_at(directory) {
             return Ok(None);
         }
         let store = Campaign::<Self>::at(directory);
@@ -103,7 +103,7 @@ impl Sizing {
 
     /// Writes everything but the samples.
     pub fn write(&self, directory: &Path) -> Result<()> {
-        Campaign::at(directory).settle(self)
+        Campaign::at(directory).write_header(self)
     }
 
     /// Adds a sample, in memory and on disk.

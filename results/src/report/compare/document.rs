@@ -22,15 +22,15 @@ pub fn document(comparison: &Comparison) -> Document {
         .iter()
         .map(|group| section(comparison, group));
     let conditions = Section::new("conditions", "Conditions")
-        .say(headline::conditions(comparison))
-        .say(Block::List(texts(
+        .push(headline::conditions(comparison))
+        .push(Block::List(texts(
             comparison
                 .left_out
                 .iter()
                 .map(|what| format!("left out: {what}")),
         )))
-        .more_all(headline::settings(comparison))
-        .more(method(comparison));
+        .push_details(headline::settings(comparison))
+        .push_detail(method(comparison));
     let sections = groups.chain([conditions]);
     // Comparisons by older versions have no sentence, only the counts.
     let sentence = or_else(&comparison.sentence, &comparison.sentence());
@@ -62,7 +62,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         values.map(|each| reading(each, row.unit())).join(", ")
     };
     let name = |row: &&Row| code(&row.metric).hint(row.metric().map(|metric| metric.help));
-    let table = Rows::of(rows)
+    let table = Rows::new(rows)
         .text("metric", name)
         .number("base", |row| side(row, &row.base))
         .number("new", |row| side(row, &row.new))
@@ -71,7 +71,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         .faint(|row| row.verdict == Verdict::NotComparable)
         .wide(true)
         .text("description", |row| row.metric().map(|metric| metric.help));
-    let every = Rows::of(&group.rows)
+    let every = Rows::new(&group.rows)
         .text("metric", name)
         .text("base", |row| values(row, &row.base))
         .text("new", |row| values(row, &row.new));
@@ -91,10 +91,10 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
     let details = Vec::from_iter(details.chain(picture));
     let is_comparable = group.not_comparable.is_none();
     Section::new("", title)
-        .say_all(is_comparable.then(|| headline::table(comparison, group)))
-        .more_all(is_comparable.then(|| explained(HOW_TO_READ)))
-        .say(Block::List(texts(about(group))))
-        .say_all(if is_comparable {
+        .push_all(is_comparable.then(|| headline::table(comparison, group)))
+        .push_details(is_comparable.then(|| explained(HOW_TO_READ)))
+        .push(Block::List(texts(about(group))))
+        .push_all(if is_comparable {
             vec![Block::folded(
                 format!("All {} metrics: {}", group.rows.len(), group.tally()),
                 details,
@@ -102,8 +102,8 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         } else {
             details
         })
-        .pictures(group.overlays.iter().map(overlay), false)
-        .more(Block::folded(
+        .plots(group.overlays.iter().map(overlay), false)
+        .push_detail(Block::folded(
             "Every value",
             std::iter::once(every.into()).chain(runs).collect(),
         ))

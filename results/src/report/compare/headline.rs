@@ -16,7 +16,7 @@ pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
             [&row.base, &row.new].map(|side| Some(reading(side.as_ref()?.median(), row.unit())))
         }
     };
-    Rows::of(headline::of(group))
+    Rows::new(headline::shared_by(group))
         .stacked()
         .text("metric", |(headline, _)| headline.title)
         .text("result", |(headline, row)| {

@@ -363,7 +363,7 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
             Reading::AtLeast(2_000.0),
             Reading::AtLeast(2_000.0),
         ];
-        run.results.rto.all.steady = Distribution::of_readings(readings);
+        run.results.rto.all.steady = Distribution::from_readings(readings);
     }
     let comparison = compare(&base, &new, false);
     assert_eq!(

@@ -4,7 +4,7 @@ use super::spans::{Look, Span, Text, strong};
 use super::table::titles;
 use super::{Block, Card, Document, Facts, Folded, Table};
 use std::fmt::Write;
-use text::shown::{capital, markdown as escaped, markdown_code, xml};
+use text::shown::{capitalize, markdown as escaped, markdown_code, xml};
 
 /// Maximum number of items of a list or table to show. A CI job summary is limited to 1 MiB for all steps together.
 const MAX_ITEMS: usize = 50;
@@ -136,7 +136,7 @@ fn more(left: usize) -> String {
 fn render_command(what: &str, command: &str) -> String {
     format!(
         "\n{}:\n\n```sh\n{}\n```\n",
-        capital(what),
+        capitalize(what),
         markdown_code(command)
     )
 }

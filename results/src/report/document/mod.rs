@@ -1,8 +1,8 @@
 //! A format-independent model of a report. Each kind of result has one function that builds its [`Document`], and every
 //! document can be rendered for a terminal, as Markdown, or as a self-contained HTML page.
 //!
-//! The terminal shows only the essentials. Plots, explanations and blocks added with [`Section::more`] are omitted
-//! there.
+//! The terminal shows only the essentials. Plots, explanations and blocks added with [`Section::push_detail`] are
+//! omitted there.
 
 mod markdown;
 mod page;
@@ -14,9 +14,12 @@ pub(crate) use page::{badge, figure, page};
 pub use spans::{Look, Text, Tone, bad, badged, below, cited, code, good, link, report_of, strong};
 pub use table::{Rows, Table};
 
-use crate::report::plots::Picture;
+use crate::report::plots::Plot;
 use maud::Markup;
 use std::borrow::Borrow;
+
+#[doc(hidden)]
+pub use crate::compat::report_document::*;
 
 /// A list of names with their values.
 #[derive(Clone, Debug, Default)]
@@ -32,7 +35,7 @@ pub struct Document {
     pub said: Vec<Text>,
     pub facts: Facts,
     /// The key metrics.
-    pub figures: Vec<Figure>,
+    pub figures: Vec<KeyMetric>,
     /// Suggested commands, each with a label such as `repeat with`.
     pub commands: Vec<(&'static str, String)>,
     pub sections: Vec<Section>,
@@ -43,7 +46,7 @@ pub struct Document {
 }
 
 #[derive(Clone, Debug)]
-pub struct Figure {
+pub struct KeyMetric {
     pub name: &'static str,
     pub value: Text,
     /// The full description, including the value. It is all that the terminal and Markdown formats show.
@@ -77,7 +80,7 @@ pub enum Block {
     /// Preformatted text, such as the contents of a file.
     Verbatim(String),
     /// A plot. The flag is set if it uses the run's time axis, so that the page's shared cursor applies to it.
-    Picture(Picture, bool),
+    Picture(Plot, bool),
     /// Markup for the HTML page, and lines of text that replace it in the other formats.
     Drawn(Markup, Vec<String>),
     Folded(Folded),
@@ -156,20 +159,20 @@ impl Section {
         }
     }
 
-    pub fn say(self, block: impl Into<Block>) -> Self {
-        self.say_all([block])
+    pub fn push(self, block: impl Into<Block>) -> Self {
+        self.push_all([block])
     }
 
-    pub fn say_all(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
+    pub fn push_all(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
         self.blocks(blocks.into_iter().map(|block| (true, block.into())))
     }
 
     /// Adds a block that the terminal omits.
-    pub fn more(self, block: impl Into<Block>) -> Self {
-        self.more_all([block])
+    pub fn push_detail(self, block: impl Into<Block>) -> Self {
+        self.push_details([block])
     }
 
-    pub fn more_all(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
+    pub fn push_details(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
         self.blocks(blocks.into_iter().map(|block| (false, block.into())))
     }
 
@@ -180,17 +183,17 @@ impl Section {
     }
 
     pub fn explain(self, text: impl Into<Text>) -> Self {
-        self.more(explained(text))
+        self.push_detail(explained(text))
     }
 
     /// Adds plots. `shared` is set if they use the run's time axis.
-    pub fn pictures<P: Borrow<Picture>>(
+    pub fn plots<P: Borrow<Plot>>(
         self,
         pictures: impl IntoIterator<Item = P>,
         shared: bool,
     ) -> Self {
         let pictures = pictures.into_iter();
-        self.more_all(pictures.map(|picture| Block::Picture(picture.borrow().clone(), shared)))
+        self.push_details(pictures.map(|picture| Block::Picture(picture.borrow().clone(), shared)))
     }
 
     /// Adds blocks, each with a flag for whether the terminal shows it. Empty lists and tables are skipped.

@@ -3,14 +3,14 @@
 
 use super::spans::{Look, Span, Text, Tone};
 use super::table::{Column, Row};
-use super::{Block, Card, Document, Facts, Figure, Folded, Section, Table};
-use crate::report::plots::Picture;
+use super::{Block, Card, Document, Facts, Folded, KeyMetric, Section, Table};
+use crate::report::plots::Plot;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use checker::page::frame;
 pub(crate) use checker::page::frame::badge;
 use maud::{Markup, PreEscaped, Render, html};
 use sha2::{Digest, Sha256};
-use text::shown::capital;
+use text::shown::capitalize;
 
 /// Maximum number of rows of a table that are visible without scrolling.
 const MAX_VISIBLE_ROWS: usize = 30;
@@ -204,10 +204,10 @@ fn facts(facts: &Facts, class: &str) -> Markup {
 }
 
 fn run(what: &str, command: &str) -> Markup {
-    html! { p.repeat { span { (capital(what)) } code { (command) } } }
+    html! { p.repeat { span { (capitalize(what)) } code { (command) } } }
 }
 
-fn tile(figure: &Figure) -> Markup {
+fn tile(figure: &KeyMetric) -> Markup {
     html! {
         div.tile.bad[figure.bad] {
             div.name { (figure.name) } div.value { (figure.value) } div.note { (figure.said) }
@@ -215,11 +215,11 @@ fn tile(figure: &Figure) -> Markup {
     }
 }
 
-pub(crate) fn figure(picture: &Picture) -> Markup {
+pub(crate) fn figure(picture: &Plot) -> Markup {
     framed(picture, false)
 }
 
-fn framed(picture: &Picture, shared: bool) -> Markup {
+fn framed(picture: &Plot, shared: bool) -> Markup {
     html! {
         figure.shared[shared] {
             figcaption { (picture.title) }

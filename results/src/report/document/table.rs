@@ -36,7 +36,7 @@ pub struct Rows<T> {
 }
 
 impl<T> Rows<T> {
-    pub fn of(items: impl IntoIterator<Item = T>) -> Self {
+    pub fn new(items: impl IntoIterator<Item = T>) -> Self {
         let of: Vec<T> = items.into_iter().collect();
         Self {
             group: "",

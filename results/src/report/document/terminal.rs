@@ -8,7 +8,7 @@ use itertools::Itertools;
 use tabled::builder::Builder;
 use tabled::settings::object::Columns;
 use tabled::settings::{Alignment, Padding, Style};
-use text::shown::word;
+use text::shown::inline;
 
 impl Document {
     pub fn terminal(&self, colour: bool) -> String {
@@ -76,14 +76,14 @@ fn render_section(section: &Section) -> String {
     if body.trim().is_empty() {
         String::new()
     } else {
-        format!("\n{}\n{body}", word(&section.title))
+        format!("\n{}\n{body}", inline(&section.title))
     }
 }
 
 fn render_block(block: &Block) -> String {
     match block {
         Block::Says(text) => format!("  {}\n", plain(text)),
-        Block::Heading(title) => format!("\n  {}\n", word(title)),
+        Block::Heading(title) => format!("\n  {}\n", inline(title)),
         Block::Facts(facts) => pairs(facts),
         Block::Command(what, command) => format!("  {}", render_command(what, command)),
         Block::List(items) => items
@@ -93,7 +93,7 @@ fn render_block(block: &Block) -> String {
         Block::Table(table) => table.terminal(),
         Block::Drawn(_, said) => said
             .iter()
-            .map(|line| format!("  {}\n", word(line)))
+            .map(|line| format!("  {}\n", inline(line)))
             .collect(),
         Block::Card(card) => render_card(card),
         Block::Explains(_) | Block::Terms(_) | Block::Verbatim(_) | Block::Picture(..) => {
@@ -108,7 +108,7 @@ fn render_block(block: &Block) -> String {
 
 /// Renders a command, such as `repeat: shakedown test --seed 7`.
 fn render_command(what: &str, command: &str) -> String {
-    format!("{}: {}\n", what.trim_end_matches(" with"), word(command))
+    format!("{}: {}\n", what.trim_end_matches(" with"), inline(command))
 }
 
 fn render_card(card: &Card) -> String {
@@ -116,7 +116,11 @@ fn render_card(card: &Card) -> String {
     if *tone == Tone::Good {
         return String::new();
     }
-    let mut text = format!("  {}: {verdict}: {}\n", word(&card.name), plain(&card.said));
+    let mut text = format!(
+        "  {}: {verdict}: {}\n",
+        inline(&card.name),
+        plain(&card.said)
+    );
     let details = card
         .blocks
         .iter()
@@ -128,7 +132,7 @@ fn render_card(card: &Card) -> String {
 fn pairs(pairs: &Facts) -> String {
     let mut rows = Builder::default();
     for (name, value) in &pairs.0 {
-        rows.push_record([word(name).into_owned(), plain(value)]);
+        rows.push_record([inline(name).into_owned(), plain(value)]);
     }
     aligned(rows, [])
 }
@@ -153,7 +157,7 @@ pub(super) fn plain(text: &Text) -> String {
         if span.look == Look::Below && !line.is_empty() {
             line += ", ";
         }
-        line += &word(file.unwrap_or(&span.text));
+        line += &inline(file.unwrap_or(&span.text));
     }
     line
 }

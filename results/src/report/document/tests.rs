@@ -4,7 +4,7 @@ use super::*;
 const NASTY: &str = "<b>|x\n::error::\x1b[31m";
 
 fn document() -> Document {
-    let rows = Rows::of([NASTY, "b"])
+    let rows = Rows::new([NASTY, "b"])
         .text("name", |name| code(name))
         .group("waited")
         .number("p50", |_| 1u32)
@@ -17,10 +17,10 @@ fn document() -> Document {
         said: texts([NASTY]),
         sections: vec![
             Section::new("times", "Times")
-                .say(rows)
+                .push(rows)
                 .explain("How to read it")
-                .say(link("report", "../../etc/report.html") + link("report", "a/report.html")),
-            Section::new("none", "Nothing").say(Block::List(Vec::new())),
+                .push(link("report", "../../etc/report.html") + link("report", "a/report.html")),
+            Section::new("none", "Nothing").push(Block::List(Vec::new())),
         ],
         ..Document::default()
     }
@@ -122,8 +122,8 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
             String::from_iter(spans.map(|span| span.text.replace(' ', "")))
         };
         let section = Section::new("a", "")
-            .say(Block::List(vec![text.clone()]))
-            .say(Rows::of([&text]).text("", |text| Text::clone(text)));
+            .push(Block::List(vec![text.clone()]))
+            .push(Rows::new([&text]).text("", |text| Text::clone(text)));
         let document = Document {
             said: vec![text.clone()],
             sections: vec![section],
@@ -149,7 +149,7 @@ fn the_summary_of_folded_details_is_html_because_markdown_is_not_read_there() {
         ..Folded::default()
     });
     let document = Document {
-        sections: vec![Section::new("a", "A").say(folded)],
+        sections: vec![Section::new("a", "A").push(folded)],
         ..Document::default()
     };
     let summary = "<summary><strong>[a]</strong><code>&lt;b&gt;</code></summary>";

@@ -1,6 +1,6 @@
 //! A finding as a bug report. It calls a point or a condition the cause only if the runs of the reduction have shown that.
 
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::analysis::explore::MergedFinding;
 use crate::records::explore::{Attempt, Finding};
 use crate::report::document::{Block, Facts, Section, Text, code, heading, link, strong};
@@ -32,8 +32,8 @@ pub(super) fn section(
     }
     let commands = commands.map(|(what, command)| Block::Command(what, command));
     describe(section, merged)
-        .more(reports)
-        .more_all(commands.clone())
+        .push_detail(reports)
+        .push_details(commands.clone())
         .in_terminal(commands)
 }
 
@@ -63,17 +63,17 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
     let facts = facts(merged).into_iter();
     let facts = facts.fold(Facts::default(), |all, (name, value)| all.with(name, value));
     let mut section = section
-        .say(strong(&merged.finding.reason))
-        .more(facts.clone());
+        .push(strong(&merged.finding.reason))
+        .push_detail(facts.clone());
     let mut compact = facts;
     for (name, mut items) in lists(&merged.finding) {
-        section = section.more(heading(text::shown::capital(name)));
+        section = section.push_detail(heading(text::shown::capitalize(name)));
         section = match name {
-            STEPS => section.more_all(items.iter().map(|step| with_code(step))),
-            ATTEMPTS => section.more(Block::List(
+            STEPS => section.push_details(items.iter().map(|step| with_code(step))),
+            ATTEMPTS => section.push_detail(Block::List(
                 items.iter().map(|line| with_code(line)).collect(),
             )),
-            _ => section.more(Block::List(items.iter().map(code).collect())),
+            _ => section.push_detail(Block::List(items.iter().map(code).collect())),
         };
         let excess = items.len().saturating_sub(MAX_TERMINAL_LINES);
         if name == LAST_OPERATIONS {
@@ -119,7 +119,7 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     });
     let found = format!(
         "in {}, first after {:.0} s",
-        several(merged.also_in.len() + 1, "round"),
+        pluralize(merged.also_in.len() + 1, "round"),
         finding.found_after_s
     );
     let facts = [
@@ -184,7 +184,7 @@ fn attempt(attempt: &Attempt) -> String {
         count => format!(
             "{}: {outcome} in {}",
             attempt.change,
-            several(count, "repetition")
+            pluralize(count, "repetition")
         ),
     }
 }

@@ -3,7 +3,7 @@
 //! A phase in which nothing was injected is skipped. An unknown verdict and an unfinished exploration are errors.
 
 use super::{Commands, Phase, finding};
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::analysis::explore::Summary;
 use crate::report::junit::{Case, Document, Problem, Severity};
 use checker::Validity;
@@ -38,9 +38,9 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
             let skipped = (survived == 0).then_some(Severity::Skipped);
             let output = format!(
                 "{} survived; {} of {} killed",
-                several(survived as usize, "injection"),
+                pluralize(survived as usize, "injection"),
                 phase.killed(),
-                several(phase.sites.len(), "crash point")
+                pluralize(phase.sites.len(), "crash point")
             );
             cases.push(Case {
                 output,

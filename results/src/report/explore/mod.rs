@@ -9,7 +9,7 @@ mod sequence;
 pub use finding::finding_section;
 pub use junit::junit;
 
-use crate::amounts::{assigned, count, duration, several};
+use crate::amounts::{assigned, count, duration, pluralize};
 use crate::analysis::explore::Summary;
 use crate::records::explore::{Finding, Round, SiteCoverage, Tally};
 use crate::report::document::{
@@ -34,9 +34,9 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
     });
     let others = [
         coverage(summary),
-        Section::new("untested", "Not tested").say(Block::List(untested(summary))),
+        Section::new("untested", "Not tested").push(Block::List(untested(summary))),
         undecided(summary),
-        Section::new("sequence", "Observed sequence").more_all(sequence::draw(summary)),
+        Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
         rounds(summary),
     ];
     let unfinished = (!exploration.finished)
@@ -154,7 +154,7 @@ fn facts(summary: &Summary) -> Facts {
             format!(
                 "{:.0} s, {}",
                 summary.seconds,
-                several(summary.rounds.len(), "round")
+                pluralize(summary.rounds.len(), "round")
             ),
         )
         .with("injections", injections)
@@ -206,12 +206,12 @@ fn coverage(summary: &Summary) -> Section {
     let tried: u32 = phases.iter().map(|phase| phase.sum(|t| t.tried)).sum();
     let earlier = (tried as usize).saturating_sub(summary.injections);
     let earlier = (earlier > 0).then(|| {
-        let injections = several(earlier, "injection");
+        let injections = pluralize(earlier, "injection");
         Text::from(format!(
             "This includes {injections} of earlier explorations."
         ))
     });
-    let rows = Rows::of(phases)
+    let rows = Rows::new(phases)
         .text("phase", |phase| phase.name)
         .number("points", |phase| phase.sites.len())
         .number("killed", Phase::killed)
@@ -229,8 +229,8 @@ fn coverage(summary: &Summary) -> Section {
         .number("undecided", |phase| phase.sum(Tally::undecided))
         .stacked();
     Section::new("coverage", "Coverage")
-        .say(rows)
-        .say_all(earlier)
+        .push(rows)
+        .push_all(earlier)
 }
 
 /// Returns a sentence for each phase or fault that the verdict does not cover.
@@ -275,11 +275,11 @@ fn undecided(summary: &Summary) -> Section {
         let others = lines.drain(MAX_UNDECIDED_LISTED..).count();
         lines.push(format!("and {others} more").into());
     }
-    Section::new("undecided", "Undecided rounds").say(Block::List(lines))
+    Section::new("undecided", "Undecided rounds").push(Block::List(lines))
 }
 
 fn rounds(summary: &Summary) -> Section {
-    let rows = Rows::of((1u32..).zip(&summary.rounds))
+    let rows = Rows::new((1u32..).zip(&summary.rounds))
         .number("round", |(number, _)| *number)
         .text("verdict", |(_, round)| match round.valid {
             Some(Validity::Valid) => good("valid"),
@@ -294,7 +294,7 @@ fn rounds(summary: &Summary) -> Section {
         })
         .text("reason", |(_, round)| &round.reason)
         .stacked();
-    Section::new("rounds", "Rounds").more(rows)
+    Section::new("rounds", "Rounds").push_detail(rows)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::timeline::Timeline;
 use crate::records::recorded::Recorded;
-use crate::report::draw::{Color, Font, Picture, Side};
+use crate::report::draw::{Color, Font, Plot, Side};
 use checker::history::observed::Connection;
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ enum Bin {
     NotServed,
 }
 
-pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
+pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
     let nodes: BTreeSet<&str> = recorded.probes.iter().map(|p| p.node.as_str()).collect();
     let rows: Vec<Option<&str>> = [None]
         .into_iter()

@@ -3,14 +3,14 @@
 use super::timeline::Timeline;
 use crate::analysis::measure::Results;
 use crate::records::recorded::Recorded;
-use crate::report::draw::{Color, Font, Picture, Side};
+use crate::report::draw::{Color, Font, Plot, Side};
 
 const ROW: i32 = 40;
 /// Height of the longest chain within a row.
 const FULL: u64 = 32;
 
 /// Returns `None` if no server reported a chain.
-pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> Option<Picture> {
+pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> Option<Plot> {
     let longest = results.checkpoints.all.chain_longest;
     if longest == 0 {
         return None;

@@ -1,7 +1,7 @@
 //! Plots cost against input size on log-log axes, with an n log n reference line for each curve.
 
 use crate::amounts::{count, duration};
-use crate::report::draw::{Axis, Color, Frame, Line, Picture};
+use crate::report::draw::{Axis, Color, Frame, Line, Plot};
 
 const COLORS: [Color; 6] = [
     Color::Blue,
@@ -21,7 +21,7 @@ pub struct Curve {
 }
 
 /// Plots the curves, each with a dashed n log n line through its first point. Returns `None` if there are no points.
-pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
+pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Plot> {
     let points = || curves.iter().flat_map(|curve| &curve.points);
     points().next()?;
     let frame = Frame::new(42, 338, 40);
@@ -32,7 +32,7 @@ pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Picture> {
         (frame.bottom, frame.top),
     );
     let point_at = |size: u64, seconds: f64| (x.at(size as f64), y.at(seconds));
-    Some(Picture::draw(name, title, frame, |canvas| {
+    Some(Plot::draw(name, title, frame, |canvas| {
         let named = curves.iter().map(|curve| curve.name.as_str());
         let key: Vec<(&str, Color)> = named.zip(COLORS.into_iter().cycle()).collect();
         canvas.key(&key);

@@ -5,10 +5,10 @@ use super::rate;
 use super::recovery::{frame, since_fault, times};
 use crate::amounts::duration;
 use crate::analysis::measure::{
-    FaultSummary, Milestone, Moment, Rate, Recovery, Results, Rto, successes,
+    FaultSummary, Milestone, MilestoneKind, Rate, Recovery, Results, Rto, successes,
 };
 use crate::records::recorded::Recorded;
-use crate::report::draw::{Axis, Canvas, Color, Font, Line, Picture, Point, Side};
+use crate::report::draw::{Axis, Canvas, Color, Font, Line, Plot, Point, Side};
 
 const ROW: i32 = 22;
 /// Height of the throughput chart. `GAP` is the space below it.
@@ -20,7 +20,7 @@ const BINS: f64 = 120.0;
 const REASON_CHARS_MAX: usize = 104;
 
 /// Returns a plot for each fault that took effect.
-pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Picture)> {
+pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Plot)> {
     let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     results
         .faults
@@ -33,7 +33,7 @@ pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Picture)
         .collect()
 }
 
-fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture {
+fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
     let marks = Vec::from_iter(rto.timeline.iter().filter(|one| is_shown(one.moment, rto)));
     let spans = spans(rto, fault.heal_ms.map(|heal| (heal - t0).max(0.0)));
     let ends = marks.iter().filter_map(|mark| mark.at_ms);
@@ -49,8 +49,10 @@ fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Picture
     let rows = (marks.len() + spans.len()) as i32;
     let frame = frame(14, LOAD + GAP + rows * ROW, 110);
     let x = since_fault(&frame, longest * 0.12, longest);
-    Picture::draw(name, title, frame, |canvas| {
-        let healed = marks.iter().find(|mark| mark.moment == Moment::Healed);
+    Plot::draw(name, title, frame, |canvas| {
+        let healed = marks
+            .iter()
+            .find(|mark| mark.moment == MilestoneKind::Healed);
         let healed = healed.and_then(|mark| mark.at_ms).unwrap_or(longest);
         let lasted = (x.at(0.0), x.at(healed));
         canvas.bar(lasted, (frame.top, frame.bottom), fault.color().into(), 0.1);
@@ -79,10 +81,12 @@ fn row_name(canvas: &mut Canvas, name: &str, y: i32) {
 
 /// Returns whether a milestone applies. Only a fault that hit the leader or a majority needs an election, and only one
 /// that caused an outage has a first success.
-fn is_shown(moment: Moment, rto: &Rto) -> bool {
+fn is_shown(moment: MilestoneKind, rto: &Rto) -> bool {
     match moment {
-        Moment::Detected | Moment::Elected => rto.due,
-        Moment::FirstOkNew | Moment::FirstOkKept | Moment::FirstWrite => !rto.below_resolution,
+        MilestoneKind::Detected | MilestoneKind::Elected => rto.due,
+        MilestoneKind::FirstOkNew | MilestoneKind::FirstOkKept | MilestoneKind::FirstWrite => {
+            !rto.below_resolution
+        }
         _ => true,
     }
 }
@@ -94,19 +98,20 @@ fn draw_mark(canvas: &mut Canvas, x: &Axis, fault: &FaultSummary, mark: &Milesto
         return canvas.label(why, (from + 8, y), Font::SMALL, Side::Left);
     };
     let text = match (mark.moment, fault.effective_ms) {
-        (Moment::Effective, Some(at)) => format!("t0, {} into the run", duration(at)),
+        (MilestoneKind::Effective, Some(at)) => format!("t0, {} into the run", duration(at)),
         _ => mark.format_at(),
     };
     let color = match mark.moment {
-        Moment::Effective => fault.color().into(),
-        Moment::FirstFailed | Moment::FirstOkNew | Moment::FirstOkKept | Moment::FirstWrite => {
-            Color::Red
-        }
-        Moment::Detected => Color::Amber,
-        Moment::Elected => Color::Pink,
-        Moment::ThroughputBack | Moment::P99Back => Color::Blue,
-        Moment::HealBegun | Moment::Healed => Color::Muted,
-        Moment::Rejoined => Color::Green,
+        MilestoneKind::Effective => fault.color().into(),
+        MilestoneKind::FirstFailed
+        | MilestoneKind::FirstOkNew
+        | MilestoneKind::FirstOkKept
+        | MilestoneKind::FirstWrite => Color::Red,
+        MilestoneKind::Detected => Color::Amber,
+        MilestoneKind::Elected => Color::Pink,
+        MilestoneKind::ThroughputBack | MilestoneKind::P99Back => Color::Blue,
+        MilestoneKind::HealBegun | MilestoneKind::Healed => Color::Muted,
+        MilestoneKind::Rejoined => Color::Green,
     };
     canvas.bar((from, to), (y - 1, y + 1), color, 0.55);
     canvas.dot((to, y), 5, color, 1.0);

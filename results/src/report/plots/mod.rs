@@ -17,34 +17,37 @@ mod timeline;
 
 use crate::amounts::rate;
 use crate::analysis::measure::Results;
-use crate::records::folder::{Folder, Result, io_error, replace};
+use crate::records::folder::{Result, RunDir, io_error, replace};
 use crate::records::recorded::Recorded;
 use std::fs;
 
-pub use super::draw::{Picture, STYLE};
+pub use super::draw::{Plot, STYLE};
 pub use growth::{Curve, growth, n_log_n};
 pub use overlay::{changes, overlay};
 pub use progression::{Dot, growing, progression, trend};
 pub use series::Series;
 use timeline::Timeline;
 
+#[doc(hidden)]
+pub use crate::compat::report_plots::*;
+
 /// The plots of a run.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plots {
     /// The plots over the whole run, which are stacked on a common time axis.
-    pub timeline: Vec<Picture>,
+    pub timeline: Vec<Plot>,
     /// The data of these plots.
     pub series: Series,
     /// Overview of the recoveries from all faults, or `None` if no fault took effect.
-    pub recoveries: Option<Picture>,
+    pub recoveries: Option<Plot>,
     /// The checkpoint chains over time, or `None` if no server reported one.
-    pub chains: Option<Picture>,
+    pub chains: Option<Plot>,
     /// The recovery timeline of each effective fault, with the fault's number.
-    pub recovery: Vec<(u32, Picture)>,
+    pub recovery: Vec<(u32, Plot)>,
 }
 
 impl Plots {
-    pub fn pictures(&self) -> impl Iterator<Item = &Picture> {
+    pub fn all(&self) -> impl Iterator<Item = &Plot> {
         let each = self.recovery.iter().map(|(_, picture)| picture);
         let single = self.recoveries.iter().chain(&self.chains);
         self.timeline.iter().chain(single).chain(each)
@@ -68,11 +71,11 @@ pub fn draw(recorded: &Recorded, results: &Results) -> Plots {
     }
 }
 
-impl Folder {
+impl RunDir {
     pub fn write_plots(&self, plots: &Plots) -> Result<()> {
         let folder = self.plots();
         fs::create_dir_all(&folder).map_err(io_error("create", &folder))?;
-        for picture in plots.pictures() {
+        for picture in plots.all() {
             let path = folder.join(format!("{}.svg", picture.name));
             replace(&path, picture.document().as_bytes())?;
         }

@@ -4,10 +4,10 @@ use super::rate;
 use super::series::Series;
 use super::timeline::Timeline;
 use crate::amounts::duration;
-use crate::report::draw::{Axis, Color, Line, Picture, Point};
+use crate::report::draw::{Axis, Color, Line, Plot, Point};
 
 /// Plots the latency of successful operations on a logarithmic scale.
-pub(super) fn latency(series: &Series, time: &Timeline) -> Picture {
+pub(super) fn latency(series: &Series, time: &Timeline) -> Plot {
     let title = "Latency of successful operations over time: median, p99 and maximum";
     let key = [
         ("p50", Color::Blue),
@@ -34,7 +34,7 @@ pub(super) fn latency(series: &Series, time: &Timeline) -> Picture {
     })
 }
 
-pub(super) fn throughput(series: &Series, time: &Timeline) -> Picture {
+pub(super) fn throughput(series: &Series, time: &Timeline) -> Plot {
     let title = "Operations per second over time: ok, fail and unknown";
     let key = [
         ("ok", Color::Blue),

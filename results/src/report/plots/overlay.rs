@@ -4,10 +4,10 @@
 use super::rate;
 use crate::analysis::compare::aligned::Overlay;
 use crate::analysis::compare::{Change, Group, Row, Verdict};
-use crate::report::draw::{Color, Font, Frame, Line, Picture, Point, Side};
+use crate::report::draw::{Color, Font, Frame, Line, Plot, Point, Side};
 
 /// Plots the throughput around the faults of one kind.
-pub fn overlay(recovery: &Overlay) -> Picture {
+pub fn overlay(recovery: &Overlay) -> Plot {
     let sides = [(&recovery.base, Color::Blue), (&recovery.new, Color::Amber)];
     let high = sides
         .iter()
@@ -24,7 +24,7 @@ pub fn overlay(recovery: &Overlay) -> Picture {
         recovery.kind, recovery.base.faults, recovery.new.faults
     );
     let name = format!("overlay-{}", recovery.kind);
-    Picture::draw(name, title, frame, |canvas| {
+    Plot::draw(name, title, frame, |canvas| {
         canvas.key(&[("base", Color::Blue), ("new", Color::Amber)]);
         canvas.columns(&x, x.steps(20), |second| match second {
             0.0 => "fault".to_owned(),
@@ -49,7 +49,7 @@ pub fn overlay(recovery: &Overlay) -> Picture {
 }
 
 /// Plots the relative change of each metric with its interval. Returns `None` if no metric has one.
-pub fn changes(group: &Group) -> Option<Picture> {
+pub fn changes(group: &Group) -> Option<Plot> {
     const ROW: i32 = 22;
     /// Limits of the axis. It is logarithmic, so halving and doubling are equally far from zero. Arrows mark values
     /// beyond it.
@@ -78,7 +78,7 @@ pub fn changes(group: &Group) -> Option<Picture> {
     };
     let x = frame.x(ENDS.0, ENDS.1).by(f64::ln_1p);
     let title = "Change of each metric from base to new, with its 95 % interval";
-    Some(Picture::draw("changes", title, frame, |canvas| {
+    Some(Plot::draw("changes", title, frame, |canvas| {
         let marks = vec![-0.6, -0.4, -0.2, 0.0, 0.25, 0.5, 1.0];
         canvas.columns(&x, marks, |ratio| match ratio {
             0.0 => "same".to_owned(),

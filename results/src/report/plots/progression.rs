@@ -8,7 +8,7 @@ use crate::analysis::statistics::censored::Reading;
 use crate::analysis::statistics::change::{ChangePoint, levels};
 use crate::analysis::suite::trend::Trend;
 use crate::records::recorded::{Marks, Recorded};
-use crate::report::draw::{Color, Font, Frame, Picture, Side, width};
+use crate::report::draw::{Color, Font, Frame, Plot, Side, width};
 use checker::history::faults::FaultRecord;
 
 /// The value of one run or suite run.
@@ -22,7 +22,7 @@ pub struct Dot {
 }
 
 /// Plots the dots at equal distances, regardless of the time between them. There must be at least one.
-pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Unit) -> Picture {
+pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Unit) -> Plot {
     let readings: Vec<Reading> = dots.iter().map(|dot| dot.reading).collect();
     let known = || readings.iter().map(|reading| reading.known());
     let (lowest, highest) = (
@@ -42,7 +42,7 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
         ..frame
     };
     let x = x.x(0.0, dots.len().saturating_sub(1).max(1) as f64);
-    Picture::draw("progression", title, frame, |canvas| {
+    Plot::draw("progression", title, frame, |canvas| {
         canvas.rows(&y, y.steps(4), |number| value(number, unit));
         // Count from the end, so that the newest dot always has a label.
         let labelled = (0..dots.len()).rev().step_by(dots.len().div_ceil(6));
@@ -84,7 +84,7 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
 }
 
 /// Plots one metric of a test over the suite runs.
-pub fn trend(trend: &Trend) -> Picture {
+pub fn trend(trend: &Trend) -> Plot {
     let Trend { metric, test, .. } = trend;
     let title = format!("{} of {test}: {}", metric.name, metric.help);
     let nights = trend.points.iter().map(|(night, reading)| Dot {
@@ -101,7 +101,7 @@ pub fn trend(trend: &Trend) -> Picture {
 }
 
 /// Returns the throughput and latency plots of a run in progress.
-pub fn growing(series: &Series, faults: &[FaultRecord]) -> [Picture; 2] {
+pub fn growing(series: &Series, faults: &[FaultRecord]) -> [Plot; 2] {
     let end = (series.to_s * 1e9) as u64;
     let recorded = Recorded {
         faults: faults.to_vec(),

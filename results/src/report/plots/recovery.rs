@@ -3,7 +3,7 @@
 
 use crate::amounts::duration;
 use crate::analysis::measure::{FaultSummary, Results, Rto};
-use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side};
+use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Plot, Side};
 
 const ROW: i32 = 32;
 
@@ -97,7 +97,7 @@ const PHASES: [(&str, Color); 5] = [
 ];
 
 /// Plots one row per fault. Faults that do not count toward the RTO are dimmed.
-pub(super) fn overview(results: &Results) -> Option<Picture> {
+pub(super) fn overview(results: &Results) -> Option<Plot> {
     let mut all: Vec<Times<'_>> = results
         .faults
         .iter()
@@ -108,7 +108,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
     }
     let total = all.len();
     if total > ROWS_MAX {
-        all.sort_by(|a, b| b.rto.away_ms().total_cmp(&a.rto.away_ms()));
+        all.sort_by(|a, b| b.rto.downtime_ms().total_cmp(&a.rto.downtime_ms()));
         all.truncate(ROWS_MAX);
         all.sort_by_key(|times| times.fault.id);
     }
@@ -124,7 +124,7 @@ pub(super) fn overview(results: &Results) -> Option<Picture> {
         all.iter().map(Times::longest).fold(0.0, f64::max),
     );
     let values = frame.right + 12;
-    Some(Picture::draw("recovery", title, frame, |canvas| {
+    Some(Plot::draw("recovery", title, frame, |canvas| {
         canvas.key_from(10, &PHASES);
         canvas.label(
             "first success",

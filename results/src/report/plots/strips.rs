@@ -2,17 +2,17 @@
 
 use super::timeline::{Timeline, fitting};
 use crate::records::recorded::Recorded;
-use crate::report::draw::{Canvas, Color, Font, Picture, Side};
+use crate::report::draw::{Canvas, Color, Font, Plot, Side};
 use checker::history::observed::Sample;
 use std::collections::{BTreeMap, BTreeSet};
 
 const ROW: i32 = 24;
 
-pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Picture {
+pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
     let kinds: BTreeSet<&str> = time.faults.iter().map(|band| band.kind.as_str()).collect();
     let frame = Timeline::frame(8, (kinds.len() as i32 + 1) * ROW);
     let title = "Faults in effect and the leader, over time";
-    Picture::draw("faults", title, frame, |canvas| {
+    Plot::draw("faults", title, frame, |canvas| {
         time.times(canvas);
         let mut y = frame.top;
         for kind in &kinds {

@@ -1,8 +1,8 @@
 //! The parts that all time plots of a run share: the time axis, its bins, and the faults as background bands.
 
-use crate::analysis::measure::{lives, served};
+use crate::analysis::measure::{lifecycles, served};
 use crate::records::recorded::Recorded;
-use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Picture, Side, width};
+use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Plot, Side, width};
 use checker::history::observed::Probe;
 
 /// The time axis of a run, in nanoseconds since its start.
@@ -25,7 +25,7 @@ pub(super) struct Band {
 impl Timeline {
     pub fn new(recorded: &Recorded) -> Self {
         let marks = &recorded.marks;
-        let faults = lives(recorded).into_iter().filter_map(|life| {
+        let faults = lifecycles(recorded).into_iter().filter_map(|life| {
             let from = life.effective?;
             let to = life.healed.or(life.heal).unwrap_or(life.window_end);
             Some(Band {
@@ -114,8 +114,8 @@ impl Timeline {
         height: i32,
         key: &[(&str, Color)],
         draw: impl FnOnce(&mut Canvas),
-    ) -> Picture {
-        Picture::draw(name, title, Self::frame(42, height), |canvas| {
+    ) -> Plot {
+        Plot::draw(name, title, Self::frame(42, height), |canvas| {
             canvas.key(key);
             self.shade(canvas);
             self.times(canvas);

@@ -1,13 +1,13 @@
 //! The backups of a run, and the RTO and RPO of each restore.
 
-use crate::amounts::{count, duration, optional, several, size};
+use crate::amounts::{count, duration, optional, pluralize, size};
 use crate::analysis::measure::Results;
-use crate::records::backups::{BackupFigures, LossFigures};
+use crate::records::backups::{BackupMetrics, LossMetrics};
 use crate::report::document::{Rows, Section, Text, link};
 
 /// Returns the RPO of a run in which restores explain all that was lost. The span of all lost writes would reach across them.
 pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
-    let losses = BackupFigures::from_checks(&results.checks)?.losses;
+    let losses = BackupMetrics::from_checks(&results.checks)?.losses;
     let longest = losses
         .iter()
         .filter_map(|loss| loss.lost_seconds)
@@ -24,7 +24,7 @@ pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
             "{} of {} acknowledged writes lost in {}; the longest loss was {}",
             count(rpo.lost),
             count(rpo.acknowledged),
-            several(losses.len(), "restore"),
+            pluralize(losses.len(), "restore"),
             duration(longest * 1e3)
         )
     })
@@ -32,10 +32,10 @@ pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
 
 pub(super) fn section(results: &Results) -> Option<Section> {
     let figures =
-        BackupFigures::from_checks(&results.checks).filter(|figures| figures.taken > 0)?;
+        BackupMetrics::from_checks(&results.checks).filter(|figures| figures.taken > 0)?;
     let mut summary = format!(
         "{} of {} and {} on average",
-        several(figures.taken as usize, "backup"),
+        pluralize(figures.taken as usize, "backup"),
         size(figures.bytes / figures.taken),
         duration(figures.seconds * 1e3 / figures.taken as f64)
     );
@@ -45,18 +45,18 @@ pub(super) fn section(results: &Results) -> Option<Section> {
     if figures.failed > 0 {
         summary += &format!(
             "; {} failed (backups.jsonl)",
-            several(figures.failed as usize, "attempt")
+            pluralize(figures.failed as usize, "attempt")
         );
     }
-    let section = Section::new("backups", "Backups and restores").say(Text::from(summary + "."));
+    let section = Section::new("backups", "Backups and restores").push(Text::from(summary + "."));
     if figures.losses.is_empty() {
         return Some(section);
     }
-    let fault = |loss: &LossFigures| results.faults.iter().find(|fault| fault.id == loss.fault);
-    let part = |loss: &LossFigures, at: usize| {
+    let fault = |loss: &LossMetrics| results.faults.iter().find(|fault| fault.id == loss.fault);
+    let part = |loss: &LossMetrics, at: usize| {
         optional(fault(loss).and_then(|fault| Some(fault.restore_parts_ms()?[at])))
     };
-    let rows = Rows::of(figures.losses.clone())
+    let rows = Rows::new(figures.losses.clone())
         .number("fault", |loss| {
             link(loss.fault, format!("#fault-{}", loss.fault))
         })
@@ -75,7 +75,7 @@ pub(super) fn section(results: &Results) -> Option<Section> {
         .number("restore", |loss| part(loss, 1))
         .number("start", |loss| part(loss, 2))
         .number("catch-up", |loss| part(loss, 3));
-    Some(section.say(rows).explain(
+    Some(section.push(rows).explain(
         "RPO counts the acknowledged appends that the restored backup lacks, and the time from the first of them to the loss. \
          Writes acknowledged after the backup began may be lost, so the other checks treat their outcome as unknown. RTO runs from \
          the loss to the first successful write: the fault's planned duration, the restore commands, the start until all servers \

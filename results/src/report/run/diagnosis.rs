@@ -1,11 +1,11 @@
 //! Report sections for the first node that was observed in a bad state, and for the errors that clients saw.
 
-use crate::amounts::{count, several};
+use crate::amounts::{count, pluralize};
 use crate::analysis::measure::Results;
 use crate::records::diagnosis::{ClientError, EntryKind, Suspect, TimelineEntry};
 use crate::report::document::{Block, Facts, Rows, Section, Text, bad, code, link, strong};
 use itertools::Itertools;
-use text::shown::short;
+use text::shown::abbreviate;
 
 /// Limits on the numbers of entries that the terminal shows, and on the length of each.
 const TERMINAL_LOG_ERRORS: usize = 4;
@@ -49,10 +49,10 @@ pub(super) fn suspect(results: &Results) -> Option<Section> {
                   to about 0.1 s. For a long log, only the first occurrence of each error and the lines around the faults are shown.";
     let whole = timeline(suspect.timeline.iter().collect(), usize::MAX);
     let section = Section::new("first-wrong-node", "First node seen to be wrong")
-        .say(facts)
-        .say(timeline(summary(&suspect), TERMINAL_CHARS))
+        .push(facts)
+        .push(timeline(summary(&suspect), TERMINAL_CHARS))
         .explain(method)
-        .more(Block::folded(
+        .push_detail(Block::folded(
             format!("The log of {node} with the faults"),
             vec![whole.into()],
         ));
@@ -75,11 +75,11 @@ fn summary(suspect: &Suspect) -> Vec<&TimelineEntry> {
 }
 
 fn timeline(entries: Vec<&TimelineEntry>, max_chars: usize) -> Rows<&TimelineEntry> {
-    Rows::of(entries)
+    Rows::new(entries)
         .number("time", |entry| seconds(entry.time_ms))
         .text("source", |entry| &entry.source)
         .text("event", |entry| {
-            let text = short(&entry.text, max_chars);
+            let text = abbreviate(&entry.text, max_chars);
             match entry.kind {
                 EntryKind::Fault | EntryKind::State => strong(text),
                 EntryKind::Error => bad(text),
@@ -92,7 +92,7 @@ fn timeline(entries: Vec<&TimelineEntry>, max_chars: usize) -> Rows<&TimelineEnt
 pub(super) fn client_errors(results: &Results) -> Option<Section> {
     let errors = ClientError::find(&results.checks).filter(|errors| !errors.is_empty())?;
     let table = |errors: Vec<&ClientError>, max_chars| -> Block {
-        Rows::of(errors)
+        Rows::new(errors)
             .number("operations", |error| count(error.operations))
             .number("probes", |error| count(error.probes))
             .text("nodes", |error| error.nodes.iter().join(" "))
@@ -100,7 +100,7 @@ pub(super) fn client_errors(results: &Results) -> Option<Section> {
             .wide(true)
             .number("last", |error| seconds(error.last_ms))
             .wide(false)
-            .text("error", |error| code(short(&error.error, max_chars)))
+            .text("error", |error| code(abbreviate(&error.error, max_chars)))
             .stacked()
             .into()
     };
@@ -114,14 +114,14 @@ pub(super) fn client_errors(results: &Results) -> Option<Section> {
     let note = (omitted > 0).then(|| {
         Text::from(format!(
             "report.html has {}",
-            several(omitted, "further error")
+            pluralize(omitted, "further error")
         ))
         .into()
     });
     let section = Section::new("client-errors", "Errors that clients saw")
         .explain("Errors are expected while faults are in force. Those that differ only in numbers are counted together.")
         .in_terminal([brief].into_iter().chain(note))
-        .more(table(errors.iter().collect(), usize::MAX));
+        .push_detail(table(errors.iter().collect(), usize::MAX));
     Some(section)
 }
 

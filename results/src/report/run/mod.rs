@@ -12,11 +12,11 @@ mod spec_fields;
 mod state;
 mod times;
 
-use crate::amounts::{count, duration, optional, percent, several};
+use crate::amounts::{count, duration, optional, percent, pluralize};
 use crate::analysis::measure::{Lane, Quantiles, Results};
 use crate::analysis::metrics::Metric;
 use crate::report::document::{
-    Block, Document, Facts, Figure, Rows, Section, Text, code, footer, texts,
+    Block, Document, Facts, KeyMetric, Rows, Section, Text, code, footer, texts,
 };
 use crate::report::plots::Plots;
 use checker::Validity;
@@ -95,7 +95,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
 fn facts(results: &Results) -> Facts {
     let (run, ops) = (&results.run, &results.ops);
     // The rate covers only the load phase, not the final reads.
-    let rate = Metric::by_name("throughput.ok").and_then(|metric| metric.of(results));
+    let rate = Metric::by_name("throughput.ok").and_then(|metric| metric.exact_value(results));
     let rate = rate.map_or(String::new(), |ok| {
         format!(", {}", crate::amounts::rate(ok))
     });
@@ -104,7 +104,7 @@ fn facts(results: &Results) -> Facts {
         "{} on {} ({}), workload {}, seed {}",
         results.system,
         run.environment,
-        several(run.nodes.len(), "node"),
+        pluralize(run.nodes.len(), "node"),
         results.workload,
         results.seed
     );
@@ -128,14 +128,14 @@ fn facts(results: &Results) -> Facts {
 }
 
 /// Returns the four key metrics: RTO, RPO, availability and latency.
-fn figures(results: &Results) -> Vec<Figure> {
+fn figures(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
     let first = &rto.all.first_success;
     let service = &results.availability.service;
     let closed = results.latency.operations.get("all");
     let not_measured = || "not measured".to_owned();
     vec![
-        Figure {
+        KeyMetric {
             name: "RTO",
             value: if results.run.unprobed {
                 not_measured()
@@ -152,7 +152,7 @@ fn figures(results: &Results) -> Vec<Figure> {
                     results.format_probed_reading(first.p95()),
                     results.format_probed_reading(first.max()),
                     first.n,
-                    several(due as usize, "fault"),
+                    pluralize(due as usize, "fault"),
                     match rto.all.censored {
                         0 => String::new(),
                         open => format!("; {open} not recovered before the next fault"),
@@ -162,7 +162,7 @@ fn figures(results: &Results) -> Vec<Figure> {
             },
             bad: rto.all.censored > 0,
         },
-        Figure {
+        KeyMetric {
             name: "RPO",
             value: match (rpo.measured, rpo.unread_lists) {
                 (false, _) => not_measured(),
@@ -173,7 +173,7 @@ fn figures(results: &Results) -> Vec<Figure> {
             said: backups::rpo_sentence(results).unwrap_or_else(|| rpo.sentence()),
             bad: rpo.lost > 0,
         },
-        Figure {
+        KeyMetric {
             name: "available",
             value: service.up_ratio.map_or_else(not_measured, percent).into(),
             said: match service.up_ratio.zip(service.ratio) {
@@ -181,7 +181,7 @@ fn figures(results: &Results) -> Vec<Figure> {
                 Some((up, served)) => format!(
                     "{} of the time; {}, longest {}, total {}; {} of {} probes served",
                     percent(up),
-                    several(service.outages.count as usize, "outage"),
+                    pluralize(service.outages.count as usize, "outage"),
                     duration(service.outages.longest_ms),
                     duration(service.outages.total_ms),
                     percent(served),
@@ -190,7 +190,7 @@ fn figures(results: &Results) -> Vec<Figure> {
             },
             bad: false,
         },
-        Figure {
+        KeyMetric {
             name: "latency",
             value: closed
                 .map_or("none".into(), |all| format!("p99 {}", duration(all.p99_ms)))
@@ -216,8 +216,8 @@ fn timeline(plots: &Plots) -> Section {
         wait for each response before sending the next request, whereas probes are sent on a fixed schedule. An operation \
         is ok if it happened, fail if it certainly did not, and unknown if its client never learned the outcome. Partly \
         means that only some of the probes were served.")
-        .more(Block::Drawn(cursor::readout(&plots.series), Vec::new()))
-        .pictures(pictures, true)
+        .push_detail(Block::Drawn(cursor::readout(&plots.series), Vec::new()))
+        .plots(pictures, true)
 }
 
 fn latency(results: &Results) -> Section {
@@ -225,7 +225,7 @@ fn latency(results: &Results) -> Section {
     let clients = latency.operations.iter().map(|of| ("clients", of));
     let probes = latency.probes.iter().map(|of| ("probes", of));
     type LatencyRow<'a> = (&'static str, (&'a String, &'a Quantiles));
-    let rows = Rows::of(clients.chain(probes))
+    let rows = Rows::new(clients.chain(probes))
         .text("sent by", |(by, _): &LatencyRow| *by)
         .text("operation", |(_, (name, _))| *name)
         .number("n", |(_, (_, all))| count(all.n))
@@ -239,8 +239,8 @@ fn latency(results: &Results) -> Section {
     for every probe that it delays, and their latency can be much higher. Only successful requests are included here. \
     The others count toward availability.";
     Section::new("latency", "Latency")
-        .more(rows)
-        .more(Block::folded(
+        .push_detail(rows)
+        .push_detail(Block::folded(
             "How latency is measured",
             vec![method.into()],
         ))
@@ -255,7 +255,7 @@ fn availability(results: &Results) -> Section {
         .iter()
         .map(|(name, lane)| (name.clone(), lane));
     let lanes = std::iter::once(("service".to_owned(), &found.service));
-    let rows = Rows::of(lanes.chain(connections).chain(nodes))
+    let rows = Rows::new(lanes.chain(connections).chain(nodes))
         .text("probes to", |(name, _): &(String, &Lane)| name.clone())
         .number("available", |(_, lane)| lane.up_ratio.map(percent))
         .number("served", |(_, lane)| lane.ratio.map(percent))
@@ -283,8 +283,8 @@ fn availability(results: &Results) -> Section {
         );
     }
     Section::new("availability", "Availability")
-        .more(rows)
-        .more(Block::folded(
+        .push_detail(rows)
+        .push_detail(Block::folded(
             "How availability is measured",
             vec![Text::from(method).into()],
         ))
@@ -295,12 +295,12 @@ fn not_exercised(results: &Results) -> Section {
     let left_out = &results.run.not_exercised;
     let section = Section::new("not-exercised", "Not exercised");
     if left_out.is_empty() {
-        section.more("The run exercised everything that shakedown tracks.")
+        section.push_detail("The run exercised everything that shakedown tracks.")
     } else {
         section
             .explain("This run provides no evidence about the following. These gaps do not change the verdict; mandatory \
             coverage is enforced by the gates.")
-            .say(Block::List(texts(left_out)))
+            .push(Block::List(texts(left_out)))
     }
 }
 
@@ -314,13 +314,13 @@ fn circumstances(results: &Results, spec: &str) -> Section {
         .with("started", &run.started)
         .with("shakedown", &run.version)
         .with_all(&run.machine);
-    let section = Section::new("settings", "Settings and environment").more(facts);
+    let section = Section::new("settings", "Settings and environment").push_detail(facts);
     if spec.is_empty() {
         section
     } else {
         section
-            .more_all(spec_fields::facts(spec))
-            .more(Block::folded(
+            .push_details(spec_fields::facts(spec))
+            .push_detail(Block::folded(
                 Text::from("All settings (") + code("spec.yaml") + ")",
                 vec![Block::Verbatim(spec.to_owned())],
             ))

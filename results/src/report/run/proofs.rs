@@ -3,7 +3,7 @@
 use super::meanings;
 use crate::amounts::{count, duration, optional};
 use crate::analysis::measure::{FaultSummary, Milestone, Recovery, Results, Rto};
-use crate::records::backups::BackupFigures;
+use crate::records::backups::BackupMetrics;
 use crate::records::diagnosis::{ClientError, Suspect};
 use crate::records::recorded::Run;
 use crate::report::document::{
@@ -30,9 +30,9 @@ pub(super) fn checks(results: &Results) -> Section {
     checks.sort_by_key(|(_, verdict)| Reverse(verdict.valid));
     let section = Section::new("checks", "Checks");
     if checks.is_empty() {
-        section.more("No checker ran.")
+        section.push_detail("No checker ran.")
     } else {
-        section.say_all(
+        section.push_all(
             checks
                 .into_iter()
                 .map(|(name, verdict)| check(name, verdict, results)),
@@ -44,13 +44,13 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
     let mut details = verdict.details.clone();
     // These have sections of their own.
     details.remove(Suspect::DETAIL);
-    details.remove(BackupFigures::DETAIL);
+    details.remove(BackupMetrics::DETAIL);
     details.remove(headline::DETAIL);
     details.remove(headline::NODES_DETAIL);
     if details.remove(ClientError::DETAIL).is_some() {
         details.remove("errors");
     }
-    let mut blocks = match Explanation::of(verdict) {
+    let mut blocks = match Explanation::from_verdict(verdict) {
         None => pairs(&details),
         // The diagram presents the details, so the raw values are collapsed.
         Some(explanation) => {
@@ -91,7 +91,7 @@ fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTr
     }
     let processes = explanation.operations.iter().map(|one| one.process);
     processes
-        .filter_map(|process| Some((process, run.asked(process)?.to_owned())))
+        .filter_map(|process| Some((process, run.node_of_process(process)?.to_owned())))
         .collect()
 }
 
@@ -134,7 +134,7 @@ fn pairs(pairs: &Map<String, Value>) -> Vec<Block> {
 fn evidence(value: &Value) -> Block {
     if let Some(rows) = rows(value) {
         let columns: BTreeSet<&String> = rows.iter().flat_map(|(_, row)| row.keys()).collect();
-        let mut table = Rows::of(rows).text("", |(name, _)| *name);
+        let mut table = Rows::new(rows).text("", |(name, _)| *name);
         for column in columns {
             table = table.number(column.replace('_', " "), |(_, row)| {
                 row.get(column).map(text)
@@ -192,7 +192,7 @@ fn text(value: &Value) -> String {
 fn drawn(results: &Results) -> BTreeSet<u32> {
     let faults = results.faults.iter();
     let mut slowest: Vec<(u32, f64)> = faults
-        .filter_map(|fault| Some((fault.id, fault.rto.as_ref()?.away_ms())))
+        .filter_map(|fault| Some((fault.id, fault.rto.as_ref()?.downtime_ms())))
         .collect();
     slowest.sort_by(|a, b| b.1.total_cmp(&a.1));
     slowest
@@ -205,10 +205,10 @@ fn drawn(results: &Results) -> BTreeSet<u32> {
 pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
     let section = Section::new("faults", "Faults and their proof");
     if results.faults.is_empty() {
-        return section.more("No fault was injected.");
+        return section.push_detail("No fault was injected.");
     }
     let drawn = drawn(results);
-    let onsets = Rows::of(&results.onset)
+    let onsets = Rows::new(&results.onset)
         .text("time to take effect", |(kind, _)| *kind)
         .number("faults", |(_, onset)| onset.cells()[0].clone())
         .number("median", |(_, onset)| onset.cells()[1].clone())
@@ -216,13 +216,13 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
     let section = if results.onset.is_empty() {
         section
     } else {
-        section.say(onsets).explain("The time from the request for a fault until it took effect. It includes writing the fault \
+        section.push(onsets).explain("The time from the request for a fault until it took effect. It includes writing the fault \
         to the journal, which happens before the injection.")
     };
     section
         .explain("Expand a fault to see the proof that it took effect and the timeline of its recovery: when it was detected, \
         when requests succeeded again, and when performance returned to its baseline.")
-        .more_all(results.faults.iter().map(|fault| {
+        .push_details(results.faults.iter().map(|fault| {
             let mut blocks = proof(fault);
             for (_, picture) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
                 blocks.extend(if drawn.contains(&fault.id) {
@@ -293,7 +293,7 @@ fn restarts(rto: &Rto) -> Rows<(&String, &Recovery)> {
         .flat_map(|one| one.counts.keys())
         .collect();
     let phases = formatted.flat_map(Recovery::phases).map(|(phase, _)| phase);
-    let mut rows = Rows::of(&rto.recovery).text("restarted", |(node, _)| *node);
+    let mut rows = Rows::new(&rto.recovery).text("restarted", |(node, _)| *node);
     for name in counts {
         rows = rows.number(name.replace('_', " "), |(_, one)| {
             one.counts.get(name).copied().map(count)
@@ -318,7 +318,7 @@ fn moments(fault: &FaultSummary) -> Option<Block> {
             None => text,
         }
     };
-    let rows = Rows::of(timeline)
+    let rows = Rows::new(timeline)
         .text("milestone", |one| one.moment.name())
         .number("after t0", |one| one.format_at())
         .number("resolution", |one| {
@@ -351,5 +351,5 @@ pub(super) fn gates(results: &Results) -> Section {
     });
     Section::new("gates", "Gates against vacuous success")
         .explain("A run in which nothing was really tested is unknown, never valid.")
-        .say_all(gates)
+        .push_all(gates)
 }

@@ -2,36 +2,36 @@
 
 use super::times::{format_censored, format_reading};
 use crate::amounts::{count, duration, optional, ratio};
-use crate::analysis::measure::{By, FaultSummary, KindRto, RecoveryStep, Results};
+use crate::analysis::measure::{CatchUpMethod, FaultSummary, KindRto, RecoveryStep, Results};
 use crate::analysis::statistics::censored::Reading;
-use crate::records::recorded::LedgerFigures;
+use crate::records::recorded::LedgerMetrics;
 use crate::report::document::{Block, Rows, Section, Table, Text, explained, heading, link};
 use crate::report::plots::Plots;
 use itertools::Itertools;
 
 pub(super) fn section(results: &Results, plots: &Plots) -> Section {
-    let section = Section::new("recovery", "Recovery").more_all(ledgers(results));
+    let section = Section::new("recovery", "Recovery").push_details(ledgers(results));
     if results.rto.all.effective == 0 {
         return section
-            .more("No fault took effect, so there was nothing to recover from.")
-            .more(definitions(results));
+            .push_detail("No fault took effect, so there was nothing to recover from.")
+            .push_detail(definitions(results));
     }
     let pictures = plots.recoveries.iter();
     section
         .explain("Each row starts when the fault took effect (t0). The thick bar is the outage. The thin blue bar lasts until \
         throughput and p99 had recovered, and the green bar shows the targets catching up after the heal. The pale \
         background is the fault itself. The time to the first success is on the right.")
-        .pictures(pictures, false)
-        .say(kinds(results))
-        .more(heading("Fault by fault"))
-        .more(Block::Table(fault_by_fault(results)))
-        .more(definitions(results))
+        .plots(pictures, false)
+        .push(kinds(results))
+        .push_detail(heading("Fault by fault"))
+        .push_detail(Block::Table(fault_by_fault(results)))
+        .push_detail(definitions(results))
 }
 
-fn ledgers(results: &Results) -> Option<Rows<&LedgerFigures>> {
+fn ledgers(results: &Results) -> Option<Rows<&LedgerMetrics>> {
     let rpo = &results.rpo;
     let rows = || {
-        Rows::of(&rpo.ledgers)
+        Rows::new(&rpo.ledgers)
             .text("ledger", |ledger| &ledger.name)
             .number("acknowledged", |ledger| count(ledger.acknowledged))
             .number("lost", |ledger| count(ledger.lost))
@@ -59,7 +59,7 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     let all = [("all", &results.rto.all, results.rto.due)];
     let served = |reading: Option<Reading>| results.format_probed_reading(reading);
     let format_sampled = |reading: Option<Reading>| results.format_sampled_reading(reading);
-    Rows::of(kinds.chain(all))
+    Rows::new(kinds.chain(all))
         .text("after", |(name, ..)| *name)
         .number("faults", |(_, kind, _)| kind.effective)
         .number("with RTO", |(_, kind, due)| match kind.censored {
@@ -129,7 +129,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
         Text::from(cell).hint(reason.as_deref())
     };
     let seen = |ms: Option<f64>| results.format_sampled(ms);
-    Rows::of(&results.faults)
+    Rows::new(&results.faults)
         .number("#", |fault| link(fault.id, format!("#fault-{}", fault.id)))
         .text("fault", |fault| fault.title() + &together(fault))
         .text("targets", |fault| fault.targets.join(" "))
@@ -159,7 +159,9 @@ pub fn fault_by_fault(results: &Results) -> Table {
         .number("caught up", |fault| later(fault, RecoveryStep::Rejoin))
         .text("by", |fault| {
             let mut catch_ups = fault.returns.iter().map(|catch_up| match catch_up.ratio {
-                Some(part) if catch_up.by == By::Delta => format!("delta {}", ratio(Some(part))),
+                Some(part) if catch_up.by == CatchUpMethod::Delta => {
+                    format!("delta {}", ratio(Some(part)))
+                }
                 _ => catch_up.by.name().to_owned(),
             });
             catch_ups.join(", ")

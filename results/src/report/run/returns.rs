@@ -1,43 +1,47 @@
 //! Describes how servers caught up after faults.
 
 use crate::amounts::{count, ratio, size};
-use crate::analysis::measure::{By, Results, Return};
+use crate::analysis::measure::{CatchUp, CatchUpMethod, Results};
 
 /// Summarizes how many servers caught up by each means, and how many bytes that took.
 pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
     let catch_ups = || results.faults.iter().flat_map(|fault| &fault.returns);
-    let parts: Vec<String> = [By::Delta, By::Full, By::Log]
-        .into_iter()
-        .filter_map(|by| {
-            let of = || catch_ups().filter(|catch_up| catch_up.by == by);
-            let sum = |bytes: fn(&Return) -> u64| of().map(bytes).sum::<u64>();
-            let (bytes, full) = (
-                sum(|catch_up| catch_up.bytes),
-                sum(|catch_up| catch_up.full_bytes),
-            );
-            let name = match by {
-                By::Full => "by full snapshot",
-                By::Delta => "by delta snapshot",
-                By::Log => "from the log",
-            };
-            let cost = match (by, bytes, full) {
-                (By::Log, ..) | (_, 0, _) => String::new(),
-                (By::Delta, bytes, full) if full > 0 => format!(
-                    " ({} transferred, {} of the full {})",
-                    size(bytes),
-                    ratio(Some(bytes as f64 / full as f64)),
-                    size(full)
-                ),
-                (_, bytes, _) => format!(" ({} transferred)", size(bytes)),
-            };
-            let n = of().count();
-            (n > 0).then(|| format!("{n} {name}{cost}"))
-        })
-        .collect();
+    let parts: Vec<String> = [
+        CatchUpMethod::Delta,
+        CatchUpMethod::Full,
+        CatchUpMethod::Log,
+    ]
+    .into_iter()
+    .filter_map(|by| {
+        let of = || catch_ups().filter(|catch_up| catch_up.by == by);
+        let sum = |bytes: fn(&CatchUp) -> u64| of().map(bytes).sum::<u64>();
+        let (bytes, full) = (
+            sum(|catch_up| catch_up.bytes),
+            sum(|catch_up| catch_up.full_bytes),
+        );
+        let name = match by {
+            CatchUpMethod::Full => "by full snapshot",
+            CatchUpMethod::Delta => "by delta snapshot",
+            CatchUpMethod::Log => "from the log",
+        };
+        let cost = match (by, bytes, full) {
+            (CatchUpMethod::Log, ..) | (_, 0, _) => String::new(),
+            (CatchUpMethod::Delta, bytes, full) if full > 0 => format!(
+                " ({} transferred, {} of the full {})",
+                size(bytes),
+                ratio(Some(bytes as f64 / full as f64)),
+                size(full)
+            ),
+            (_, bytes, _) => format!(" ({} transferred)", size(bytes)),
+        };
+        let n = of().count();
+        (n > 0).then(|| format!("{n} {name}{cost}"))
+    })
+    .collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-impl Return {
+impl CatchUp {
     /// Describes the catch-up in one sentence, for the details of its fault.
     pub(crate) fn sentence(&self) -> String {
         let Self { node, images, .. } = self;
@@ -56,15 +60,17 @@ impl Return {
             ),
         };
         match (self.by, self.base) {
-            (By::Log, _) => format!("{node} caught up from the log alone."),
-            (By::Delta, Some(base)) => format!(
+            (CatchUpMethod::Log, _) => format!("{node} caught up from the log alone."),
+            (CatchUpMethod::Delta, Some(base)) => format!(
                 "{node} caught up with the changes since index {}: {images}{bytes}.",
                 count(base)
             ),
-            (By::Delta, None) => {
+            (CatchUpMethod::Delta, None) => {
                 format!("{node} caught up with only the changes: {images}{bytes}.")
             }
-            (By::Full, _) => format!("{node} caught up with the full state: {images}{bytes}."),
+            (CatchUpMethod::Full, _) => {
+                format!("{node} caught up with the full state: {images}{bytes}.")
+            }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::returns;
 use crate::amounts::{amplification, count, micros, ratio, size};
-use crate::analysis::measure::{By, CheckpointFigures, FaultSummary, Results, Return};
+use crate::analysis::measure::{CatchUp, CatchUpMethod, CheckpointMetrics, FaultSummary, Results};
 use crate::report::document::{Facts, Rows, Section, heading, link, strong};
 use crate::report::plots::Plots;
 
@@ -22,41 +22,41 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
         .with_any("caught up", returns::catch_up_summary(results))
         .with_any("checkpoints", written);
     let section = Section::new("state", "Snapshots and checkpoints")
-        .say(facts)
-        .more(heading("How servers caught up"));
+        .push(facts)
+        .push_detail(heading("How servers caught up"));
     let section = if results.faults.iter().all(|fault| fault.returns.is_empty()) {
-        section.more("No server was kept offline for long, and none received a snapshot.")
+        section.push_detail("No server was kept offline for long, and none received a snapshot.")
     } else {
         section
             .explain("A lagging server catches up from the log. If the log no longer reaches back far enough, it receives a snapshot: \
             either a delta with the pages that changed since one of its own checkpoints (the base), or the full state.")
-            .more(catch_ups(results))
+            .push_detail(catch_ups(results))
     };
-    let section = section.more(heading("Checkpoints"));
+    let section = section.push_detail(heading("Checkpoints"));
     if found.measured {
         section
             .explain("The bytes written per byte changed, the number of files that a restart would have read, and the longest time \
             for which a checkpoint paused a server.")
-            .pictures(&plots.chains, true)
-            .more(checkpoints(results))
+            .plots(&plots.chains, true)
+            .push_detail(checkpoints(results))
     } else {
-        section.more("No server reported checkpoint statistics.")
+        section.push_detail("No server reported checkpoint statistics.")
     }
 }
 
-fn catch_ups(results: &Results) -> Rows<(&FaultSummary, &Return)> {
+fn catch_ups(results: &Results) -> Rows<(&FaultSummary, &CatchUp)> {
     let faults = results.faults.iter();
     let catch_ups =
         faults.flat_map(|fault| fault.returns.iter().map(move |catch_up| (fault, catch_up)));
     let size_if_known = |bytes: u64| (bytes > 0).then(|| size(bytes));
-    Rows::of(catch_ups)
+    Rows::new(catch_ups)
         .number("#", |(fault, _)| {
             link(fault.id, format!("#fault-{}", fault.id))
         })
         .text("fault", |(fault, _)| fault.title())
         .text("server", |(_, catch_up)| &catch_up.node)
         .text("by", |(_, catch_up)| match catch_up.by {
-            By::Log => "log".into(),
+            CatchUpMethod::Log => "log".into(),
             by => strong(by.name()),
         })
         .number("transferred", |(_, catch_up)| size_if_known(catch_up.bytes))
@@ -69,17 +69,17 @@ fn catch_ups(results: &Results) -> Rows<(&FaultSummary, &Return)> {
         })
         .number("base index", |(_, catch_up)| catch_up.base.map(count))
         .number("snapshots", |(_, catch_up)| catch_up.images.to_string())
-        .faint(|(_, catch_up)| catch_up.by == By::Log)
+        .faint(|(_, catch_up)| catch_up.by == CatchUpMethod::Log)
 }
 
-fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointFigures)> {
+fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointMetrics)> {
     let found = &results.checkpoints;
     let nodes = found
         .by_node
         .iter()
         .map(|(node, figures)| (node.as_str(), figures));
     let all = (found.by_node.len() > 1).then_some(("all", &found.all));
-    Rows::of(nodes.chain(all))
+    Rows::new(nodes.chain(all))
         .text("server", |(name, _)| *name)
         .number("write amplification", |(_, of)| {
             amplification(of.write_amplification)

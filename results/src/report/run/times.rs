@@ -1,14 +1,16 @@
 //! Formats times that may be below the resolution of the measurement, or censored.
 
 use crate::amounts::duration;
-use crate::analysis::measure::{Milestone, Moment, Results};
+use crate::analysis::measure::{Milestone, MilestoneKind, Results};
 use crate::analysis::statistics::censored::Reading;
 
 impl Milestone {
     /// Formats the time of the milestone.
     pub(crate) fn format_at(&self) -> String {
         match (self.at_ms, self.moment) {
-            (Some(0.0), Moment::ThroughputBack | Moment::P99Back) => "unaffected".to_owned(),
+            (Some(0.0), MilestoneKind::ThroughputBack | MilestoneKind::P99Back) => {
+                "unaffected".to_owned()
+            }
             (at, _) => format_time(self.resolution_ms, at),
         }
     }

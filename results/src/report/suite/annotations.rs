@@ -7,7 +7,7 @@ use text::shown::annotation;
 /// Returns the workflow commands, one per line.
 pub fn render(summary: &Summary) -> String {
     let mut text = String::new();
-    for red in summary.reds() {
+    for red in summary.failures() {
         let (level, what) = match red.outcome {
             Outcome::Invalid => ("error", "violation in"),
             Outcome::Broken => ("error", "could not be executed:"),
@@ -28,15 +28,15 @@ pub fn render(summary: &Summary) -> String {
 mod tests {
     use super::*;
     use crate::analysis::suite::summary::tests::{plan, run};
-    use crate::suite::{Ended, Run};
+    use crate::suite::{Run, RunOutcome};
 
     #[test]
     fn an_annotation_is_one_line_for_any_reason_text() {
         let runs = vec![Run {
             reason: "100 % bad\n::set-env name=x::y".into(),
-            ..run(1, "a", 2, Ended::Invalid)
+            ..run(1, "a", 2, RunOutcome::Invalid)
         }];
-        let summary = Summary::of(&plan(&[]), runs, false, Vec::new());
+        let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
         assert_eq!(
             render(&summary),
             "::error title=nightly%3A violation in a::[store] 100 %25 bad%0A::set-env name=x::y%0Aseed 2%0Arepeat: \
@@ -46,8 +46,11 @@ mod tests {
 
     #[test]
     fn an_unknown_verdict_is_a_warning() {
-        let runs = vec![run(1, "a", 2, Ended::Unknown), run(2, "a", 3, Ended::Valid)];
-        let summary = Summary::of(&plan(&[]), runs, false, Vec::new());
+        let runs = vec![
+            run(1, "a", 2, RunOutcome::Unknown),
+            run(2, "a", 3, RunOutcome::Valid),
+        ];
+        let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
         let text = render(&summary);
         assert!(text.starts_with("::warning title="), "{text}");
         assert_eq!(text.lines().count(), 1);

@@ -9,11 +9,11 @@ use crate::report::document::{
     texts,
 };
 use crate::report::plots;
-use crate::suite::reds::Red;
-use crate::suite::summary::{Outcome, Summary, Tested};
+use crate::suite::reds::TestFailure;
+use crate::suite::summary::{Outcome, Summary, TestSummary};
 use crate::suite::trend::Trend;
-use crate::suite::{Because, Ended};
-use ::text::shown::capital;
+use crate::suite::{RunOutcome, RunReason};
+use ::text::shown::capitalize;
 
 /// Builds the report of a suite run. `trends` is `None` if they were not computed. Links are relative to its directory.
 pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
@@ -48,7 +48,7 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         .with("started", &summary.started)
         .with_any("program", summary.program.as_ref());
     let can_resume = !summary.finished && !summary.resume.is_empty();
-    let reds = summary.reds();
+    let reds = summary.failures();
     let of = |outcome| reds.iter().filter(move |red| red.outcome == outcome);
     let listed = |id, title, outcome| {
         let lines = of(outcome).map(|red| match red.run {
@@ -59,11 +59,11 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
             }
             None => strong(red.test) + format!(": {red}"),
         });
-        Section::new(id, title).say(Block::List(lines.collect()))
+        Section::new(id, title).push(Block::List(lines.collect()))
     };
     let sections = [
         Section::new("violations", "Violations")
-            .say_all(of(Outcome::Invalid).map(|red| card(summary, red, links))),
+            .push_all(of(Outcome::Invalid).map(|red| card(summary, red, links))),
         listed("missed", "Thresholds missed", Outcome::Missed),
         listed("broken", "Could not be executed", Outcome::Broken),
         listed("unknown", "Inconclusive", Outcome::Unknown),
@@ -90,11 +90,11 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
     }
 }
 
-pub(super) fn card(summary: &Summary, red: &Red, links: Links) -> Card {
+pub(super) fn card(summary: &Summary, red: &TestFailure, links: Links) -> Card {
     let details = red
         .details()
         .into_iter()
-        .map(|detail| Block::Says((capital(&detail) + ".").into()));
+        .map(|detail| Block::Says((capitalize(&detail) + ".").into()));
     let run = red.run.map_or("", |run| &run.run);
     // The commands refer to files of the run, so omit them if it has been removed.
     let commands = red
@@ -117,14 +117,14 @@ fn watched(summary: &Summary) -> Section {
     let watched = summary.watched.iter().filter(|watch| watch.since.is_none());
     let lines = watched
         .map(|watch| strong(&watch.test) + format!(", {}: {}", watch.metric, watch.sentence));
-    Section::new("watched", "Compared with earlier suite runs").say(Block::List(lines.collect()))
+    Section::new("watched", "Compared with earlier suite runs").push(Block::List(lines.collect()))
 }
 
 fn missing(summary: &Summary) -> Section {
     let runs = summary.missing.iter();
     let runs = runs.map(|run| format!("{}, seed {}", run.test, run.seed).into());
     Section::new("missing", "Not executed because the suite run ended early")
-        .say(Block::List(runs.collect()))
+        .push(Block::List(runs.collect()))
 }
 
 /// The metrics that are shown whenever they were measured, because stores are commonly compared by them.
@@ -151,7 +151,7 @@ fn tests(summary: &Summary) -> Section {
                 .iter()
                 .any(|test| test.median(metric.name).is_some())
     };
-    let mut rows = Rows::of(&summary.tests)
+    let mut rows = Rows::new(&summary.tests)
         .text("test", |test| &test.name)
         .text("runs", |test| {
             let missed =
@@ -172,12 +172,12 @@ fn tests(summary: &Summary) -> Section {
             .number(metric.name, |test| cell(test, metric))
             .meaning(metric.help);
     }
-    Section::new("tests", "Tests").say(rows).say_all(note).explain(
+    Section::new("tests", "Tests").push(rows).push_all(note).explain(
         "Medians over the runs of each test, excluding reruns, with the thresholds that every run must meet.",
     )
 }
 
-fn outcomes(test: &Tested) -> Text {
+fn outcomes(test: &TestSummary) -> Text {
     let counts = [
         (test.invalid, "invalid"),
         (test.broken, "broken"),
@@ -193,10 +193,10 @@ fn outcomes(test: &Tested) -> Text {
     }
 }
 
-fn cell(test: &Tested, metric: &Metric) -> Text {
+fn cell(test: &TestSummary, metric: &Metric) -> Text {
     let expected = test.expect.get(metric.name);
     let found = match (test.median(metric.name), expected) {
-        (Some(median), _) => test.resolution.shown(median, metric).into(),
+        (Some(median), _) => test.resolution.format_in_table(median, metric).into(),
         (None, Some(_)) if test.runs > 0 => bad("not measured"),
         (None, _) => "-".into(),
     };
@@ -217,7 +217,7 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
             good("▲ ") + format!("{shift}.")
         }
     });
-    let section = Section::new("trend", "Trends").say(Block::List(shifts.collect()));
+    let section = Section::new("trend", "Trends").push(Block::List(shifts.collect()));
     let Some(trends) = trends else {
         return section;
     };
@@ -236,20 +236,20 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
         (false, false) => None,
     };
     section
-        .more_all(remark)
-        .more_all(changed.into_iter().map(picture))
-        .more_all(same)
+        .push_details(remark)
+        .push_details(changed.into_iter().map(picture))
+        .push_details(same)
 }
 
 fn runs(summary: &Summary, links: Links) -> Section {
-    let rows = Rows::of(&summary.runs)
+    let rows = Rows::new(&summary.runs)
         .text("test", |run| &run.test)
         .text("seed", |run| run.seed)
         .text("outcome", |run| {
             let ended = match run.ended {
-                Ended::Valid => good("valid"),
-                Ended::Unknown => "unknown".into(),
-                Ended::Invalid | Ended::Broken => bad(run.ended),
+                RunOutcome::Valid => good("valid"),
+                RunOutcome::Unknown => "unknown".into(),
+                RunOutcome::Invalid | RunOutcome::Broken => bad(run.ended),
             };
             match run.missed().count() {
                 0 => ended,
@@ -258,13 +258,13 @@ fn runs(summary: &Summary, links: Links) -> Section {
         })
         .number("took", |run| duration(run.took_s * 1e3))
         .text("why", |run| match run.because {
-            Because::Planned => "",
-            Because::Corpus => "failed before",
-            Because::Rerun => "rerun",
+            RunReason::Planned => "",
+            RunReason::Corpus => "failed before",
+            RunReason::Rerun => "rerun",
         })
         .text("report", |run| links.run(summary, &run.run))
-        .faint(|run| run.because == Because::Rerun);
-    Section::new("runs", "Runs").more(rows)
+        .faint(|run| run.because == RunReason::Rerun);
+    Section::new("runs", "Runs").push_detail(rows)
 }
 
 fn method() -> Section {

@@ -5,13 +5,13 @@
 //! unfinished suite run gets an additional test case with an error.
 
 use crate::report::junit::{Case, Document, Problem, Severity};
-use crate::suite::reds::Red;
-use crate::suite::summary::{Tested, outcome_of};
-use crate::suite::{Because, Outcome, Summary};
+use crate::suite::reds::TestFailure;
+use crate::suite::summary::{TestSummary, outcome_of};
+use crate::suite::{Outcome, RunReason, Summary};
 use itertools::Itertools;
 
 pub fn render(summary: &Summary) -> String {
-    let reds = summary.reds();
+    let reds = summary.failures();
     let tests = summary.tests.iter().map(|test| case(summary, test, &reds));
     let unfinished = (!summary.finished).then(|| Case {
         class: summary.name.clone(),
@@ -31,7 +31,9 @@ pub fn render(summary: &Summary) -> String {
     Document {
         name: summary.name.clone(),
         started: Some(summary.started.clone()),
-        seconds: summary.made().fold(0.0, |all, run| all + run.took_s),
+        seconds: summary
+            .original_runs()
+            .fold(0.0, |all, run| all + run.took_s),
         properties: vec![
             ("night", summary.night.clone()),
             ("seed", summary.seed.to_string()),
@@ -44,10 +46,10 @@ pub fn render(summary: &Summary) -> String {
     .render()
 }
 
-fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
-    let runs = || summary.made().filter(|run| run.test == test.name);
+fn case(summary: &Summary, test: &TestSummary, reds: &[TestFailure]) -> Case {
+    let runs = || summary.original_runs().filter(|run| run.test == test.name);
     let missing = || summary.missing.iter().filter(|run| run.test == test.name);
-    let reds: Vec<&Red> = reds.iter().filter(|red| red.test == test.name).collect();
+    let reds: Vec<&TestFailure> = reds.iter().filter(|red| red.test == test.name).collect();
     let failed = reds.first().map(|worst| {
         let (severity, kind) = match worst.outcome {
             Outcome::Invalid => (Severity::Failure, "violation"),
@@ -70,7 +72,7 @@ fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
         text: String::new(),
     });
     let executed = runs().map(|run| {
-        let before = if run.because == Because::Corpus {
+        let before = if run.because == RunReason::Corpus {
             " (failed before)"
         } else {
             ""
@@ -91,10 +93,10 @@ fn case(summary: &Summary, test: &Tested, reds: &[Red]) -> Case {
 mod tests {
     use super::*;
     use crate::analysis::suite::summary::tests::{plan, run};
-    use crate::suite::{Ended, Gate, Run};
+    use crate::suite::{Run, RunOutcome, ThresholdResult};
 
     fn night() -> Summary {
-        let missed = Gate {
+        let missed = ThresholdResult {
             metric: "rto.steady_p95".into(),
             expected: "< 5s".into(),
             found: Some(6_100.0),
@@ -102,21 +104,21 @@ mod tests {
             passed: false,
         };
         let runs = vec![
-            run(1, "a", 1, Ended::Valid),
-            run(2, "a", 2, Ended::Invalid),
+            run(1, "a", 1, RunOutcome::Valid),
+            run(2, "a", 2, RunOutcome::Invalid),
             Run {
-                because: Because::Rerun,
-                ..run(3, "a", 2, Ended::Invalid)
+                because: RunReason::Rerun,
+                ..run(3, "a", 2, RunOutcome::Invalid)
             },
-            run(4, "b", 3, Ended::Unknown),
+            run(4, "b", 3, RunOutcome::Unknown),
             Run {
                 gates: vec![missed],
                 reason: "fine & <good>".into(),
-                ..run(5, "c", 4, Ended::Valid)
+                ..run(5, "c", 4, RunOutcome::Valid)
             },
-            run(6, "d", 5, Ended::Broken),
+            run(6, "d", 5, RunOutcome::Broken),
         ];
-        Summary::of(
+        Summary::new(
             &plan(&[
                 ("a", &[1, 2]),
                 ("b", &[3]),

@@ -3,16 +3,19 @@
 
 use super::Links;
 use super::document::{card, verdict};
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::report::document::{
     Block, Document, Facts, Rows, Section, Text, bad, badged, below, footer, good, strong,
 };
-use crate::suite::reds::Red;
+use crate::suite::reds::TestFailure;
 use crate::suite::{Outcome, Summary};
 use itertools::Itertools;
 
+#[doc(hidden)]
+pub use crate::compat::report_suite_nights::*;
+
 /// Number of recent suite runs that the overview covers.
-pub const NIGHTS: usize = 60;
+pub const RECENT_SUITE_RUNS: usize = 60;
 /// Maximum number of suite runs that get a column. The terminal shows fewer.
 const MAX_COLUMNS: usize = 14;
 const MAX_TERMINAL_COLUMNS: usize = 7;
@@ -23,16 +26,16 @@ const MAX_REASON_CHARS: usize = 160;
 struct SuiteRun<'a> {
     summary: &'a Summary,
     /// The most severe failure of each test.
-    reds: Vec<Red<'a>>,
+    reds: Vec<TestFailure<'a>>,
 }
 
 impl<'a> SuiteRun<'a> {
     fn new(summary: &'a Summary) -> Self {
-        let reds = Vec::from_iter(summary.reds().into_iter().unique_by(|red| red.test));
+        let reds = Vec::from_iter(summary.failures().into_iter().unique_by(|red| red.test));
         Self { summary, reds }
     }
 
-    fn red(&self, test: &str) -> Option<&Red<'a>> {
+    fn red(&self, test: &str) -> Option<&TestFailure<'a>> {
         self.reds.iter().find(|red| red.test == test)
     }
 
@@ -112,7 +115,7 @@ fn failing(nights: &[SuiteRun], links: Links) -> Section {
         );
         let since = Text::from("Failing since ")
             + ran[streak - 1].named(links)
-            + format!(", {}. ", several(streak, "suite run"));
+            + format!(", {}. ", pluralize(streak, "suite run"));
         let passed = match ran.get(streak) {
             None => "It did not pass in any suite run on this page.".into(),
             Some(passed) => {
@@ -135,7 +138,7 @@ fn failing(nights: &[SuiteRun], links: Links) -> Section {
     });
     // Sort violations first, and then the most recent failures.
     let cards = cards.sorted_by_key(|(order, _)| *order);
-    Section::new("failing", "Failing").say_all(cards.map(|(_, card)| card))
+    Section::new("failing", "Failing").push_all(cards.map(|(_, card)| card))
 }
 
 fn grid(nights: &[SuiteRun], links: Links) -> Section {
@@ -145,7 +148,7 @@ fn grid(nights: &[SuiteRun], links: Links) -> Section {
     let is_daily = nights
         .windows(2)
         .all(|pair| pair[0].start_time().get(..10) != pair[1].start_time().get(..10));
-    let mut rows = Rows::of(tests).text("test", |test| *test);
+    let mut rows = Rows::new(tests).text("test", |test| *test);
     for (at, night) in nights.iter().enumerate() {
         let day = night
             .start_time()
@@ -167,7 +170,7 @@ fn grid(nights: &[SuiteRun], links: Links) -> Section {
             });
     }
     Section::new("tests", "Tests")
-        .say(rows)
+        .push(rows)
         .explain("The newest suite run is first. ✓ passed, ✗ failed, ? inconclusive, - did not run. A failure names its likely cause.")
 }
 
@@ -191,7 +194,7 @@ fn list(nights: &[SuiteRun], links: Links) -> Section {
             .chain(more)
             .fold(head, |line, reason| line + below(reason))
     });
-    Section::new("nights", "Suite runs").more(Block::List(lines.collect()))
+    Section::new("nights", "Suite runs").push_detail(Block::List(lines.collect()))
 }
 
 fn truncated(reason: String) -> String {

@@ -15,7 +15,7 @@ pub fn plan(plan: &Plan) -> String {
             .map(|(name, text)| format!("{name} {text}"));
         expected.join("; ")
     };
-    let table: Table = Rows::of(&plan.tests)
+    let table: Table = Rows::new(&plan.tests)
         .text("test", |test| &test.name)
         .number("runs", |test| seeds(test).len())
         .number("each", |test| format!("{:.0} s", test.takes_s))

@@ -1,10 +1,10 @@
 use super::{markdown, page};
 use crate::analysis::suite::summary::tests::{plan, run};
-use crate::suite::{Ended, Run, Summary};
+use crate::suite::{Run, RunOutcome, Summary};
 
 fn night(runs: Vec<Run>) -> String {
     page::render(
-        &Summary::of(&plan(&[("a", &[1, 2])]), runs, false, Vec::new()),
+        &Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new()),
         &[],
     )
 }
@@ -12,8 +12,8 @@ fn night(runs: Vec<Run>) -> String {
 #[test]
 fn violations_come_before_everything_else() {
     let page = night(vec![
-        run(1, "a", 1, Ended::Unknown),
-        run(2, "a", 2, Ended::Invalid),
+        run(1, "a", 1, RunOutcome::Unknown),
+        run(2, "a", 2, RunOutcome::Invalid),
     ]);
     let at = |text: &str| page.find(text).unwrap_or_else(|| panic!("{text}"));
     assert!(at("INVALID") < at("id=\"violations\""));
@@ -24,7 +24,7 @@ fn violations_come_before_everything_else() {
 
 #[test]
 fn default_metrics_are_shown_without_a_threshold() {
-    let mut measured = run(1, "a", 1, Ended::Valid);
+    let mut measured = run(1, "a", 1, RunOutcome::Valid);
     let measures = [("availability.up", 0.875), ("rpo.lost", 123.0)];
     let measures = measures.map(|(name, value)| (name.to_owned(), value));
     measured.metrics.extend(measures);
@@ -40,8 +40,8 @@ fn probe_latency_is_explained_only_if_it_has_a_column() {
     for (metric, is_explained) in [("latency.write_p99", true), ("latency.max", false)] {
         let mut plan = plan(&[("a", &[1])]);
         plan.tests[0].expect.insert(metric.into(), "< 5s".into());
-        let runs = vec![run(1, "a", 1, Ended::Valid)];
-        let summary = Summary::of(&plan, runs, false, Vec::new());
+        let runs = vec![run(1, "a", 1, RunOutcome::Valid)];
+        let summary = Summary::new(&plan, runs, false, Vec::new());
         let text = super::table::summary(&summary, false);
         assert!(text.contains(metric), "{text}");
         assert_eq!(
@@ -57,7 +57,7 @@ fn recorded_text_is_escaped_and_links_stay_in_the_directory() {
     let page = night(vec![Run {
         reason: "<script>alert(1)</script>".into(),
         run: "../../etc".into(),
-        ..run(2, "a", 2, Ended::Invalid)
+        ..run(2, "a", 2, RunOutcome::Invalid)
     }]);
     assert!(!page.contains("<script"));
     assert!(!page.contains("href=\"../"));
@@ -67,13 +67,13 @@ fn recorded_text_is_escaped_and_links_stay_in_the_directory() {
 #[test]
 fn violations_come_first_with_the_command_that_repeats_them() {
     let runs = vec![
-        run(1, "a", 1, Ended::Valid),
+        run(1, "a", 1, RunOutcome::Valid),
         Run {
             reason: "a | b [c](d) <e>".into(),
-            ..run(2, "a", 2, Ended::Invalid)
+            ..run(2, "a", 2, RunOutcome::Invalid)
         },
     ];
-    let summary = Summary::of(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
+    let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
     let text = markdown::render(&summary, "runs/suites/nightly/n");
     let (before, _) = text.split_once("### Tests").unwrap();
     assert!(before.starts_with("## ❌ nightly: invalid\n"), "{text}");
@@ -84,20 +84,20 @@ fn violations_come_first_with_the_command_that_repeats_them() {
 #[test]
 fn a_report_with_many_failures_stays_short() {
     let runs: Vec<Run> = (0..200)
-        .map(|n| run(n, "a", n.into(), Ended::Unknown))
+        .map(|n| run(n, "a", n.into(), RunOutcome::Unknown))
         .collect();
-    let summary = Summary::of(&plan(&[]), runs, false, Vec::new());
+    let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
     let text = markdown::render(&summary, "f");
     assert!(text.contains("- and 150 more"), "{text}");
 }
 
 #[test]
 fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
-    let mut quick = run(1, "a", 1, Ended::Invalid);
+    let mut quick = run(1, "a", 1, RunOutcome::Invalid);
     quick.metrics.insert("rto.first_success_p50".into(), 0.0);
     quick.resolution.probes_ms = 20.0;
     let again = Run {
-        because: crate::suite::Because::Rerun,
+        because: crate::suite::RunReason::Rerun,
         ..quick.clone()
     };
     let page = night(vec![quick, again]);
@@ -107,7 +107,7 @@ fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
 
 #[test]
 fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
-    let (red, green) = (Some(Ended::Invalid), Some(Ended::Valid));
+    let (red, green) = (Some(RunOutcome::Invalid), Some(RunOutcome::Valid));
     let nights = [
         (6, None),
         (5, red),
@@ -120,7 +120,7 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
         let runs = Vec::from_iter(ended.map(|ended| run(1, "a", 1, ended)));
         Summary {
             started: format!("2026-01-0{day}T02:00:00Z"),
-            ..Summary::of(&plan(&[("a", &[1])]), runs, false, Vec::new())
+            ..Summary::new(&plan(&[("a", &[1])]), runs, false, Vec::new())
         }
     });
     let text = super::nights::document("s", &nights, super::Links::Nowhere).terminal(false);

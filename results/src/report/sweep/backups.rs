@@ -28,7 +28,7 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
     let mean_lost = |cell: &BackupCell, of: fn(&(u64, f64)) -> f64| {
         mean(&cell.lost.iter().map(of).collect_vec())
     };
-    let rows = Rows::of(cells)
+    let rows = Rows::new(cells)
         .text("settings", |cell| code(settings(cell)))
         .number("losses", |cell| cell.lost.len())
         .group("RPO")
@@ -55,7 +55,7 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
                 "".into()
             }
         });
-    let mut section = Section::new("rpo", "RPO and RTO").say(rows).explain(
+    let mut section = Section::new("rpo", "RPO and RTO").push(rows).explain(
         "Each run loses everything once, at a random age of its newest backup. The worst case is a loss just before the next \
          backup has finished: the interval plus the mean duration of a backup. The RPO target applies to that case. RTO runs from the \
          loss to the first successful write, and includes the planned wait before the restore.",
@@ -77,8 +77,8 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
             format!("-{number}")
         };
         section = section
-            .more_all((!name.is_empty()).then(|| heading(name)))
-            .pictures(plots(&cells, recommendation.target, &suffix), false);
+            .push_details((!name.is_empty()).then(|| heading(name)))
+            .plots(plots(&cells, recommendation.target, &suffix), false);
     }
     section
 }
@@ -92,7 +92,7 @@ fn cost(sweep: &Sweep, cells: &[BackupCell], findings: &Findings) -> Section {
                 .is_some_and(|control| cell.cell.belongs_to(control))
         })
     };
-    let rows = Rows::of(cells)
+    let rows = Rows::new(cells)
         .text("settings", |cell| code(settings(cell)))
         .group("one backup")
         .number("size", |cell| words::bytes(cell.backup_bytes))
@@ -102,7 +102,7 @@ fn cost(sweep: &Sweep, cells: &[BackupCell], findings: &Findings) -> Section {
         .group("latency")
         .number("p50", |cell| words::spread(control(cell)?.p50_ms, duration))
         .number("p99", |cell| words::spread(control(cell)?.p99_ms, duration));
-    Section::new("cost", "Cost").say(rows).explain(
+    Section::new("cost", "Cost").push(rows).explain(
         "Sizes and times are means over all backups, at the size that the state had in these runs. Latencies are from runs without \
          faults, with 95 % intervals.",
     )

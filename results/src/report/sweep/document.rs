@@ -9,9 +9,9 @@ use crate::report::document::{
 use crate::report::effects;
 use crate::report::plots::sweep::{Mark, costs, durations, interval_words, phases};
 use crate::sweep::{
-    Chart, CurveCell, Findings, Interval, Judged, Measure, Optimum, STEP, Sweep, Verdict,
+    Chart, CheckedCandidate, CurveCell, Findings, Interval, Measure, Optimum, STEP, Sweep, Verdict,
 };
-use ::text::shown::capital;
+use ::text::shown::capitalize;
 
 pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
     let facts = Facts::default()
@@ -26,14 +26,14 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
         .with("started", &sweep.started)
         .with("seed", sweep.seed);
     let mut sections = vec![
-        Section::new("violations", "Violations").say_all(violations(sweep, findings)),
-        Section::new("limits", "Caveats").say(Block::List(texts(&findings.remarks))),
+        Section::new("violations", "Violations").push_all(violations(sweep, findings)),
+        Section::new("limits", "Caveats").push(Block::List(texts(&findings.remarks))),
     ];
     let mut subject = "checkpoint setting";
     if sweep.varies_backups() {
         subject = "backup interval";
         sections.extend(super::backups::sections(sweep, findings));
-        sections.push(Section::new("method", "Machine").more(machine(sweep)));
+        sections.push(Section::new("method", "Machine").push_detail(machine(sweep)));
     } else {
         sections.extend([
             recommendation(findings),
@@ -73,19 +73,19 @@ fn violations(sweep: &Sweep, findings: &Findings) -> impl Iterator<Item = Card> 
 }
 
 fn changes(findings: &Findings) -> Section {
-    let rows = Rows::of(&findings.effects).text("after", |one| one.scenario.name());
+    let rows = Rows::new(&findings.effects).text("after", |one| one.scenario.name());
     let rows =
         effects::columns(rows, |one| &one.effect).text("with", |one| assigned(&one.held, " "));
     let how = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
     Section::new("effects", "Effects on recovery time")
-        .more(rows)
-        .more_all(how)
+        .push_detail(rows)
+        .push_details(how)
 }
 
 fn recommendation(findings: &Findings) -> Section {
     let found = &findings.recommendation;
-    type One<'a> = (usize, &'a Judged);
-    let rows = Rows::of(found.judged.iter().enumerate())
+    type One<'a> = (usize, &'a CheckedCandidate);
+    let rows = Rows::new(found.judged.iter().enumerate())
         .text("", |(at, _)| {
             if found.chosen == Some(*at) {
                 badged(Tone::Good, "recommended")
@@ -126,7 +126,7 @@ fn recommendation(findings: &Findings) -> Section {
             Some(seconds) => format!("up to {}", duration(seconds * 1e3)),
         })
         .text("misses", |(_, one)| one.misses.join("; "));
-    Section::new("recommendation", "Settings by cost").say(rows).explain(format!(
+    Section::new("recommendation", "Settings by cost").push(rows).explain(format!(
             "Settings are ordered from the cheapest. The cost is the throughput lost relative to the best setting, in steps of \
             {} (smaller differences are noise). Ties are ordered by checkpoint bytes per entry.",
             percent(STEP)
@@ -146,17 +146,17 @@ fn recoveries(findings: &Findings) -> Section {
     if findings.unplaced.is_empty() {
         return section;
     }
-    let rows = Rows::of(&findings.unplaced)
+    let rows = Rows::new(&findings.unplaced)
         .text("recovery", |one| {
             format!("{} after {}", one.measure.name(), one.scenario)
         })
         .text("settings", |one| code(&one.settings));
     section
-        .say(heading("By setting"))
+        .push(heading("By setting"))
         .explain(
             "The checkpoint interval of these settings is unknown, so they have no prediction.",
         )
-        .say(
+        .push(
             rows.number("n", |one| one.summary.n)
                 .number("unfinished", |one| one.summary.censored)
                 .number("mean (95 %)", |one| words::mean(&one.summary))
@@ -167,7 +167,11 @@ fn recoveries(findings: &Findings) -> Section {
 
 /// Returns the blocks of a chart, each with whether it is shown in a terminal.
 fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
-    let title = format!("{} after {}", capital(chart.measure.name()), chart.scenario);
+    let title = format!(
+        "{} after {}",
+        capitalize(chart.measure.name()),
+        chart.scenario
+    );
     let restarts = chart.scenario.restarts()
         && (chart.measure == Measure::Restart || chart.scenario.hits_all());
     let phases = restarts.then(|| phases(chart)).flatten();
@@ -177,7 +181,7 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
         .curves
         .iter()
         .flat_map(|curve| curve.places.iter().map(|place| (&curve.name, place)));
-    let rows = Rows::of(places)
+    let rows = Rows::new(places)
         .text("settings", |(name, _): &(&String, &CurveCell)| code(name))
         .number("interval", |(_, place)| interval_words(place.interval))
         .wide(true)
@@ -235,9 +239,10 @@ fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
 fn losses(sweep: &Sweep, findings: &Findings) -> Section {
     let section = Section::new("rpo", "Loss of acknowledged writes");
     if findings.losses.is_empty() {
-        return section.more("No scenario hit all servers, so no replicated write could be lost.");
+        return section
+            .push_detail("No scenario hit all servers, so no replicated write could be lost.");
     }
-    let rows = Rows::of(&findings.losses)
+    let rows = Rows::new(&findings.losses)
         .text("scenario", |loss| loss.scenario.name())
         .text("settings", |loss| settings(sweep, loss.cell))
         .text("may lose", |loss| words::allowed(loss))
@@ -253,14 +258,14 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
             Verdict::Nothing | Verdict::Within => good(words::verdict(loss)),
             _ => words::verdict(loss).into(),
         });
-    section.say(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
+    section.push(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
     from the last surviving write to the last acknowledged one. The ledger's writes are some time apart, so \"at least\" \
     counts from the first lost write instead, and is the value that is checked against the bound. The bound includes the \
     p99 latency of an operation and, if only checkpoints make writes durable, the time to write one.")
 }
 
 fn cost(sweep: &Sweep, findings: &Findings) -> Section {
-    let rows = Rows::of(&findings.costs)
+    let rows = Rows::new(&findings.costs)
         .text("settings", |cost| settings(sweep, cost.cell))
         .number("runs", |cost| cost.runs)
         .number("entries (95 %)", |cost| {
@@ -291,10 +296,10 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
     let pictures = costs(&findings.costs).into_iter();
     Section::new("cost", "Cost")
         .explain("Costs are measured in runs with the same load and no faults.")
-        .pictures(pictures, false)
-        .say(rows)
-        .more(heading("Optimum interval"))
-        .more_all(optimum(findings))
+        .plots(pictures, false)
+        .push(rows)
+        .push_detail(heading("Optimum interval"))
+        .push_details(optimum(findings))
 }
 
 fn optimum(findings: &Findings) -> Vec<Block> {
@@ -311,7 +316,7 @@ fn optimum(findings: &Findings) -> Vec<Block> {
         words::overheads(findings)
     );
     let time = |one: &&Optimum, seconds: f64| words::interval(seconds, one.at_most);
-    let rows = Rows::of(&findings.optima)
+    let rows = Rows::new(&findings.optima)
         .text("settings", |one| match one.settings.as_str() {
             "" => "all".into(),
             settings => code(settings),
@@ -330,7 +335,7 @@ fn optimum(findings: &Findings) -> Vec<Block> {
 }
 
 fn method(sweep: &Sweep, findings: &Findings) -> Section {
-    let rows = Rows::of(words::calibration(findings))
+    let rows = Rows::new(words::calibration(findings))
         .text("parameter", |(name, ..)| *name)
         .number("mean (min to max)", |(_, text, _)| text.clone())
         .number("n", |(.., n)| *n);
@@ -345,8 +350,8 @@ fn method(sweep: &Sweep, findings: &Findings) -> Section {
                 duration(sweep.probe_ms),
                 duration(sweep.sample_ms)
             ))
-        .more(rows)
-        .more(machine(sweep))
+        .push_detail(rows)
+        .push_detail(machine(sweep))
 }
 
 fn machine(sweep: &Sweep) -> Facts {

@@ -145,7 +145,7 @@ fn a_target_that_nothing_meets_has_no_recommendation_but_a_closest() {
 #[test]
 fn lossy_durability_is_not_recommended_for_an_rpo_of_zero() {
     let recommendation = findings(&MadeUp::default(), rto(1e9)).recommendation;
-    let lossy = |one: &&Judged| one.settings.contains("sync=never");
+    let lossy = |one: &&CheckedCandidate| one.settings.contains("sync=never");
     let lossy = recommendation.judged.iter().find(lossy).unwrap();
     assert!(lossy.misses[0].contains("of writes lost"), "{lossy:?}");
 }
@@ -180,7 +180,7 @@ fn a_censored_recovery_is_counted_and_leaves_no_mean() {
         .repeats
         .iter_mut()
         .filter(|repeat| repeat.cell == cell);
-    of_cell.next().unwrap().recoveries[0].service = Some(Waited::LongerThanMs(60_000.0));
+    of_cell.next().unwrap().recoveries[0].service = Some(WaitTime::LongerThanMs(60_000.0));
     let findings = analyse(&sweep, rto(1e6));
     let chart = chart(&findings, Scenario::KillAll, Measure::Service);
     let place = &chart.curves[0].places[0];

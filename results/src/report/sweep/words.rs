@@ -5,8 +5,8 @@ use crate::amounts::{or_else, ranged, rate};
 use crate::analysis::metrics::{Unit, reading};
 use crate::report::recommendation::{self, Wording};
 use crate::sweep::{
-    Durability, ENOUGH, Findings, Fit, Judged, Loss, Measured, Quantile, Recommendation, Scenario,
-    Spread, Summary, Target, Verdict,
+    CheckedCandidate, Durability, Findings, Fit, Loss, MIN_SAMPLES_FOR_P95, Measured, Quantile,
+    Recommendation, Scenario, Spread, Summary, Target, Verdict,
 };
 use itertools::Itertools;
 
@@ -23,21 +23,21 @@ pub fn answer(findings: &Findings) -> Vec<String> {
     lines
 }
 
-impl Wording<Judged> for Recommendation {
-    fn name(&self, candidate: &Judged) -> String {
+impl Wording<CheckedCandidate> for Recommendation {
+    fn name(&self, candidate: &CheckedCandidate) -> String {
         named(candidate)
     }
 
-    fn misses(&self, candidate: &Judged) -> String {
+    fn misses(&self, candidate: &CheckedCandidate) -> String {
         candidate.misses.join("; ")
     }
 
-    fn evidence(&self, candidate: &Judged) -> Vec<String> {
+    fn evidence(&self, candidate: &CheckedCandidate) -> Vec<String> {
         evidence(self, candidate)
     }
 }
 
-fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
+fn evidence(recommendation: &Recommendation, chosen: &CheckedCandidate) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(slowest) = chosen.slowest {
         let margin = recommendation.margin();
@@ -49,9 +49,9 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
             quantile(Some(slowest.p95)),
         ));
     }
-    if chosen.least_n < ENOUGH && recommendation.target.rto_ms.is_some() {
+    if chosen.least_n < MIN_SAMPLES_FOR_P95 && recommendation.target.rto_ms.is_some() {
         lines.push(format!(
-            "The smallest cell has a sample size of {}. With fewer than {ENOUGH} recoveries, the 95th percentile is the maximum.",
+            "The smallest cell has a sample size of {}. With fewer than {MIN_SAMPLES_FOR_P95} recoveries, the 95th percentile is the maximum.",
             chosen.least_n
         ));
     }
@@ -61,7 +61,7 @@ fn evidence(recommendation: &Recommendation, chosen: &Judged) -> Vec<String> {
     lines
 }
 
-pub fn named(one: &Judged) -> String {
+pub fn named(one: &CheckedCandidate) -> String {
     or_else(&one.settings, "the base settings")
 }
 
@@ -140,7 +140,7 @@ pub fn lost(loss: &Loss) -> String {
         "{} of {} acknowledged in {}",
         amounts::count(loss.lost),
         amounts::count(loss.acknowledged),
-        amounts::several(loss.runs as usize, "run")
+        amounts::pluralize(loss.runs as usize, "run")
     )
 }
 
@@ -161,10 +161,10 @@ pub fn verdict(loss: &Loss) -> String {
     match loss.verdict {
         Verdict::Nothing => format!(
             "{}; at most {} of runs lose writes (95 % confidence)",
-            loss.verdict.words(),
+            loss.verdict.label(),
             percent(loss.share_upper)
         ),
-        other => other.words().to_owned(),
+        other => other.label().to_owned(),
     }
 }
 

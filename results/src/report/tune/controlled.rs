@@ -9,8 +9,8 @@ use crate::report::recommendation::{self, Wording};
 use crate::report::sweep::words;
 use crate::trials::Finding;
 use crate::tune::{
-    Answer, Controlled, Design, Factor, Method, Miss, Outcome, Purpose, STATE_SIZE, TODAY, Tested,
-    Tuning,
+    Answer, BASELINE, ControlledExperiment, Design, Factor, Method, Miss, Outcome, Purpose,
+    STATE_SIZE, Tuning, VariantResult,
 };
 use checker::Validity;
 use itertools::Itertools;
@@ -19,7 +19,7 @@ use text::shell;
 pub(super) struct DesignReport<'a> {
     pub tuning: &'a Tuning,
     pub design: &'a Design,
-    pub found: &'a Controlled,
+    pub found: &'a ControlledExperiment,
     sized: Option<SizedFindings<'a>>,
 }
 
@@ -42,12 +42,12 @@ pub(super) fn targets(tuning: &Tuning) -> String {
     all.into_iter().flatten().join(" and ")
 }
 
-impl Wording<Tested> for DesignReport<'_> {
-    fn name(&self, one: &Tested) -> String {
+impl Wording<VariantResult> for DesignReport<'_> {
+    fn name(&self, one: &VariantResult) -> String {
         one.name.clone()
     }
 
-    fn misses(&self, one: &Tested) -> String {
+    fn misses(&self, one: &VariantResult) -> String {
         let mut misses = one.misses.iter().map(|miss| match miss {
             Miss::Rto => format!("recovery takes {}", estimate(one)),
             Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
@@ -59,7 +59,7 @@ impl Wording<Tested> for DesignReport<'_> {
         misses.join("; ")
     }
 
-    fn evidence(&self, one: &Tested) -> Vec<String> {
+    fn evidence(&self, one: &VariantResult) -> Vec<String> {
         let fault = fault_name(self.tuning.after);
         vec![format!(
             "95 of 100 recoveries from {fault} end within {}.",
@@ -126,7 +126,7 @@ impl<'a> DesignReport<'a> {
         }
         let (found, factor) = (self.found, self.found.factor(self.design)?);
         let (writes, targets) = (count(self.design.writes), targets(self.tuning));
-        let (current, ranking) = (found.variant(TODAY)?, found.ranking(factor));
+        let (current, ranking) = (found.variant(BASELINE)?, found.ranking(factor));
         let chosen = found.chosen.and_then(|variant| found.variant(variant));
         let mut lines = match found.outcome {
             Outcome::Unsure if found.may_hide_a_miss(self.tuning, self.design, factor) => {
@@ -167,7 +167,7 @@ impl<'a> DesignReport<'a> {
                 .flatten()
                 .filter_map(|one| self.close_call(one)),
         );
-        if !named.iter().flatten().any(|one| one.variant == TODAY) {
+        if !named.iter().flatten().any(|one| one.variant == BASELINE) {
             lines.push(if current.misses.is_empty() {
                 format!(
                     "The current {} also meets the target, at {}.",
@@ -185,7 +185,7 @@ impl<'a> DesignReport<'a> {
         Some(lines)
     }
 
-    fn close_call(&self, one: &Tested) -> Option<String> {
+    fn close_call(&self, one: &VariantResult) -> Option<String> {
         let is_close = (one.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * one.p95_error_ms;
         is_close.then(|| {
             format!(
@@ -263,7 +263,7 @@ impl<'a> DesignReport<'a> {
             .map_or_else(|| vec![self.variants()], |report| report.sections());
         sections.push(
             Section::new("effects", "Effects on recovery time")
-                .more(effects::columns(Rows::of(&self.found.effects), |effect| {
+                .push_detail(effects::columns(Rows::new(&self.found.effects), |effect| {
                     *effect
                 }))
                 .explain(effects::HOW_TO_READ),
@@ -273,11 +273,11 @@ impl<'a> DesignReport<'a> {
 
     fn variants(&self) -> Section {
         let tested = &self.found.tested;
-        let rows = Rows::of(tested)
+        let rows = Rows::new(tested)
             .stacked()
             .text("setting", |one| {
                 code(&one.name)
-                    + if one.variant == TODAY {
+                    + if one.variant == BASELINE {
                         " (current)"
                     } else {
                         ""
@@ -306,15 +306,15 @@ impl<'a> DesignReport<'a> {
         };
         let extrapolated = tested.iter().filter(|one| one.is_extrapolated());
         Section::new("tried", "Settings that were tried")
-            .say(rows)
-            .say_all(extrapolated.map(extrapolation_note))
+            .push(rows)
+            .push_all(extrapolated.map(extrapolation_note))
             .explain(format!(
                 "Memory and disk are those of the largest server, p99 is the request latency, and written is what all servers \
                  wrote to disk. {source}"
             ))
     }
 
-    pub fn verdict(&self, one: &Tested) -> Text {
+    pub fn verdict(&self, one: &VariantResult) -> Text {
         let names = one.misses.iter().map(|miss| match miss {
             Miss::Rto => "RTO",
             Miss::Unbounded => "a bound on the log",
@@ -357,7 +357,7 @@ impl<'a> DesignReport<'a> {
             .with_all(&design.conditions)
             .with_any("load", load)
             .with_any("disk", self.tradeoff().and_then(|report| report.disk()));
-        Section::new("conditions", "Conditions").say(facts.with("settings", settings.join(", ")))
+        Section::new("conditions", "Conditions").push(facts.with("settings", settings.join(", ")))
     }
 
     pub fn method(&self) -> &'static str {
@@ -397,13 +397,13 @@ fn bytes(bytes: Option<f64>) -> String {
     bytes.map_or("-".to_owned(), |bytes| size(bytes as u64))
 }
 
-pub(super) fn p95(one: &Tested) -> String {
-    let is_lower_bound = one.is_cut_off() || one.misses.contains(&Miss::Unbounded);
+pub(super) fn p95(one: &VariantResult) -> String {
+    let is_lower_bound = one.is_censored() || one.misses.contains(&Miss::Unbounded);
     let bound = if is_lower_bound { "≥ " } else { "" };
     format!("{bound}{}", duration(one.p95_ms))
 }
 
-pub(super) fn extrapolation_note(one: &Tested) -> Text {
+pub(super) fn extrapolation_note(one: &VariantResult) -> Text {
     Text::from(format!(
         "{}: {} of its {} are extrapolated, because its log can grow longer than it was.",
         one.name,
@@ -413,7 +413,7 @@ pub(super) fn extrapolation_note(one: &Tested) -> Text {
 }
 
 /// Formats the 95th percentile with its uncertainty and the sample size.
-fn estimate(one: &Tested) -> String {
+fn estimate(one: &VariantResult) -> String {
     format!(
         "{} (± {}, from {} recoveries)",
         p95(one),

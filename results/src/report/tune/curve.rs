@@ -1,9 +1,9 @@
 //! The trade-off plot: recovery time, recovery point and each cost, in panels that share the interval axis.
 
 use crate::amounts::{count, duration, size};
-use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Line, Picture, Side};
+use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Line, Plot, Side};
 use crate::sweep::{Scenario, Spread};
-use crate::tune::{Controlled, Factor, Tested, Tradeoff, TradeoffPoint, Tuning};
+use crate::tune::{ControlledExperiment, Factor, Tradeoff, TradeoffPoint, Tuning, VariantResult};
 
 const WIDTH: i32 = 480;
 const LEFT: i32 = 72;
@@ -21,7 +21,7 @@ struct Column<'a> {
     x: i32,
     label: String,
     point: &'a TradeoffPoint,
-    tested: &'a Tested,
+    tested: &'a VariantResult,
 }
 
 /// A cost panel.
@@ -43,9 +43,9 @@ enum Unit {
 pub(super) fn plot(
     tuning: &Tuning,
     tradeoff: &Tradeoff,
-    found: &Controlled,
+    found: &ControlledExperiment,
     factor: &Factor,
-) -> Option<Picture> {
+) -> Option<Plot> {
     let measured = Vec::from_iter(tradeoff.points.iter().filter_map(|point| {
         let number = factor.level_of(point.variant)?.number?;
         Some((number, point, found.variant(point.variant)?))
@@ -80,7 +80,7 @@ pub(super) fn plot(
         bottom: 16,
     };
     let title = format!("Recovery and costs by {}", factor.name);
-    Some(Picture::draw("tradeoff", title, frame, |canvas| {
+    Some(Plot::draw("tradeoff", title, frame, |canvas| {
         let mut panels = Panels {
             canvas,
             columns: &columns,
@@ -257,7 +257,7 @@ impl Panels<'_> {
             tuning.target.rpo_s.map(|seconds| seconds * 1e3),
         );
         self.series(&y, Color::Blue, declared);
-        let tested = self.recommended.unwrap_or(crate::tune::TODAY);
+        let tested = self.recommended.unwrap_or(crate::tune::BASELINE);
         let tested = self
             .columns
             .iter()

@@ -9,7 +9,7 @@ use crate::report::document::{
     Block, Document, Facts, Rows, Section, Tone, badged, code, footer, report_of, texts,
 };
 use crate::report::sweep::words;
-use crate::tune::{Answer, Beyond, Outcome, Tuning};
+use crate::tune::{Answer, Extrapolation, Outcome, Tuning};
 use maud::{Markup, PreEscaped, html};
 
 const SCRIPT: &str = include_str!("slider.js");
@@ -47,7 +47,11 @@ pub(super) fn build(
         longer interval. Faults were injected at random times, so that they hit checkpoints of all ages.",
         DesignReport::method,
     );
-    sections.push(Section::new("method", "Method").more(method).more(facts));
+    sections.push(
+        Section::new("method", "Method")
+            .push_detail(method)
+            .push_detail(facts),
+    );
     let control = said.as_ref().and_then(DesignReport::control);
     let mut commands = Vec::from_iter(control.map(|command| ("repeat the control with", command)));
     commands.push(("resume with", format!("{} --for 10m", tuning.resume)));
@@ -84,12 +88,12 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
         return section;
     };
     section
-        .more(Block::Drawn(
+        .push_detail(Block::Drawn(
             PreEscaped(picture(tuning, answer, &scale).within(400, 1.6)),
             Vec::new(),
         ))
         .explain("Each point is a recovery. The line is the 95th percentile.")
-        .more(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
+        .push_detail(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
 }
 
 /// Renders the slider, which is hidden until the script runs.
@@ -116,9 +120,9 @@ fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
 fn tried(answer: &Answer) -> Section {
     let section = Section::new("tried", "Settings that were tried");
     if answer.tried.is_empty() {
-        return section.more("None.");
+        return section.push_detail("None.");
     }
-    let rows = Rows::of(answer.tried.iter().enumerate())
+    let rows = Rows::new(answer.tried.iter().enumerate())
         .text("", |(at, _)| {
             if answer.chosen == Some(*at) {
                 badged(Tone::Good, "recommended")
@@ -135,10 +139,10 @@ fn tried(answer: &Answer) -> Section {
         .number("checkpoints/h", |(_, one)| one.per_hour.map(rate))
         .number("bytes/entry", |(_, one)| words::bytes(one.bytes_per_entry))
         .meaning("Checkpoint bytes written by all servers per log entry");
-    section.say(rows)
+    section.push(rows)
 }
 
-fn further(beyond: &Beyond) -> Section {
+fn further(beyond: &Extrapolation) -> Section {
     let speed = if beyond.states.is_empty() {
         "The store loads lazily, so with a larger state it waits only for the parts that its log \
                  touches."
@@ -149,11 +153,11 @@ fn further(beyond: &Beyond) -> Section {
             size(beyond.load_per_s as u64)
         )
     };
-    let states = Rows::of(&beyond.states)
+    let states = Rows::new(&beyond.states)
         .number("state", |one| size(one.bytes))
         .number("load time", |one| duration(one.load_ms))
         .number("recovery", |one| duration(one.recovery_ms));
-    let failures = Rows::of(&beyond.failures)
+    let failures = Rows::new(&beyond.failures)
         .text("a failure every", |one| words::long(one.apart_s))
         .number("downtime per year", |one| {
             duration(one.away_in_a_year_s * 1e3)
@@ -163,13 +167,13 @@ fn further(beyond: &Beyond) -> Section {
         });
     Section::new("beyond", "Larger states: extrapolated and untested")
         .explain(format!("These values are extrapolated from the measured speeds, for the recommended setting and faults at random times. {speed}"))
-        .more(states)
-        .more(failures)
+        .push_detail(states)
+        .push_detail(failures)
 }
 
 fn runs(tuning: &Tuning) -> Section {
     let is_run = |trial: &&Trial| !trial.repeat.run.is_empty() || !trial.repeat.reason.is_empty();
-    let rows = Rows::of(tuning.trials.iter().filter(is_run))
+    let rows = Rows::new(tuning.trials.iter().filter(is_run))
         .number("run", |trial| trial.cell.number)
         .text("fault", |trial| trial.cell.scenario.name())
         .text("setting", |trial: &&Trial| {
@@ -183,5 +187,5 @@ fn runs(tuning: &Tuning) -> Section {
         .number("took", |trial| format!("{:.0} s", trial.seconds))
         .text("verdict", |trial| trial.repeat.valid.to_string())
         .text("report", |trial| report_of(&trial.repeat.run));
-    Section::new("runs", "Runs").more(rows)
+    Section::new("runs", "Runs").push_detail(rows)
 }

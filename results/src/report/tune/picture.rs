@@ -3,7 +3,7 @@
 
 use super::words::rate;
 use crate::amounts::duration;
-use crate::report::draw::{Axis, Color, Font, Frame, Line, Picture, Side};
+use crate::report::draw::{Axis, Color, Font, Frame, Line, Plot, Side};
 use crate::tune::{Answer, Choice, Tuning};
 
 const FRAME: Frame = Frame {
@@ -66,16 +66,17 @@ fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
         .filter_map(|trial| Some((trial, of(trial.number?)?)))
         .flat_map(|(trial, per_hour)| {
             let recoveries = trial.repeat.recoveries.iter();
-            recoveries.filter_map(move |one| Some((per_hour, measure.of(one)?.reading().known())))
+            recoveries
+                .filter_map(move |one| Some((per_hour, measure.value_in(one)?.reading().known())))
         })
         .collect()
 }
 
-pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Picture {
+pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Plot {
     let (left, right, bottom) = (FRAME.left, FRAME.right, FRAME.bottom);
     let (x, y) = (&scale.per_hour, &scale.ms);
     let title = "Recovery time against checkpoints per hour";
-    Picture::draw("tuning", title, FRAME, |canvas| {
+    Plot::draw("tuning", title, FRAME, |canvas| {
         canvas.rows(y, y.steps(5), duration);
         canvas.columns(x, x.powers_of_ten(), rate);
         let (what, below) = ("checkpoints per hour", bottom + 32);

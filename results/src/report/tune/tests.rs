@@ -1,5 +1,5 @@
 use super::*;
-use crate::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario, Target, Waited};
+use crate::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario, Target, WaitTime};
 use crate::tune::*;
 use checker::history::promises::Unit;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ fn recovery(fault: u32, entries: u64) -> Recovered {
     let off = if fault.is_multiple_of(2) { 20.0 } else { -20.0 };
     Recovered {
         fault,
-        service: Some(Waited::Ms(500.0 + entries as f64 / 100.0 + off)),
+        service: Some(WaitTime::Ms(500.0 + entries as f64 / 100.0 + off)),
         replayed_entries: Some(entries),
         ..Recovered::default()
     }
@@ -96,7 +96,7 @@ fn a_borderline_setting_is_distinguished_from_one_that_misses_the_target() {
     let mostly = trial(Some(60_000), Scenario::KillAll, &ages);
     tuning.trials.push(mostly);
     let answer = Answer::explained(&tuning);
-    let number = |one: Option<&Tried>| one.map(|one| one.number);
+    let number = |one: Option<&SettingRuns>| one.map(|one| one.number);
     assert_eq!(number(answer.chosen()), Some(40_000));
     assert_eq!(number(answer.cheaper()), Some(100_000));
     assert_eq!(number(answer.unsure().first()), Some(60_000));
@@ -162,7 +162,7 @@ fn the_rpo_bounds_the_interval_if_only_checkpoints_are_durable() {
     let mut tuning = tuning();
     tuning.durability = Some(Durability::Checkpointed);
     tuning.target.rpo_s = Some(2.0);
-    let model = Model::of(&tuning).unwrap();
+    let model = Model::fit(&tuning).unwrap();
     // The write rate is 1,000 entries per second.
     assert_eq!(model.setting_for(&tuning, 50_000.0), Some(2_000));
 }
@@ -202,7 +202,7 @@ fn uncontrolled_runs_claim_no_cause_and_no_infinite_margin() {
         .iter_mut()
         .flat_map(|trial| &mut trial.repeat.recoveries)
     {
-        recovery.service = Some(Waited::Ms(0.0));
+        recovery.service = Some(WaitTime::Ms(0.0));
     }
     let said = text(&tuning, &Answer::explained(&tuning));
     assert!(

@@ -7,7 +7,7 @@ use crate::analysis::tune::prediction::TOLERANCE;
 use crate::report::document::{Block, Document, Rows, Section, Text, bad, code, good};
 use crate::report::sweep::words::percent;
 use crate::sweep::{Scenario, Spread};
-use crate::tune::{Dimension, FitCheck, Sizing, Tested, Tradeoff, Tuning};
+use crate::tune::{Dimension, FitCheck, Sizing, Tradeoff, Tuning, VariantResult};
 use itertools::Itertools;
 use maud::PreEscaped;
 
@@ -80,7 +80,7 @@ impl TradeoffReport<'_> {
             .iter()
             .filter(|check| check.of == Dimension::StateSize);
         let worst = checks.max_by(|a, b| a.error.abs().total_cmp(&b.error.abs()));
-        let variant = self.base.found.chosen.unwrap_or(crate::tune::TODAY);
+        let variant = self.base.found.chosen.unwrap_or(crate::tune::BASELINE);
         let predicted = prediction
             .recoveries
             .iter()
@@ -127,7 +127,7 @@ impl TradeoffReport<'_> {
     }
 
     fn recoveries(&self) -> Section {
-        let point = |one: &Tested| {
+        let point = |one: &VariantResult| {
             let mut points = self.tradeoff.points.iter();
             points.find(|point| point.variant == one.variant)
         };
@@ -137,7 +137,7 @@ impl TradeoffReport<'_> {
             .iter()
             .filter_map(|point| self.base.found.variant(point.variant));
         let tested = Vec::from_iter(on_curve);
-        let rows = Rows::of(tested.iter().copied())
+        let rows = Rows::new(tested.iter().copied())
             .stacked()
             .text("setting", |one| self.label(one))
             .text("target", |one| self.base.verdict(one))
@@ -164,8 +164,8 @@ impl TradeoffReport<'_> {
             .iter()
             .filter(|one| one.is_extrapolated() && !self.is_reduced());
         Section::new("tried", "Recovery")
-            .say(rows)
-            .say_all(extrapolated.map(|one| super::controlled::extrapolation_note(one)))
+            .push(rows)
+            .push_all(extrapolated.map(|one| super::controlled::extrapolation_note(one)))
             .explain(if self.is_lag() {
                 "The time runs from the start of the follower until it has applied every write that it missed."
             } else {
@@ -175,7 +175,7 @@ impl TradeoffReport<'_> {
             })
     }
 
-    fn label(&self, one: &Tested) -> Text {
+    fn label(&self, one: &VariantResult) -> Text {
         let factor = self.base.found.factor(self.base.design);
         let level = factor
             .filter(|factor| factor.unit.is_some())
@@ -183,7 +183,7 @@ impl TradeoffReport<'_> {
         let is_default =
             level.is_some_and(|level| Some(&level.value) == self.sizing.store_default.as_ref());
         let tags = [
-            (one.variant == crate::tune::TODAY, "current"),
+            (one.variant == crate::tune::BASELINE, "current"),
             (is_default, "store default"),
         ];
         let tags = tags
@@ -209,7 +209,7 @@ impl TradeoffReport<'_> {
         let factor = found.factor(design);
         match factor.and_then(|factor| curve::plot(tuning, self.tradeoff, found, factor)) {
             Some(plot) => section
-                .more(Block::Drawn(PreEscaped(plot.within(480, 1.4)), Vec::new()))
+                .push_detail(Block::Drawn(PreEscaped(plot.within(480, 1.4)), Vec::new()))
                 .explain(
                     "Checkpoints become rarer to the right. Vertical bars are the ranges of the cost table. The RPO line follows \
                      from the settings; a cross is the loss in a simulated power failure.",
@@ -220,7 +220,7 @@ impl TradeoffReport<'_> {
 
     fn costs(&self) -> Section {
         let bytes = |bytes: f64| size(bytes as u64);
-        let rows = Rows::of(&self.tradeoff.points)
+        let rows = Rows::new(&self.tradeoff.points)
             .stacked()
             .text("setting", |point| {
                 code(&point.setting) + if point.outlasts_load { " *" } else { "" }
@@ -239,7 +239,7 @@ impl TradeoffReport<'_> {
         let note = outlasts.then_some(
             "* The interval is longer than the measured load, so these costs may not include a checkpoint.",
         );
-        Section::new("costs", "Costs").say(rows).say_all(note).explain(format!(
+        Section::new("costs", "Costs").push(rows).push_all(note).explain(format!(
             "Every setting got {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave the \
              latency and the bytes that all servers wrote. These have their range over consecutive windows of the load. Memory and \
              disk are the peak of the largest server, with the range over the servers. Settings are loaded one after the other, so \
@@ -259,7 +259,7 @@ impl TradeoffReport<'_> {
             Dimension::StateSize => size(self.base.design.prefill_bytes) + " from smaller states",
             Dimension::LogLength => "its log from shorter logs".to_owned(),
         };
-        let checks = Rows::of(&prediction.checks)
+        let checks = Rows::new(&prediction.checks)
             .stacked()
             .text("setting", |check| code(&check.setting))
             .text("test", |check| held_out(check))
@@ -273,7 +273,7 @@ impl TradeoffReport<'_> {
                     bad("failed")
                 }
             });
-        let recoveries = Rows::of(&prediction.recoveries)
+        let recoveries = Rows::new(&prediction.recoveries)
             .stacked()
             .text("setting", |one| code(&one.setting))
             .number("state", |one| size(one.state_bytes))
@@ -287,8 +287,8 @@ impl TradeoffReport<'_> {
                  cover what only happens at a larger size, such as running out of memory.",
                 percent(TOLERANCE)
             ))
-            .say(checks)
-            .more(recoveries)
+            .push(checks)
+            .push_detail(recoveries)
     }
 
     pub fn method(&self) -> &'static str {

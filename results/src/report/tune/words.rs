@@ -5,7 +5,7 @@ use crate::amounts::{count, duration};
 use crate::report::recommendation;
 use crate::report::sweep::words;
 use crate::sweep::{Durability, Scenario};
-use crate::tune::{Answer, Outcome, Sizing, Tradeoff, Tried, Tuning};
+use crate::tune::{Answer, Outcome, SettingRuns, Sizing, Tradeoff, Tuning};
 
 /// The additional records and findings of a tuning that starts from the user's state size.
 pub(super) type SizedFindings<'a> = (&'a Sizing, &'a Tradeoff);
@@ -73,7 +73,7 @@ pub(super) fn sentences(
     lines
 }
 
-fn evidence(tuning: &Tuning, chosen: &Tried, after: &str) -> String {
+fn evidence(tuning: &Tuning, chosen: &SettingRuns, after: &str) -> String {
     let p95 = words::quantile(chosen.waited.p95);
     let margin = tuning
         .target
@@ -89,7 +89,7 @@ fn evidence(tuning: &Tuning, chosen: &Tried, after: &str) -> String {
     )
 }
 
-fn next(tuning: &Tuning, answer: &Answer, chosen: &Tried) -> String {
+fn next(tuning: &Tuning, answer: &Answer, chosen: &SettingRuns) -> String {
     match answer.cheaper() {
         Some(cheaper) if cheaper.within == cheaper.waited.n => format!(
             "A longer interval might also meet the target: with {}, {} of {} recoveries finished in time. Resume with --for to confirm it.",

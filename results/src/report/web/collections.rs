@@ -1,7 +1,7 @@
 //! Pages for collections of runs: sweeps, suites, explorations and comparisons.
 
 use super::{Section, encoded, page};
-use crate::amounts::several;
+use crate::amounts::pluralize;
 use crate::explore;
 use crate::report::document::{Tone, badged};
 use crate::report::suite::verdict;
@@ -58,7 +58,7 @@ impl Entry {
         Self {
             kind: collection.kind.word(),
             verdict: night.map(verdict),
-            size: night.map_or_else(|| several(collection.runs, "run"), Summary::size),
+            size: night.map_or_else(|| pluralize(collection.runs, "run"), Summary::size),
             collection,
         }
     }
@@ -72,8 +72,8 @@ impl Entry {
             entry.verdict = Some(explore::verdict(summary));
             entry.size = format!(
                 "{}, {}",
-                several(summary.injections, "injection"),
-                several(summary.findings.len(), "finding")
+                pluralize(summary.injections, "injection"),
+                pluralize(summary.findings.len(), "finding")
             );
         }
         entry
@@ -85,7 +85,7 @@ impl Entry {
         let content = html! {
             p.crumbs { a href="/collections" { "Sweeps and suites" } " / " (collection.id) }
             h1 { (kind) " " (collection.id) }
-            p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (several(collection.runs, "run")) } }
+            p { a href={ "/?q=" (encoded(&format!("{}/", collection.id))) } { (pluralize(collection.runs, "run")) } }
             (framed(collection, kind))
         };
         page(

@@ -2,7 +2,7 @@
 
 use super::row::{Row, State};
 use super::{Section, encoded, page};
-use crate::amounts::{count, duration, several};
+use crate::amounts::{count, duration, pluralize};
 use maud::{Markup, html};
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub struct Filter {
 
 impl Filter {
     /// Parses the form fields. Unknown fields are ignored, because an old bookmark may contain them.
-    pub fn of(fields: &[(String, String)]) -> Self {
+    pub fn from_fields(fields: &[(String, String)]) -> Self {
         let field = |name: &str| {
             let found = fields.iter().find(|(field, _)| field == name);
             found.map(|(_, value)| value.trim().to_owned())
@@ -89,8 +89,8 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
             (form(rows, filter))
             p.lead role="status" {
                 @if filter.is_set() { (count((shown.len() - reruns) as u64)) " of " }
-                (several(rows.iter().filter(|row| !row.is_rerun).count(), "run"))
-                @if reruns > 0 { " and " (several(reruns, "rerun")) }
+                (pluralize(rows.iter().filter(|row| !row.is_rerun).count(), "run"))
+                @if reruns > 0 { " and " (pluralize(reruns, "rerun")) }
                 @if pages > 1 { ", page " (number) " of " (pages) }
             }
             @if here.is_empty() { p { "No run matches the filter. " a href="/" { "Show all" } } }

@@ -10,12 +10,15 @@ use crate::report::document::figure;
 use checker::history::faults::{FaultRecord, Step};
 use maud::{Markup, html};
 
+#[doc(hidden)]
+pub use crate::compat::report_web_live::*;
+
 /// Maximum number of faults to show, newest first.
 const FAULTS_MAX: usize = 50;
 
 /// The state of a run, beyond what its records contain.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Circumstances {
+pub struct LiveState {
     /// Planned duration of the load phase, or 0 if unknown.
     pub planned_seconds: f64,
     /// A short description of the current phase.
@@ -26,7 +29,7 @@ pub struct Circumstances {
 }
 
 /// Renders the page, both during the run and after it has ended.
-pub fn render(row: &Row, follow: &Follow, circumstances: &Circumstances) -> String {
+pub fn render(row: &Row, follow: &Follow, circumstances: &LiveState) -> String {
     let live = row.state == State::Live;
     let more = html! {
         @if live {
@@ -47,7 +50,7 @@ pub fn render(row: &Row, follow: &Follow, circumstances: &Circumstances) -> Stri
 }
 
 /// Renders the part of the page that changes during the run.
-fn fragment(row: &Row, follow: &Follow, known: &Circumstances) -> Markup {
+fn fragment(row: &Row, follow: &Follow, known: &LiveState) -> Markup {
     let elapsed = follow.newest as f64 / 1e9;
     let live = row.state == State::Live;
     html! {
@@ -79,7 +82,7 @@ fn fragment(row: &Row, follow: &Follow, known: &Circumstances) -> Markup {
     }
 }
 
-fn status_line(row: &Row, known: &Circumstances) -> String {
+fn status_line(row: &Row, known: &LiveState) -> String {
     match &row.state {
         State::Live => format!("The run is in progress: {}.", known.phase),
         State::Interrupted => {

@@ -22,13 +22,16 @@ pub mod trend;
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+#[doc(hidden)]
+pub use crate::compat::report_web::*;
+
 /// The content security policy of these pages: only same-origin styles, scripts and images, and no inline code.
 pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; \
     connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// The content security policy for stored reports. They carry their own policy, which allows their script by its hash.
 /// This one additionally sandboxes them in a separate origin without network access.
-pub const POLICY_OF_REPORTS: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
+pub const REPORT_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; \
     img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'self'; \
     sandbox allow-scripts allow-top-navigation-by-user-activation";
 
@@ -137,6 +140,3 @@ pub(crate) fn encoded(text: &str) -> String {
 
 #[cfg(test)]
 mod tests;
-
-#[deprecated(note = "renamed to Section")]
-pub type Place = Section;

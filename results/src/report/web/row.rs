@@ -112,10 +112,10 @@ impl Row {
     }
 
     /// Creates the row of a run with results.
-    pub fn judged(id: &str, results: &Results) -> Self {
+    pub fn from_results(id: &str, results: &Results) -> Self {
         let effective = results.faults.iter().filter(|fault| fault.effective);
         let measured = Measured {
-            resolution: Resolution::of(results),
+            resolution: Resolution::from_results(results),
             faults: results.faults.len(),
             faults_effective: effective.count(),
             rto: results.format_probed_reading(results.rto.all.first_success.p50()),
@@ -132,12 +132,12 @@ impl Row {
             nemesis: results.nemesis.clone(),
             seed: Some(results.seed),
             measured: Some(measured),
-            ..Self::unjudged(id, State::Judged(results.valid), &results.run)
+            ..Self::without_results(id, State::Judged(results.valid), &results.run)
         }
     }
 
     /// Creates the row of a run without results from its spec.
-    pub fn unjudged(id: &str, state: State, run: &Run) -> Self {
+    pub fn without_results(id: &str, state: State, run: &Run) -> Self {
         let dir = id.rsplit('/').nth(1).unwrap_or(id);
         Self {
             id: id.to_owned(),

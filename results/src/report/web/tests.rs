@@ -18,7 +18,7 @@ fn row(n: usize, state: State) -> Row {
         started: format!("2026-11-23T{:02}:{:02}:00Z", n / 60, n % 60),
         ..Run::default()
     };
-    Row::unjudged(&format!("nightly/r{n}"), state, &run)
+    Row::without_results(&format!("nightly/r{n}"), state, &run)
 }
 
 fn rows(n: usize) -> Vec<Row> {
@@ -32,7 +32,7 @@ fn filter(fields: &[(&str, &str)]) -> Filter {
         .iter()
         .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
         .collect();
-    Filter::of(&fields)
+    Filter::from_fields(&fields)
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn no_page_loads_external_resources_or_executes_recorded_text() {
         live::render(
             &live,
             &follow::Follow::default(),
-            &live::Circumstances::default(),
+            &live::LiveState::default(),
         ),
         trend::render(&rows(3), "nightly", "rpo.lost"),
         collections::render(&[]),

@@ -69,7 +69,7 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
         .last()
         .map(|(row, _)| resolution(row))
         .unwrap_or_default();
-    let known = |of: Reading| latest.shown(of, metric);
+    let known = |of: Reading| latest.format_in_table(of, metric);
     let title = format!("{} of {name}, run after run", metric.name);
     html! {
         p.lead { (metric.help) "." }
@@ -83,7 +83,7 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
                 tbody { @for (row, number) in series.iter().rev() {
                     tr data-run {
                         td { (row.began()) } td { a href={ "/run/" (row.id) } { (row.id) } }
-                        td { (row.badge()) } td.n { (resolution(row).shown(*number, metric)) }
+                        td { (row.badge()) } td.n { (resolution(row).format_in_table(*number, metric)) }
                     }
                 } }
             } }

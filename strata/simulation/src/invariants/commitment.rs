@@ -128,7 +128,7 @@ mod tests {
 
     #[test]
     fn a_majority_is_not_enough_in_figure_8() {
-        let members = Membership::of((1..=5).map(ServerId));
+        let members = Membership::from_voters((1..=5).map(ServerId));
         let error = commit(
             2,
             2,
@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn a_joint_configuration_needs_the_old_majority_too() {
-        let mut members = Membership::of([1, 2, 4].map(ServerId));
+        let mut members = Membership::from_voters([1, 2, 4].map(ServerId));
         let synced: [&[u64]; 4] = [&[1], &[], &[], &[1]];
         assert_eq!(commit(1, 1, &members, &synced), Ok(()));
         members.outgoing = [1, 2, 3].map(ServerId).into();

@@ -82,7 +82,7 @@ impl Cuts {
         let taken: Vec<_> = others
             .map(|other| (other, machine.taken_from(other)))
             .collect();
-        if machine.broken().is_some() {
+        if machine.corruption().is_some() {
             return Ok(());
         }
         let after = machine.cut().snapshot;

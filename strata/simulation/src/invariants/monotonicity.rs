@@ -17,7 +17,7 @@ impl Indexes {
         Self {
             commit: replica.raft().commit(),
             applied: replica
-                .broken()
+                .corruption()
                 .is_none()
                 .then(|| replica.machine().applied()),
         }

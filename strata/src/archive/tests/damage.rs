@@ -2,8 +2,8 @@
 
 use super::history::{Counter, NEVER, SOON, Watched, broken, count, time_of, to};
 use super::{latest, restore_replica};
-use crate::archive::restore::{Wanted, Which, accepting_loss, restore};
-use crate::archive::verify::Verified;
+use crate::archive::restore::{ClusterSelector, RestoreTarget, accepting_loss, restore};
+use crate::archive::verify::VerifyReport;
 use crate::archive::{MemoryObjects, Objects};
 use crate::disk::SimDisk;
 use crate::log::Segments;
@@ -118,26 +118,26 @@ fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped
         let of = |cluster| {
             count(
                 &objects,
-                &Wanted {
+                &RestoreTarget {
                     cluster,
                     ..latest()
                 },
             )
         };
-        assert_eq!(of(Which::Named(ClusterId(7))), Ok(25));
+        assert_eq!(of(ClusterSelector::Named(ClusterId(7))), Ok(25));
         assert!(
-            of(Which::Named(ClusterId(8)))
+            of(ClusterSelector::Named(ClusterId(8)))
                 .unwrap_err()
                 .contains("can't be restored")
         );
         if is_newest {
             assert!(
-                of(Which::Newest)
+                of(ClusterSelector::Newest)
                     .unwrap_err()
                     .contains("--cluster 0000000000000007")
             )
         } else {
-            assert_eq!(of(Which::Newest), Ok(25))
+            assert_eq!(of(ClusterSelector::Newest), Ok(25))
         }
         assert_eq!(broken(&objects).lines().count(), 1);
     }
@@ -151,7 +151,7 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
     }
     objects.damage(&piece(&objects, 25), 30);
     let disk = Arc::new(SimDisk::new());
-    let restore = |wanted: &Wanted| restore(&objects, wanted, disk.clone());
+    let restore = |wanted: &RestoreTarget| restore(&objects, wanted, disk.clone());
     let error = restore(&latest()).unwrap_err().to_string();
     assert!(
         error.contains("in shard 1 the log from 25 to 25 is missing"),
@@ -159,7 +159,7 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
     );
     let opened = store::open(
         disk.clone(),
-        Segments::of(1 << 20),
+        Segments::with_size(1 << 20),
         1,
         Default::default(),
         1,
@@ -195,7 +195,7 @@ fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
         "8/shard-0000/log",
     ] {
         objects.withheld = Some(part);
-        let verified = Verified::of(&objects).unwrap();
+        let verified = VerifyReport::from_archive(&objects).unwrap();
         assert!(
             !verified.not_reached.is_empty()
                 && verified
@@ -207,14 +207,18 @@ fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
         let of = |cluster| {
             count(
                 &objects,
-                &Wanted {
+                &RestoreTarget {
                     cluster,
                     ..latest()
                 },
             )
         };
-        assert!(of(Which::Newest).unwrap_err().ends_with("not now"));
-        assert_eq!(of(Which::Named(ClusterId(7))), Ok(15));
+        assert!(
+            of(ClusterSelector::Newest)
+                .unwrap_err()
+                .ends_with("not now")
+        );
+        assert_eq!(of(ClusterSelector::Named(ClusterId(7))), Ok(15));
     }
 }
 
@@ -228,8 +232,8 @@ fn a_restored_cluster_that_is_lost_before_all_shards_are_archived_names_the_one_
     }
     let error = count(
         &objects,
-        &Wanted {
-            cluster: Which::Newest,
+        &RestoreTarget {
+            cluster: ClusterSelector::Newest,
             ..latest()
         },
     )

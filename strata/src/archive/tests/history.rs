@@ -2,17 +2,17 @@
 
 use super::{latest, restore_replica, value};
 use crate::api::KvOp;
-use crate::archive::joined::Joining;
+use crate::archive::joined::MergeSettings;
 use crate::archive::layout::Shard;
 use crate::archive::named::{self, NamedPoint};
 use crate::archive::objects::Listed;
-use crate::archive::restore::{Wanted, Which, restore};
+use crate::archive::restore::{ClusterSelector, RestoreTarget, restore};
 use crate::archive::verify::verify;
 use crate::archive::writer::ArchiveOutcome;
 use crate::archive::{
-    ArchiveError, ArchiveWork, Claim, MemoryObjects, Objects, Order, Result, Writer,
+    ArchiveError, ArchiveRequest, ArchiveWork, Claim, MemoryObjects, Objects, Result, Writer,
 };
-use crate::checkpoint::Keep;
+use crate::checkpoint::RetentionPolicy;
 use crate::disk::SimDisk;
 use crate::machine::{Command, Machine};
 use crate::offline::Point;
@@ -21,12 +21,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-pub const SOON: Joining = Joining {
+pub const SOON: MergeSettings = MergeSettings {
     pieces: 4,
     per_folder: 3,
     at_once: 1,
 };
-pub const NEVER: Joining = Joining {
+pub const NEVER: MergeSettings = MergeSettings {
     pieces: usize::MAX,
     ..SOON
 };
@@ -43,14 +43,18 @@ pub struct Counter {
 }
 
 impl Counter {
-    pub fn new(objects: &(impl Objects + Clone + 'static), last: usize, joining: Joining) -> Self {
-        let keep = Keep {
+    pub fn new(
+        objects: &(impl Objects + Clone + 'static),
+        last: usize,
+        joining: MergeSettings,
+    ) -> Self {
+        let keep = RetentionPolicy {
             last,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
         Self {
             writer: Writer::new(Arc::new(objects.clone()), 0, keep, None, Default::default())
-                .with_joining(joining),
+                .with_merge_settings(joining),
             machine: Machine::new(),
             claim: Claim {
                 cluster: ClusterId(7),
@@ -63,10 +67,10 @@ impl Counter {
         }
     }
 
-    pub fn shard(objects: &MemoryObjects, shard: u32, joining: Joining) -> Self {
-        let keep = Keep {
+    pub fn shard(objects: &MemoryObjects, shard: u32, joining: MergeSettings) -> Self {
+        let keep = RetentionPolicy {
             last: 100,
-            ..Keep::default()
+            ..RetentionPolicy::default()
         };
         let writer = Writer::new(
             Arc::new(objects.clone()),
@@ -76,7 +80,9 @@ impl Counter {
             Default::default(),
         );
         Self {
-            writer: writer.with_joining(joining).with_bounds(&["m".into()]),
+            writer: writer
+                .with_merge_settings(joining)
+                .with_bounds(&["m".into()]),
             is_one_of_two: true,
             ..Self::new(objects, 1, joining)
         }
@@ -84,8 +90,8 @@ impl Counter {
 
     /// Runs archive work. Returns false if it failed.
     fn order(&mut self, work: ArchiveWork) -> bool {
-        let report = self.writer.carry_out(
-            Order {
+        let report = self.writer.execute(
+            ArchiveRequest {
                 claim: self.claim,
                 work,
             },
@@ -120,7 +126,7 @@ impl Counter {
         let meta = SnapshotMeta {
             index,
             term,
-            members: Membership::of([ServerId(1)]),
+            members: Membership::from_voters([ServerId(1)]),
         };
         let capture = Box::new(self.machine.capture());
         self.order(ArchiveWork::Log { entries, snapshot })
@@ -144,11 +150,11 @@ pub fn time_of(index: u64) -> u64 {
     1_000_000 + index * 1_000
 }
 
-pub fn to(point: Point) -> Wanted {
-    Wanted { point, ..latest() }
+pub fn to(point: Point) -> RestoreTarget {
+    RestoreTarget { point, ..latest() }
 }
 
-pub fn count(objects: &dyn Objects, wanted: &Wanted) -> std::result::Result<u64, String> {
+pub fn count(objects: &dyn Objects, wanted: &RestoreTarget) -> std::result::Result<u64, String> {
     let (replica, _) = restore_replica(objects, wanted)?;
     Ok(value(&replica, "count").unwrap().parse().unwrap())
 }
@@ -254,8 +260,8 @@ fn a_restored_cluster_is_the_newest_regardless_of_its_clock() {
     assert_eq!(
         count(
             &objects,
-            &Wanted {
-                cluster: Which::Newest,
+            &RestoreTarget {
+                cluster: ClusterSelector::Newest,
                 ..latest()
             }
         ),
@@ -286,7 +292,7 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
         listed < 40 + 60,
         "{listed} names, for 40 checkpoints and 400 chunks"
     );
-    let shard = Shard::of(ClusterId(7), 0);
+    let shard = Shard::new(ClusterId(7), 0);
     assert!(watched.list(&shard.log()).unwrap().len() < 2 * SOON.pieces);
     assert!(
         watched.folders(&shard.joined()).unwrap().len() < 40,
@@ -304,9 +310,9 @@ fn an_interrupted_merge_loses_nothing() {
         let objects = MemoryObjects::default();
         let mut counter = Counter::new(&objects, 100, SOON);
         counter.count_to(20);
-        objects.cut_off_after(changes);
+        objects.set_unreachable_after(changes);
         counter.count_to(21);
-        objects.cut_off(false);
+        objects.set_unreachable(false);
         for end in [21, 35] {
             counter.count_to(end);
             assert_eq!(broken(&objects), "", "{changes}");
@@ -325,14 +331,14 @@ fn an_interrupted_merge_loses_nothing() {
 fn snapshots_are_found_within_joined_objects_and_can_be_named() {
     let objects = MemoryObjects::default();
     Counter::shard(&objects, 0, SOON).count_to(65);
-    Counter::shard(&objects, 1, Joining { pieces: 3, ..SOON }).count_to(35);
+    Counter::shard(&objects, 1, MergeSettings { pieces: 3, ..SOON }).count_to(35);
     for second in 1..40 {
         let wanted = to(Point::Time(time_of(second) + 500));
-        let (point, _) = named::keep(&objects, &format!("at{second}"), &wanted, 0).unwrap();
+        let (point, _) = named::save(&objects, &format!("at{second}"), &wanted, 0).unwrap();
         let direct = restore(&objects, &wanted, Arc::new(SimDisk::new())).unwrap();
         let kept = restore(
             &point.archive(&objects),
-            &point.wanted(&objects).unwrap(),
+            &point.restore_target(&objects).unwrap(),
             Arc::new(SimDisk::new()),
         );
         assert_eq!(
@@ -349,7 +355,7 @@ fn a_named_point_outlasts_retention_until_it_is_released() {
     let objects = MemoryObjects::default();
     let mut counter = Counter::new(&objects, 1, SOON);
     counter.count_to(15);
-    let keep = |name| named::keep(&objects, name, &latest(), 0).map_err(|error| error.to_string());
+    let keep = |name| named::save(&objects, name, &latest(), 0).map_err(|error| error.to_string());
     keep("v1.2").unwrap();
     assert!(keep("v1.2").unwrap_err().contains("already"));
     for name in ["", "..", "a/b", "a b"] {
@@ -363,7 +369,10 @@ fn a_named_point_outlasts_retention_until_it_is_released() {
     );
     let point = NamedPoint::read(&objects, "v1.2").unwrap();
     assert_eq!(
-        count(&point.archive(&objects), &point.wanted(&objects).unwrap()),
+        count(
+            &point.archive(&objects),
+            &point.restore_target(&objects).unwrap()
+        ),
         Ok(15)
     );
 

@@ -10,7 +10,7 @@
 //! of it. A removed leader steps down at that point.
 
 use super::membership::Configs;
-use super::{Config, Impossible, Message, Progress, Raft, Role};
+use super::{Config, InvariantViolation, Message, Progress, Raft, Role};
 use crate::types::{Entry, EntryKind, Index, Membership, ServerId, SnapshotMeta};
 use std::collections::BTreeSet;
 
@@ -112,11 +112,11 @@ pub(super) fn restored(
     config: &Config,
     snapshot: &SnapshotMeta,
     entries: &[Entry],
-) -> Result<Configs, Impossible> {
+) -> Result<Configs, InvariantViolation> {
     let mut configs = match snapshot.index {
-        0 => Configs::new(0, Membership::of(config.members.iter().copied())),
+        0 => Configs::new(0, Membership::from_voters(config.members.iter().copied())),
         index if snapshot.members.voters.is_empty() => {
-            return Err(Impossible(format!(
+            return Err(InvariantViolation(format!(
                 "the snapshot at index {index} has no members"
             )));
         }
@@ -137,7 +137,7 @@ impl Raft {
         &mut self,
         ticket: u64,
         change: Change,
-    ) -> Result<Result<(), Refused>, Impossible> {
+    ) -> Result<Result<(), Refused>, InvariantViolation> {
         if let Err(refused) = self.check_change_allowed(&change) {
             return Ok(Err(refused));
         }
@@ -188,7 +188,7 @@ impl Raft {
         ticket: u64,
         id: ServerId,
         address: Option<String>,
-    ) -> Result<Result<(), Refused>, Impossible> {
+    ) -> Result<Result<(), Refused>, InvariantViolation> {
         if self.members().contains(id) {
             let same = self.same_address(id, address);
             return Ok(same.and_then(|()| self.done_already(ticket)));
@@ -198,7 +198,11 @@ impl Raft {
         Ok(Ok(()))
     }
 
-    fn append_learner(&mut self, id: ServerId, address: Option<String>) -> Result<(), Impossible> {
+    fn append_learner(
+        &mut self,
+        id: ServerId,
+        address: Option<String>,
+    ) -> Result<(), InvariantViolation> {
         let mut members = self.members().clone();
         members.learners.insert(id);
         members
@@ -218,7 +222,11 @@ impl Raft {
         }
     }
 
-    fn promote(&mut self, ticket: u64, id: ServerId) -> Result<Result<(), Refused>, Impossible> {
+    fn promote(
+        &mut self,
+        ticket: u64,
+        id: ServerId,
+    ) -> Result<Result<(), Refused>, InvariantViolation> {
         if self.members().voters.contains(&id) {
             return Ok(self.done_already(ticket));
         }
@@ -240,7 +248,7 @@ impl Raft {
         id: ServerId,
         address: Option<String>,
         replaces: Option<ServerId>,
-    ) -> Result<Result<(), Refused>, Impossible> {
+    ) -> Result<Result<(), Refused>, InvariantViolation> {
         if let Err(refused) = self.same_address(id, address.clone()) {
             return Ok(Err(refused));
         }
@@ -259,7 +267,11 @@ impl Raft {
         Ok(Ok(()))
     }
 
-    fn remove(&mut self, ticket: u64, id: ServerId) -> Result<Result<(), Refused>, Impossible> {
+    fn remove(
+        &mut self,
+        ticket: u64,
+        id: ServerId,
+    ) -> Result<Result<(), Refused>, InvariantViolation> {
         if !self.members().contains(id) {
             return Ok(self.done_already(ticket));
         }
@@ -308,7 +320,7 @@ impl Raft {
         &mut self,
         added: Option<ServerId>,
         removed: Option<ServerId>,
-    ) -> Result<(), Impossible> {
+    ) -> Result<(), InvariantViolation> {
         let mut voters = self.members().voters.clone();
         voters.extend(added);
         if let Some(removed) = removed {
@@ -317,7 +329,7 @@ impl Raft {
         self.append_members(self.members().entering(voters))
     }
 
-    fn append_members(&mut self, members: Membership) -> Result<(), Impossible> {
+    fn append_members(&mut self, members: Membership) -> Result<(), InvariantViolation> {
         self.append_as_leader(EntryKind::Config, members.encode())?;
         Ok(())
     }
@@ -335,7 +347,7 @@ impl Raft {
 
     /// Advances the current change if possible. Must be called whenever the commit index or a learner's match index
     /// grows.
-    pub(super) fn advance_change(&mut self) -> Result<(), Impossible> {
+    pub(super) fn advance_change(&mut self) -> Result<(), InvariantViolation> {
         if self.role != Role::Leader || self.transfer.is_some() {
             return Ok(());
         }
@@ -376,7 +388,7 @@ impl Raft {
     }
 
     /// Times out a change whose learner does not catch up, so that it cannot block later changes.
-    pub(super) fn tick_change(&mut self) -> Result<(), Impossible> {
+    pub(super) fn tick_change(&mut self) -> Result<(), InvariantViolation> {
         let limit = CATCH_UP_ELECTION_TIMEOUTS.saturating_mul(self.config.election_ticks);
         if let Some(pending) = &mut self.pending
             && let Some(CatchingUp { id, .. }) = pending.learner
@@ -391,7 +403,7 @@ impl Raft {
     }
 
     /// Appends an entry to the log. If it is a membership, it takes effect immediately.
-    pub(super) fn put(&mut self, entry: Entry) -> Result<(), Impossible> {
+    pub(super) fn put(&mut self, entry: Entry) -> Result<(), InvariantViolation> {
         let members = match entry.kind {
             EntryKind::Config => Some((entry.index, Membership::decode(&entry)?)),
             _ => None,
@@ -406,7 +418,7 @@ impl Raft {
     }
 
     /// Removes the entries from `from` on, and the memberships that came with them.
-    pub(super) fn truncate_log(&mut self, from: Index) -> Result<(), Impossible> {
+    pub(super) fn truncate_log(&mut self, from: Index) -> Result<(), InvariantViolation> {
         self.log.truncate(from)?;
         self.unsaved.retain(|unsaved| unsaved.index < from);
         self.configs.truncate(from);

@@ -1,10 +1,10 @@
 //! Semantic validation of a description: fields must be consistent, and each placeholder must be defined where it is
 //! used.
 
-use super::{Addresses, Ask, Description, Extensions, Nothing, Of, Template};
+use super::{Addresses, Description, EmptyResolver, Extensions, ListScope, Request, Template};
 use crate::described::operations::{CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
-use crate::described::response::Place;
-use crate::described::template::{Check, Name};
+use crate::described::response::Selector;
+use crate::described::template::{Check, Placeholder};
 use crate::described::{nodes, steps};
 use std::path::Path;
 use text::similar;
@@ -62,8 +62,8 @@ fn texts<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Che
 }
 
 /// Checks requests, in which response selectors are also valid placeholders.
-fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Ask>, known: Check) -> Checked {
-    let known = |name: &Name| match name.name.parse::<Place>() {
+fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Request>, known: Check) -> Checked {
+    let known = |name: &Placeholder| match name.name.parse::<Selector>() {
         Ok(_) => Ok(()),
         Err(_) => known(name),
     };
@@ -217,7 +217,7 @@ impl Description {
     fn check_settings(&self) -> Checked {
         for (name, setting) in &self.settings {
             let path = |field| format!("settings.{name}{field}");
-            let accept = |value: &Template| setting.accept(&value.fill(&Nothing)?);
+            let accept = |value: &Template| setting.accept(&value.fill(&EmptyResolver)?);
             let default = (setting.default_in(".")).map_err(|problem| (path(""), problem))?;
             at(&path(".default"), setting.accept(&default))?;
             at(&path(".variable"), setting.accept(&setting.default_text))?;
@@ -236,14 +236,14 @@ impl Description {
         }
         let in_list = self.names(&[&STATIC, &CLUSTER, &PEER]);
         let lists = self.server.lists.iter();
-        let lists =
-            lists.filter(|(_, list)| list.of == Of::All && list.each.check(&in_list).is_ok());
+        let lists = lists
+            .filter(|(_, list)| list.of == ListScope::All && list.each.check(&in_list).is_ok());
         let lists = Vec::from_iter(lists.map(|(name, _)| name.as_str()));
         let (in_cluster, on_node) = (
             self.names(&[&STATIC, &CLUSTER, &lists]),
             self.node_names(&[]),
         );
-        let known = |name: &Name| match (in_cluster(name), on_node(name)) {
+        let known = |name: &Placeholder| match (in_cluster(name), on_node(name)) {
             (Err(_), Ok(())) => Err(format!(
                 "`{{{}}}` differs between nodes, but a client program serves all nodes; each request has `node` and \
                  `address`",
@@ -308,7 +308,8 @@ impl Description {
 
     /// Checks that `command` and `client` requests appear only where they are supported.
     fn check_senders(&self) -> Checked {
-        let is_local = |request: &Ask| !request.command.is_empty() || !request.client.is_empty();
+        let is_local =
+            |request: &Request| !request.command.is_empty() || !request.client.is_empty();
         for (path, requests) in [("operations", &self.operations), ("local-reads", &self.own)] {
             if let Some((name, _)) = requests.iter().find(|(_, request)| is_local(request)) {
                 let problem = "an operation must be a network request; for anything else, write a client program";
@@ -400,17 +401,17 @@ impl Description {
     }
 
     /// Like [`Self::names`], and also accepts everything that has a value on a node.
-    fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Name) -> Result<(), String> + use<> {
+    fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
         let defined = self.server.lists.keys().chain(self.server.texts.keys());
         let defined = Vec::from_iter(defined.map(String::as_str));
         self.names(&[&more.concat(), &NODE, &defined])
     }
 
     /// Returns a check that accepts only these placeholders and the settings.
-    fn names(&self, known: &[&[&str]]) -> impl Fn(&Name) -> Result<(), String> + use<> {
+    fn names(&self, known: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
         let mut known = Vec::from_iter(known.concat().into_iter().map(str::to_owned));
         known.extend(self.settings.keys().map(|key| format!("set.{key}")));
-        move |Name { name, .. }| {
+        move |Placeholder { name, .. }| {
             let is_on_node = || known.iter().any(|known| known == "addr");
             if known.contains(name) || nodes::address_index(name).is_some() && is_on_node() {
                 return Ok(());

@@ -4,7 +4,7 @@
 //! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
 
 use super::Description;
-use crate::described::ask::Ask;
+use crate::described::ask::Request;
 use crate::described::{backups, members, nodes, snapshots, tuning};
 use crate::{Error, Result};
 use schemars::JsonSchema;
@@ -74,7 +74,7 @@ impl Extensions {
             if patterns.iter().any(is_unusable) {
                 let problem =
                     format!("{path}: a pattern must be a non-empty part of a single line");
-                return Err(refuse(document.refuse(&[path], problem)));
+                return Err(refuse(document.error_at(&[path], problem)));
             }
         }
         Ok(extensions)
@@ -86,7 +86,7 @@ impl Extensions {
     }
 
     /// Returns every procedure with its path in the description.
-    pub(crate) fn procedures(&self) -> Vec<(&'static str, &[Ask])> {
+    pub(crate) fn procedures(&self) -> Vec<(&'static str, &[Request])> {
         let snapshots = self
             .snapshots
             .iter()

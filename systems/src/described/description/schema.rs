@@ -4,9 +4,9 @@
 //! adds the types that have a deserializer of their own, and the former names.
 
 use super::renamed::RENAMED;
-use super::{Ask, Description, Extensions, Several, Template, Told};
+use super::{Description, Extensions, OneOrMany, Request, StatusField, Template};
 use crate::described::operations::{KNOWN, LOCAL_READS};
-use crate::described::response::{Conditions, Place};
+use crate::described::response::{Conditions, Selector};
 use schemars::transform::{RecursiveTransform, RestrictFormats, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
@@ -72,7 +72,7 @@ fn closed_map(fields: impl IntoIterator<Item = (String, Value)>) -> Schema {
 }
 
 fn requests(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
-    let request = generator.subschema_for::<Ask>().to_value();
+    let request = generator.subschema_for::<Request>().to_value();
     closed_map(
         operations
             .iter()
@@ -88,10 +88,10 @@ pub(super) fn local_reads(generator: &mut SchemaGenerator) -> Schema {
     requests(generator, &LOCAL_READS)
 }
 
-/// Returns the schema of `reports`. Every variant of [`Told`] needs a doc comment to appear in it.
+/// Returns the schema of `reports`. Every variant of [`StatusField`] needs a doc comment to appear in it.
 pub(in crate::described) fn status_fields(generator: &mut SchemaGenerator) -> Schema {
-    let selector = generator.subschema_for::<Place>().to_value();
-    let fields = Told::json_schema(generator).to_value();
+    let selector = generator.subschema_for::<Selector>().to_value();
+    let fields = StatusField::json_schema(generator).to_value();
     closed_map(
         fields["oneOf"]
             .as_array()
@@ -118,7 +118,7 @@ impl JsonSchema for Template {
     }
 }
 
-impl JsonSchema for Place {
+impl JsonSchema for Selector {
     fn schema_name() -> Cow<'static, str> {
         "Selector".into()
     }
@@ -148,7 +148,7 @@ impl JsonSchema for Conditions {
     }
 }
 
-impl<T: JsonSchema> JsonSchema for Several<T> {
+impl<T: JsonSchema> JsonSchema for OneOrMany<T> {
     fn inline_schema() -> bool {
         true
     }

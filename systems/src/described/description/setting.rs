@@ -1,6 +1,6 @@
 //! The settings that a description declares, with their defaults and allowed values.
 
-use super::{Description, Name, Template};
+use super::{Description, Placeholder, Template};
 use crate::{Error, SettingDoc};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -25,7 +25,7 @@ pub struct Setting {
     /// An explanation, for `shakedown list`.
     pub help: String,
     /// Declares the setting to be a checkpoint interval, for sweeps and tunings.
-    pub means: Option<Means>,
+    pub means: Option<SettingMeaning>,
     /// Alternative values that tuning compares with the current one, for a setting that may affect recovery time.
     #[serde(default, rename = "try")]
     pub to_try: Vec<Template>,
@@ -39,7 +39,7 @@ pub struct Setting {
 /// The meaning of a setting, in system-independent terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-pub enum Means {
+pub enum SettingMeaning {
     IntervalEntries,
     IntervalBytes,
     IntervalSeconds,
@@ -89,7 +89,7 @@ impl Setting {
 
     /// Returns the default for a description in the directory `here`.
     pub(super) fn default_in(&self, here: &str) -> Result<String, String> {
-        let names = |name: &Name| (name.name == "here").then(|| here.to_owned());
+        let names = |name: &Placeholder| (name.name == "here").then(|| here.to_owned());
         self.default.fill(&names)
     }
 
@@ -133,7 +133,7 @@ impl Setting {
 
 impl Description {
     /// Validates the chosen settings, and adds the defaults of all others.
-    pub fn settle(
+    pub fn resolve_settings(
         &self,
         chosen: &BTreeMap<String, String>,
     ) -> crate::Result<BTreeMap<String, String>> {
@@ -162,8 +162,8 @@ impl Description {
     }
 
     /// Returns whether a setting reaches the server only through its command line, so that a restart can change it.
-    pub fn is_of_the_command(&self, setting: &str) -> bool {
-        let is_it = |name: &Name| name.name.strip_prefix("set.") == Some(setting);
+    pub fn is_command_line_only(&self, setting: &str) -> bool {
+        let is_it = |name: &Placeholder| name.name.strip_prefix("set.") == Some(setting);
         let names_it = |text: &Template| text.names().any(is_it);
         let server = &self.server;
         let once = server.prepare.iter().flatten().chain(server.files.values());

@@ -55,7 +55,7 @@ impl ResponseStats {
         let (count, shown) = &mut *self.misunderstood.lock();
         *count += 1;
         if shown.len() < MAX_QUOTED_LINES {
-            shown.push(text::shown::short(&what, MAX_QUOTED_BYTES).into_owned());
+            shown.push(text::shown::abbreviate(&what, MAX_QUOTED_BYTES).into_owned());
         }
     }
 }
@@ -166,7 +166,7 @@ impl Inbox {
             if self.waiting.len() == 1
                 && let Some((_, waiting)) = self.waiting.drain().next()
             {
-                let text = text::shown::short(text, MAX_QUOTED_BYTES);
+                let text = text::shown::abbreviate(text, MAX_QUOTED_BYTES);
                 let _ = waiting.send(Err(format!(
                     "the response is not a JSON object with an `id`: {text}"
                 )));

@@ -96,7 +96,7 @@ impl Config {
             if message.contains("credentials not found") {
                 return Ok(None);
             }
-            let message = text::shown::short(message.trim(), 200);
+            let message = text::shown::abbreviate(message.trim(), 200);
             return Err(format!("{program} failed ({}): {message}", output.status));
         }
         let login: Json = serde_json::from_slice(&output.stdout).unwrap_or_default();

@@ -45,7 +45,7 @@ impl Failure {
         }
         let explanation = match explanation(&body).trim() {
             "" => String::new(),
-            text => format!(" ({})", text::shown::short(text, 300)),
+            text => format!(" ({})", text::shown::abbreviate(text, 300)),
         };
         Self {
             message: format!("{source}: {status}{explanation}"),

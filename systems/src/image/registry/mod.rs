@@ -353,7 +353,8 @@ impl Store for Registry<'_> {
                 self.runtime
                     .block_on(self.attempt(&url, &partial, is_resumed))?;
                 if is_verifiable
-                    && let Err(error) = manifest::verify(&content::of(&partial)?.sha256, digest)
+                    && let Err(error) =
+                        manifest::verify(&content::from_file(&partial)?.sha256, digest)
                 {
                     fs::remove_file(&partial)?;
                     return Err(Failure::transient(error));

@@ -3,7 +3,7 @@
 use super::mutation::Mutation;
 use super::mutation::Subject::{Entry, File};
 use super::{DiskState, options};
-use crate::Trouble;
+use crate::DiskFault;
 use crate::points::OperationKind as Kind;
 use fuser::{
     Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
@@ -38,7 +38,7 @@ impl Server {
         }
         let disk = Arc::clone(&self.0);
         thread::spawn(move || {
-            let is_slow = |fault: &mut Trouble| *fault == Trouble::Slow(delay);
+            let is_slow = |fault: &mut DiskFault| *fault == DiskFault::Slow(delay);
             disk.fault_changed
                 .wait_while_for(&mut disk.fault.lock(), is_slow, delay);
             send_reply();
@@ -425,7 +425,7 @@ impl Filesystem for Server {
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         match nix::sys::statvfs::statvfs(&self.0.root) {
             Ok(found) => {
-                let is_full = *self.0.fault.lock() == Trouble::Full;
+                let is_full = *self.0.fault.lock() == DiskFault::Full;
                 let free = |blocks| if is_full { 0 } else { blocks };
                 reply.statfs(
                     found.blocks(),

@@ -2,7 +2,7 @@
 //!
 //! Input that is not text, such as an archive, an unsupported compression format, a binary file or a directory, is
 //! rejected with an error that identifies it. Histories are streamed ([`Text`]), and configuration files are read whole
-//! ([`settings`]).
+//! ([`read_config`]).
 
 mod compression;
 mod line_endings;
@@ -19,6 +19,9 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use utf16::{Order, Utf16};
 
+#[doc(hidden)]
+pub use crate::compat::input::*;
+
 /// Number of leading bytes that are inspected to detect the format.
 const HEAD_BYTES: u64 = 4096;
 
@@ -26,7 +29,7 @@ const HEAD_BYTES: u64 = 4096;
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Maximum size of a configuration file. No real one is larger, and parsing multiplies the size in memory.
-pub const SETTINGS_MAX: u64 = 4 << 20;
+pub const MAX_CONFIG_BYTES: u64 = 4 << 20;
 
 /// A reader that decompresses and decodes its input to UTF-8.
 pub struct Text<R: BufRead> {
@@ -177,15 +180,15 @@ pub fn open(path: &Path) -> io::Result<BufReader<File>> {
 }
 
 /// Reads a whole configuration file. Errors do not include the file name.
-pub fn settings(path: &Path) -> io::Result<String> {
+pub fn read_config(path: &Path) -> io::Result<String> {
     let mut text = Vec::new();
     Text::new(open(path)?)?
-        .take(SETTINGS_MAX + 1)
+        .take(MAX_CONFIG_BYTES + 1)
         .read_to_end(&mut text)?;
-    if text.len() as u64 > SETTINGS_MAX {
+    if text.len() as u64 > MAX_CONFIG_BYTES {
         return Err(invalid_data(format!(
             "the file exceeds the limit of {} MiB for configuration files",
-            SETTINGS_MAX >> 20
+            MAX_CONFIG_BYTES >> 20
         )));
     }
     String::from_utf8(text).map_err(|error| {

@@ -138,14 +138,14 @@ fn configuration_files_must_be_utf8_and_within_the_size_limit() {
     let refused = |bytes: &[u8]| {
         let path = dir.path().join("spec.yaml");
         std::fs::write(&path, bytes).unwrap();
-        settings(&path).unwrap_err().to_string()
+        read_config(&path).unwrap_err().to_string()
     };
     assert!(refused(b"a: 1\nb: Gr\xf6\xdfe\n").starts_with("line 2: byte 0xf6 is not UTF-8"));
-    let long = " ".repeat(SETTINGS_MAX as usize + 1);
+    let long = " ".repeat(MAX_CONFIG_BYTES as usize + 1);
     assert_eq!(
         refused(&gzip(long.as_bytes())),
         "the file exceeds the limit of 4 MiB for configuration files"
     );
-    let error = settings(dir.path()).unwrap_err();
+    let error = read_config(dir.path()).unwrap_err();
     assert_eq!(error.to_string(), "is a directory; specify a file");
 }

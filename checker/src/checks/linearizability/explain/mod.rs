@@ -21,7 +21,7 @@ use crate::explain::frontier::{Frontier, frontier};
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::explain::verify::{self, Refutation};
-use crate::explain::words::told;
+use crate::explain::words::describe;
 use crate::findings::{completions, ms};
 use crate::history::Operation;
 use crate::model::Model;
@@ -122,7 +122,7 @@ impl<M: Model> Linearizable<M> {
         let shown = order.len().saturating_sub(MAX_SHOWN);
         let last = order[shown..].iter();
         let last: Vec<Json> = last
-            .map(|at| json!(told(&part.operations[*at as usize])))
+            .map(|at| json!(describe(&part.operations[*at as usize])))
             .collect();
         let involved = involved(object, culprit, possible.values.first());
         let verdict = refuted(object, culprit, &possible, &involved)
@@ -265,10 +265,10 @@ fn refuted(
     let mut reason = format!(
         "{} is not linearizable: {}{instead}",
         object.name(),
-        told(culprit),
+        describe(culprit),
     );
     for operation in &involved.operations {
-        reason.push_str(&format!("; {}", told(operation)));
+        reason.push_str(&format!("; {}", describe(operation)));
     }
     if let Some(note) = &involved.note {
         reason.push_str(&format!("; {note}"));
@@ -305,7 +305,7 @@ fn operation_json(operation: &Operation<'_>) -> Json {
     json!({
         "process": operation.invocation.process,
         "f": operation.op().name(),
-        "text": told(operation),
+        "text": describe(operation),
         "invoked_ms": ms(operation.invocation.time),
         "completed_ms": operation.completion.map(|event| ms(event.time)),
         "index": operation.completion.map(|event| event.index),

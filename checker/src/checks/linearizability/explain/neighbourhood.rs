@@ -1,6 +1,6 @@
 //! Reduces a long non-linearizable history to a small part that is not linearizable either.
 
-use super::super::entries::NEVER;
+use super::super::entries::NO_DEADLINE;
 use super::super::search::{Answer, Limits};
 use super::super::{Linearizable, Object};
 use crate::explain::traces::Traces;
@@ -26,7 +26,7 @@ impl<M: Model> Linearizable<M> {
         limits: Limits,
     ) -> Option<Object<'a>> {
         let part = Self::part(object, &traces.open(contradiction, MAX_PART)?);
-        let found = self.check_object(&part.operations, NEVER, limits);
+        let found = self.check_object(&part.operations, NO_DEADLINE, limits);
         (found.answer == Answer::NotLinearizable).then_some(part)
     }
 
@@ -57,7 +57,7 @@ impl<M: Model> Linearizable<M> {
                 let members: Vec<u32> = members.into_iter().collect();
                 let members = traces.open(&members, MAX_PART)?;
                 let part = Self::part(object, &members);
-                let found = self.check_object(&part.operations, NEVER, limits);
+                let found = self.check_object(&part.operations, NO_DEADLINE, limits);
                 (found.answer == Answer::NotLinearizable).then_some(members)
             })
         };

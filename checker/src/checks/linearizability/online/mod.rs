@@ -13,7 +13,7 @@ mod stream;
 
 use super::{Linearizable, name};
 use crate::model::Model;
-use crate::verdict::{Budget, Verdict, Watch};
+use crate::verdict::{Budget, OnlineChecker, Verdict};
 use crate::{Event, Key, Phase, ProcessId};
 use rustc_hash::FxHashMap;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ const SEGMENT_LEN: usize = 256;
 const MIN_BUFFERED: usize = 50_000;
 
 /// A linearizability check that runs while the history is being recorded. See [`Linearizable::online`].
-pub struct Online<M> {
+pub struct OnlineLinearizable<M> {
     checker: Linearizable<M>,
     budget: Budget,
     stream_by_key: FxHashMap<Option<Key>, usize>,
@@ -50,7 +50,7 @@ pub struct Online<M> {
     end: Option<Verdict>,
 }
 
-impl<M: Model> Online<M> {
+impl<M: Model> OnlineLinearizable<M> {
     /// Creates the checker. `budget` covers the whole history, and only time spent searching counts against it.
     pub(super) fn new(checker: Linearizable<M>, budget: Budget) -> Self {
         Self {
@@ -113,7 +113,7 @@ impl<M: Model> Online<M> {
     }
 
     /// Returns the number of buffered operations, for monitoring memory use.
-    pub fn held(&self) -> usize {
+    pub fn buffered(&self) -> usize {
         self.held
     }
 
@@ -215,7 +215,7 @@ impl<M: Model> Online<M> {
     }
 }
 
-impl<M: Model + 'static> Watch for Online<M> {
+impl<M: Model + 'static> OnlineChecker for OnlineLinearizable<M> {
     fn observe(&mut self, event: &Event) {
         self.observe(event);
     }

@@ -2,7 +2,7 @@
 
 use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
-use crate::linearizability::entries::{Entries, NEVER, Segment, Values};
+use crate::linearizability::entries::{Entries, NO_DEADLINE, Segment, Values};
 use crate::linearizability::moves::{Configuration, Moves};
 use crate::linearizability::search::{Limit, Limiter, Limits};
 use crate::linearizability::slots::{Mask, Slots, Span};
@@ -358,7 +358,7 @@ impl<M: Model> Stream<M> {
                 let entry = segment.partition_point(|held| held.invoked_at < *invoked_at);
                 let item = &schedule.items[entry];
                 match item.deadline {
-                    NEVER => root.used.insert(item.slot),
+                    NO_DEADLINE => root.used.insert(item.slot),
                     _ => root.done.insert(item.slot),
                 }
             }

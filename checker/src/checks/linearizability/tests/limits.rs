@@ -3,7 +3,7 @@
 use super::limits;
 use super::random::{Opaque, SMALL, Shape, random_history};
 use crate::linearizability::Linearizable;
-use crate::linearizability::entries::{Entries, NEVER};
+use crate::linearizability::entries::{Entries, NO_DEADLINE};
 use crate::linearizability::search::{Answer, Limits, search};
 use crate::model::Register;
 use crate::{
@@ -25,7 +25,7 @@ fn a_limit_stops_the_search_and_reports_its_progress() {
     };
     let history = random_history(&mut rng, shape);
     let operations = history.operations().unwrap();
-    let prepared = Entries::prepare(&operations, NEVER, Register::default(), true);
+    let prepared = Entries::prepare(&operations, NO_DEADLINE, Register::default(), true);
     let found = search(
         &prepared,
         Limits {
@@ -155,7 +155,8 @@ fn a_hundred_thousand_equal_operations_are_decided() {
         let history = groups(&[group, vec![read(read_valid)]]);
         let operations = history.operations().unwrap();
         for look_ahead in [true, false] {
-            let prepared = Entries::prepare(&operations, NEVER, Register::default(), look_ahead);
+            let prepared =
+                Entries::prepare(&operations, NO_DEADLINE, Register::default(), look_ahead);
             let found = search(&prepared, limits());
             assert_eq!(
                 matches!(found.answer, Answer::Linearizable(_)),

@@ -7,7 +7,7 @@ mod random;
 mod reasons;
 
 use super::Linearizable;
-use super::entries::{Entries, NEVER};
+use super::entries::{Entries, NO_DEADLINE};
 use super::search::{Answer, Limiter, Limits, Strategy, search, search_with_strategy};
 use super::slots::Mask;
 use super::states::States;
@@ -32,7 +32,7 @@ fn limits() -> Limits {
 }
 
 fn decide<M: Model>(initial: M, operations: &[Operation<'_>], look_ahead: bool) -> bool {
-    let prepared = Entries::prepare(operations, NEVER, initial.clone(), look_ahead);
+    let prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), look_ahead);
     decided(initial, &prepared, search(&prepared, limits()).answer)
 }
 
@@ -53,7 +53,7 @@ fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>
     let mut answers = Vec::new();
     for look_ahead in [true, false] {
         answers.push(decide(initial.clone(), operations, look_ahead));
-        let mut prepared = Entries::prepare(operations, NEVER, initial.clone(), look_ahead);
+        let mut prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), look_ahead);
         for wide in [false, true] {
             if wide && prepared.answer.is_none() {
                 prepared.schedule.force_scanning();
@@ -114,7 +114,7 @@ fn check_witness<M: Model>(initial: M, prepared: &Entries<'_, M>, order: &[u32])
 
 /// Returns whether any window refutes the history.
 fn refuted_by_a_window<M: Model>(initial: &M, operations: &[Operation<'_>]) -> bool {
-    let prepared = Entries::prepare(operations, NEVER, initial.clone(), true);
+    let prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), true);
     let (schedule, mut states) = (&prepared.schedule, States::<M>::new(&prepared.classes));
     let Some(values) = schedule.values.as_ref() else {
         return false;
@@ -143,7 +143,7 @@ fn compare(shape: Shape) {
                 answers(&log, &history, &operations),
             )
         } else {
-            let register = Register::holding(shape.initial());
+            let register = Register::with_initial(shape.initial());
             let mut all = answers(&register, &history, &operations);
             // A history has many windows, so try them only for some seeds.
             if seed % 4 == 0 && refuted_by_a_window(&register, &operations) {

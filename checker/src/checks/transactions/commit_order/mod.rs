@@ -13,7 +13,7 @@ mod table;
 use super::infer::{Ambiguities, Detected, Evidence, registers, time};
 use super::intern::{self, Action, CheckError, KeyId, Transactions, TxnId};
 use super::order::Versions;
-use super::{Datatype, Name};
+use super::{AnomalyKind, Datatype};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
 use crate::{Budget, Checker, History, Op, Ret, Verdict};
@@ -89,7 +89,12 @@ impl CommitOrder {
 
 /// Finds a read of a value that was never committed, or a read that misses its own transaction's latest write.
 fn wrong_read(transactions: &Transactions<'_>, detected: &Detected) -> Option<Violation> {
-    let forbidden = [Name::GarbageRead, Name::G1a, Name::G1b, Name::FutureRead];
+    let forbidden = [
+        AnomalyKind::GarbageRead,
+        AnomalyKind::G1a,
+        AnomalyKind::G1b,
+        AnomalyKind::FutureRead,
+    ];
     if let Some(anomaly) = detected
         .shown
         .iter()

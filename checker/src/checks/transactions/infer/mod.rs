@@ -7,7 +7,7 @@ pub(super) mod lists;
 pub(super) mod registers;
 pub(super) mod time;
 
-use super::anomalies::Name;
+use super::anomalies::AnomalyKind;
 use super::graph::{Builder, Kinds};
 use super::intern::{KeyId, Transactions, TxnId};
 use super::order::{Read, Versions};
@@ -21,7 +21,7 @@ pub(super) const SHOWN_PER_NAME: usize = 8;
 /// The anomalies found that are not dependency cycles.
 #[derive(Debug, Default)]
 pub(super) struct Detected {
-    pub counts: BTreeMap<Name, u64>,
+    pub counts: BTreeMap<AnomalyKind, u64>,
     pub shown: Vec<Anomaly>,
 }
 
@@ -29,7 +29,7 @@ impl Detected {
     /// Counts an anomaly, and describes it unless [`SHOWN_PER_NAME`] of its name were already described.
     pub fn add(
         &mut self,
-        name: Name,
+        name: AnomalyKind,
         all: &Transactions<'_>,
         involved: &[TxnId],
         why: impl FnOnce() -> String,

@@ -2,7 +2,7 @@
 //! the path that implies it.
 
 use super::super::Anomaly;
-use super::super::anomalies::{Name, Scope, Shape};
+use super::super::anomalies::{AnomalyKind, CycleClass, Scope};
 use super::super::graph::{EdgeKind, Kinds, LATE_RW, RW, WW};
 use super::super::infer::Evidence;
 use super::super::intern::{KeyId, TxnId};
@@ -117,7 +117,7 @@ struct ProofBuilder<'p, D> {
     subproblem: &'p Subproblem,
     data: &'p D,
     /// The least severe class among the cycles in the proof. Every version order has a cycle at least this severe.
-    least_severe: (Shape, Scope),
+    least_severe: (CycleClass, Scope),
 }
 
 impl<'p, D: Evidence> ProofBuilder<'p, D> {
@@ -125,7 +125,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         Self {
             subproblem,
             data,
-            least_severe: (Shape::G0, Scope::Data),
+            least_severe: (CycleClass::G0, Scope::Data),
         }
     }
 
@@ -145,7 +145,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
     /// Records the class of the cycle formed by `links` and the optional closing edge `more`.
     fn closed(&mut self, links: &[Link], more: Option<Kinds>) {
         let kinds: Vec<Kinds> = links.iter().map(|link| link.kind).chain(more).collect();
-        if let Name::Cycle(shape, scope) = classify(&kinds) {
+        if let AnomalyKind::Cycle(shape, scope) = classify(&kinds) {
             self.least_severe = (
                 self.least_severe.0.max(shape),
                 self.least_severe.1.max(scope),
@@ -402,19 +402,19 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
 }
 
 /// Returns the name of the anomaly to report when no version order satisfies the constraints.
-fn name(constraints: Constraints, (shape, scope): (Shape, Scope)) -> Name {
+fn name(constraints: Constraints, (shape, scope): (CycleClass, Scope)) -> AnomalyKind {
     match (constraints.visibility, constraints.points) {
-        (Visibility::EarlierSources, _) => Name::ObservedTransactionVanishes,
-        (Visibility::Sources, _) => Name::FracturedRead,
-        (Visibility::Causes, _) => Name::CausalityViolation,
-        (Visibility::Conflicts, _) => Name::LostUpdate,
-        (Visibility::SourcesAndConflicts, _) => Name::StaleOverwrite,
+        (Visibility::EarlierSources, _) => AnomalyKind::ObservedTransactionVanishes,
+        (Visibility::Sources, _) => AnomalyKind::FracturedRead,
+        (Visibility::Causes, _) => AnomalyKind::CausalityViolation,
+        (Visibility::Conflicts, _) => AnomalyKind::LostUpdate,
+        (Visibility::SourcesAndConflicts, _) => AnomalyKind::StaleOverwrite,
         (
             Visibility::All,
             TimePoints::Two {
                 is_exclusive: false,
             },
-        ) => Name::LongFork,
-        _ => Name::Cycle(shape, scope),
+        ) => AnomalyKind::LongFork,
+        _ => AnomalyKind::Cycle(shape, scope),
     }
 }

@@ -9,7 +9,7 @@ use crate::graph::Rows;
 use crate::guided::registers::{Problem, find_order};
 use crate::guided::{BYTES_PER_OPERATION, Effort};
 use crate::meter::{Exhausted, Meter};
-use crate::special::{NEVER, position};
+use crate::special::{NO_DEADLINE, position};
 
 /// Returns whether the search finds an order that respects real time and explains all reads.
 pub(super) fn has_order(
@@ -36,7 +36,7 @@ pub(super) fn has_order(
     };
     for &id in &members {
         let operation = &transactions.get(id).operation;
-        let deadline = operation.succeeded_at().map_or(NEVER, position);
+        let deadline = operation.succeeded_at().map_or(NO_DEADLINE, position);
         problem
             .times
             .push((position(operation.invoked_at), deadline));

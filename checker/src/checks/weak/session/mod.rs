@@ -19,7 +19,7 @@
 mod graph;
 mod versions;
 
-use crate::explain::words::did;
+use crate::explain::words::action;
 use crate::findings::examine;
 use crate::history::Operation;
 use crate::linearizability::objects;
@@ -119,12 +119,12 @@ impl FromStr for Guarantee {
 
 impl Default for Session {
     fn default() -> Self {
-        Self::of(Guarantee::ALL.to_vec())
+        Self::with_guarantees(Guarantee::ALL.to_vec())
     }
 }
 
 impl Session {
-    pub fn of(guarantees: Vec<Guarantee>) -> Self {
+    pub fn with_guarantees(guarantees: Vec<Guarantee>) -> Self {
         Self { guarantees }
     }
 
@@ -327,5 +327,9 @@ fn describe(operation: &Operation<'_>) -> String {
 }
 
 fn act(operation: &Operation<'_>) -> String {
-    format!("{} (index {})", did(operation), operation.invocation.index)
+    format!(
+        "{} (index {})",
+        action(operation),
+        operation.invocation.index
+    )
 }

@@ -41,11 +41,11 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
     let (sweep, grid) = made(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
-    let never = |piece: &Piece| piece.point.cell.interval == Some(Interval::Never);
+    let never = |piece: &RunSegment| piece.point.cell.interval == Some(Interval::Never);
     // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 2 * 5);
     assert!(run.pieces[..2].iter().all(never) && !run.pieces[2..].iter().any(never));
-    let power_loss = |piece: &Piece| piece.point.cell.scenario == Scenario::PowerLoss;
+    let power_loss = |piece: &RunSegment| piece.point.cell.scenario == Scenario::PowerLoss;
     assert!(!run.pieces.iter().any(power_loss));
     let changes = run
         .spec
@@ -65,7 +65,7 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
         );
         assert_eq!(faults.last + 1 - faults.first, 4);
     }
-    let plan = Plan::of(3, 3, run.spec.time.0, &run.spec.schedule);
+    let plan = Plan::from_faults(3, 3, run.spec.time.0, &run.spec.schedule);
     plan.check().unwrap();
     assert!(plan.paces_itself());
 }

@@ -11,8 +11,8 @@ use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
-use crate::run::prepare::Checked;
-use crate::run::upkeep::Upkeep;
+use crate::run::prepare::ValidatedSpec;
+use crate::run::upkeep::Maintenance;
 use crate::run::{READY_TIMEOUT, machine};
 use crate::spec::Size;
 use futures::future::try_join_all;
@@ -42,7 +42,7 @@ impl Restarts {
     /// `load_time`, and the cluster is restarted on it.
     pub async fn measure_capacity(
         &self,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         load_time: Duration,
     ) -> Result<Capacity> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
@@ -72,7 +72,7 @@ impl Restarts {
         let restart = self.time_to_serve(system, state_timeout(checked)).await?;
         let loading_s = (restart.reading().known() / 1e3 - speed.deploy_s).max(0.0);
         self.kill(system).await?;
-        files::remove_folder(&nodes)?;
+        files::remove_dir(&nodes)?;
         let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
         Ok(Capacity {
             speed,
@@ -92,7 +92,7 @@ impl Restarts {
     /// of `smaller_bytes`. `flush_writes` single writes are enough to trigger a checkpoint.
     pub async fn provide_base(
         &self,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         smaller_bytes: Option<u64>,
         flush_writes: u64,
         cache: &Cache<'_>,
@@ -103,7 +103,7 @@ impl Restarts {
         if key.matches(&base) {
             return Ok(());
         }
-        files::remove_folder(&base)?;
+        files::remove_dir(&base)?;
         // A program that cannot be identified may have changed.
         let is_cacheable = checked.program()?.is_some();
         let entry = cache.entry(&key);
@@ -122,10 +122,10 @@ impl Restarts {
         self.fill(checked, smaller_bytes.unwrap_or(0), flush_writes, progress)
             .await?;
         self.kill(system).await?;
-        files::make_folder(&base)?;
+        files::create_dir(&base)?;
         for node in self.environment.nodes() {
             rename(
-                &systems::data_folder(node.as_ref()),
+                &systems::data_dir(node.as_ref()),
                 &base.join(node.id().to_string()),
             )?;
         }
@@ -148,7 +148,7 @@ impl Restarts {
     /// Grows the state of the running cluster from `present_bytes` to the size in the spec.
     pub(super) async fn fill(
         &self,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         present_bytes: u64,
         flush_writes: u64,
         progress: &Progress,
@@ -176,13 +176,13 @@ impl Restarts {
         )
         .await?;
         self.settle(checked).await;
-        Upkeep::new(system, spec, progress).once().await;
+        Maintenance::new(system, spec, progress).once().await;
         self.settle(checked).await;
         Ok(())
     }
 
     /// Sends the writes of a state as fast as the store accepts them.
-    async fn load(&self, checked: &Checked, writes: &Writes) -> Result<()> {
+    async fn load(&self, checked: &ValidatedSpec, writes: &Writes) -> Result<()> {
         let system = checked.system.as_ref();
         if let Some(tunable) = system.tunable()
             && let Some(batch_size) = tunable.batch_size()
@@ -238,13 +238,13 @@ impl Restarts {
     }
 
     /// Starts a cluster with the settings of `checked` on a copy of a base state.
-    pub(super) async fn clone_base(&self, checked: &Checked, bytes: u64) -> Result<()> {
+    pub(super) async fn clone_base(&self, checked: &ValidatedSpec, bytes: u64) -> Result<()> {
         // A first start on empty nodes writes the configuration files, which contain the settings.
         let system: &dyn System = checked.system.as_ref();
         self.deploy(system).await?;
         self.kill(system).await?;
         for node in self.environment.nodes() {
-            let data = systems::data_folder(node.as_ref());
+            let data = systems::data_dir(node.as_ref());
             mirror::sync(&self.base_path(bytes).join(node.id().to_string()), &data)
                 .harness_at(&data)?;
         }
@@ -255,7 +255,7 @@ impl Restarts {
     pub(super) fn share_with_base(&self, variant: usize, bytes: u64) -> Result<()> {
         let (running, kept) = (self.directory.join("nodes"), self.path(variant, "kept"));
         for node in self.environment.nodes() {
-            let data = systems::data_folder(node.as_ref());
+            let data = systems::data_dir(node.as_ref());
             let relative = std::path::absolute(&running)
                 .ok()
                 .and_then(|running| data.strip_prefix(running).ok());
@@ -272,7 +272,7 @@ impl Restarts {
     }
 
     /// Describes everything that the base state of `checked` depends on.
-    fn key(&self, checked: &Checked) -> Result<Key> {
+    fn key(&self, checked: &ValidatedSpec) -> Result<Key> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
         let mut facts = vec![
             ("format".to_owned(), FORMAT.to_string()),
@@ -321,5 +321,5 @@ impl Restarts {
 }
 
 fn hash(file: &Path) -> Option<String> {
-    content::of(file).ok().map(|content| content.sha256)
+    content::from_file(file).ok().map(|content| content.sha256)
 }

@@ -7,10 +7,10 @@ use super::{KILL_TIMEOUT, Restarts, applied, nominal_time, overwrites, rename, s
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
-use crate::run::prepare::Checked;
+use crate::run::prepare::ValidatedSpec;
 use crate::run::servers;
-use crate::run::upkeep::Upkeep;
-use results::sweep::Waited;
+use crate::run::upkeep::Maintenance;
+use results::sweep::WaitTime;
 use results::tune::Design;
 use std::time::Duration;
 use systems::System;
@@ -36,10 +36,10 @@ impl Restarts {
     pub async fn catch_up(
         &mut self,
         variant: usize,
-        checked: &mut Checked,
+        checked: &mut ValidatedSpec,
         absence: &Absence<'_>,
         progress: &Progress,
-    ) -> Result<(Waited, Option<bool>)> {
+    ) -> Result<(WaitTime, Option<bool>)> {
         checked.system = self.prepared(variant, checked).await?;
         let (system, environment) = (checked.system.as_ref(), self.environment.clone());
         let (nodes, marker) = (
@@ -47,7 +47,7 @@ impl Restarts {
             self.path(variant, "nodes.txt"),
         );
         std::fs::remove_file(&marker).harness_at(&marker)?;
-        files::remove_folder(&nodes)?;
+        files::remove_dir(&nodes)?;
         rename(&self.path(variant, "kept"), &nodes)?;
         self.resume(checked).await?;
 
@@ -62,7 +62,7 @@ impl Restarts {
         let count = (absence.seconds * absence.design.writes_per_s) as u64;
         let writes = overwrites(&checked.spec, count, absence.seed);
         let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
-        let upkeep = Upkeep::new(system, &checked.spec, progress)
+        let upkeep = Maintenance::new(system, &checked.spec, progress)
             .with_max_period(super::tail::MAX_UPKEEP_PERIOD);
         upkeep
             .beside(|| nominal_time(&writes, absence.design), load)
@@ -71,16 +71,16 @@ impl Restarts {
         let (_, index) = self.leader_index(system).await?;
 
         self.prepare_disk(follower.as_ref(), PageCache::Cold)?;
-        let logs = servers::of(system)?.processes().logs(follower.id());
+        let logs = servers::require(system)?.processes().logs(follower.id());
         let logs = Vec::from_iter(
             logs.into_iter()
                 .map(|log| (files::bytes(&log).unwrap_or(0), log)),
         );
         let start = Instant::now();
-        servers::of(system)?.start(follower.id()).await?;
+        servers::require(system)?.start(follower.id()).await?;
         let caught_up = timeout(absence.limit, applied(system, follower.id(), index)).await;
         let ms = start.elapsed().as_secs_f64() * 1e3;
-        let waited = caught_up.map_or(Waited::LongerThanMs(ms), |()| Waited::Ms(ms));
+        let waited = caught_up.map_or(WaitTime::LongerThanMs(ms), |()| WaitTime::Ms(ms));
 
         sleep(COUNTER_DELAY).await;
         let installed = status(system, follower.id())

@@ -10,8 +10,8 @@ use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::prefill::Writes;
-use crate::run::prepare::Checked;
-use crate::run::upkeep::Upkeep;
+use crate::run::prepare::ValidatedSpec;
+use crate::run::upkeep::Maintenance;
 use results::amounts::count;
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
@@ -53,8 +53,8 @@ struct Mark {
 struct Writer<'a> {
     restarts: &'a Restarts,
     tail: &'a Tail<'a>,
-    checked: &'a Checked,
-    upkeep: Upkeep<'a>,
+    checked: &'a ValidatedSpec,
+    upkeep: Maintenance<'a>,
 }
 
 impl Restarts {
@@ -62,11 +62,11 @@ impl Restarts {
     pub async fn write_tail(
         &mut self,
         variant: usize,
-        checked: &Checked,
+        checked: &ValidatedSpec,
         tail: &Tail<'_>,
     ) -> Result<(Cost, LoadCosts, Option<u64>)> {
         let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);
-        files::remove_folder(&self.path(variant, ""))?;
+        files::remove_dir(&self.path(variant, ""))?;
         let is_clonable = system.tunable().is_some();
         if is_clonable {
             self.clone_base(checked, bytes).await?;
@@ -79,7 +79,7 @@ impl Restarts {
             restarts: self,
             tail,
             checked,
-            upkeep: Upkeep::new(system, &checked.spec, tail.progress)
+            upkeep: Maintenance::new(system, &checked.spec, tail.progress)
                 .with_max_period(MAX_UPKEEP_PERIOD),
         };
         let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };

@@ -3,7 +3,7 @@
 //! Whether the result is a violation depends on the other operations. The caller therefore runs a checker, and tries a
 //! later response if the history is still valid.
 
-use checker::{Event, History, Key, Op, Phase, Ret, Seen, Value};
+use checker::{Event, History, Key, MopResult, Op, Phase, Ret, Value};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -160,10 +160,9 @@ fn corrupted(
             alone(Ret::Map(entries.into()))
         }
         (Corruption::Lost, Ret::Txn(seen)) => {
-            let mut seen: Vec<Seen> = seen.to_vec();
-            let written =
-                |seen: &&mut Seen| matches!(seen, Seen::Value(value) if *value != Value::Nil);
-            *seen.iter_mut().find(written)? = Seen::Value(Value::Nil);
+            let mut seen: Vec<MopResult> = seen.to_vec();
+            let written = |seen: &&mut MopResult| matches!(seen, MopResult::Value(value) if *value != Value::Nil);
+            *seen.iter_mut().find(written)? = MopResult::Value(Value::Nil);
             alone(Ret::Txn(seen.into()))
         }
         (Corruption::Duplicated, Ret::List(items)) => {
@@ -196,15 +195,15 @@ fn phantom(ret: &Ret) -> Option<Ret> {
             Ret::Map(entries.into())
         }
         Ret::Txn(seen) => {
-            let mut seen: Vec<Seen> = seen.to_vec();
-            let read = seen.iter_mut().find(|seen| **seen != Seen::Done)?;
+            let mut seen: Vec<MopResult> = seen.to_vec();
+            let read = seen.iter_mut().find(|seen| **seen != MopResult::Done)?;
             *read = match read {
-                Seen::List(items) => {
+                MopResult::List(items) => {
                     let items: Vec<i64> = items.iter().copied().chain([UNWRITTEN]).collect();
-                    Seen::List(Arc::from(items))
+                    MopResult::List(Arc::from(items))
                 }
-                Seen::Value(value) => Seen::Value(unwritten(value)),
-                Seen::Done => return None,
+                MopResult::Value(value) => MopResult::Value(unwritten(value)),
+                MopResult::Done => return None,
             };
             Ret::Txn(seen.into())
         }

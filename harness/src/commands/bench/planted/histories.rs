@@ -153,7 +153,7 @@ fn planted_in(
     let before = (wanted.operations as f64 * position) as usize;
     match wanted.stream_planting_after(before, |event| history.events.push(event)) {
         Ok(()) => Ok(Some(history)),
-        Err(generate::CannotGenerate::NoPlace { .. }) => Ok(None),
+        Err(generate::GenerateError::NoPlace { .. }) => Ok(None),
         Err(error) => Err(Failure::harness(error)),
     }
 }
@@ -176,10 +176,10 @@ fn simulated(name: &'static str, operations: usize, clients: usize) -> Result<Va
         ..History::default()
     };
     let mut main = Limit::new(operations as u64, workload.generator(simulation.seed));
-    simulation.go_on(&mut store, &mut history, &mut main);
+    simulation.resume(&mut store, &mut history, &mut main);
     let final_reads_at = history.events.len();
     let mut final_reads = workload.finale(simulation.seed);
-    simulation.go_on(&mut store, &mut history, &mut final_reads);
+    simulation.resume(&mut store, &mut history, &mut final_reads);
     Ok(ValidHistory {
         history,
         origin: Origin::Simulated(name, final_reads_at),

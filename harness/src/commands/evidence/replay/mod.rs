@@ -103,7 +103,8 @@ fn recorded(case: &Case) -> Result<Value, String> {
         .filter(|event| event.phase == Phase::Invoke);
     let requests = invoked.map(|event| {
         let request: Value =
-            serde_json::from_str(&format!("{{{}}}", single::asked(&event.op))).unwrap_or_default();
+            serde_json::from_str(&format!("{{{}}}", single::encode_request(&event.op)))
+                .unwrap_or_default();
         json!([
             event.time as f64 / 1e9,
             case.thread(event.process),

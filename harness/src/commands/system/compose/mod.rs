@@ -84,7 +84,7 @@ pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft> {
     text.extend(
         notes
             .iter()
-            .map(|note| format!("# To check: {}\n", text::shown::word(note))),
+            .map(|note| format!("# To check: {}\n", text::shown::inline(note))),
     );
     let head = serde_yaml::to_string(&head).map_err(|error| error.to_string())?;
     text += &format!("\n{head}\n{}", client.requests);

@@ -50,7 +50,7 @@ impl Budget {
     }
 
     pub fn read(&self, path: &Path) -> Result<String> {
-        let text = text::input::settings(path).map_err(|error| error.to_string())?;
+        let text = text::input::read_config(path).map_err(|error| error.to_string())?;
         self.spend(text.len().max(MIN_FILE_BYTES))?;
         Ok(text)
     }

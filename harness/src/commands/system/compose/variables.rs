@@ -6,7 +6,7 @@ use super::value::untagged;
 use serde_yaml::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use text::shown::short;
+use text::shown::abbreviate;
 
 /// Maximum nesting of braces in `${A:-${B:-...}}`. Each level reads the text once more.
 const MAX_DEPTH: usize = 20;
@@ -70,7 +70,7 @@ impl<'a> Interpolator<'a> {
         let invalid = || {
             format!(
                 "`${{{}}}` is not a valid interpolation",
-                short(expression, 60)
+                abbreviate(expression, 60)
             )
         };
         let (name, rest) = split_after_name(expression);
@@ -92,7 +92,7 @@ impl<'a> Interpolator<'a> {
             }
             ("?", None) => Err(format!(
                 "the variable {name} is required ({}): set it, or write it into .env",
-                short(argument, 200)
+                abbreviate(argument, 200)
             )),
             _ => Err(invalid()),
         }
@@ -125,7 +125,7 @@ impl<'a> Interpolator<'a> {
             Some(quoted) if quoted.trim_start().starts_with(['"', '\'']) => {
                 let from_quote = &text[line.len() - quoted.trim_start().len()..];
                 let (value, after) = unquote(from_quote).ok_or_else(|| {
-                    format!("{}: a quotation mark is not closed", short(name, 60))
+                    format!("{}: a quotation mark is not closed", abbreviate(name, 60))
                 })?;
                 rest = after.split_once('\n').map_or("", |(_, rest)| rest);
                 Some(self.text(&value)?)
@@ -161,7 +161,7 @@ fn split_at_closing_brace(text: &str) -> Result<(&str, &str)> {
             _ => {}
         }
     }
-    Err(format!("`${{{}` is not closed", short(text, 60)))
+    Err(format!("`${{{}` is not closed", abbreviate(text, 60)))
 }
 
 /// Returns the quoted value at the start of `text`, with literal dollar signs doubled, and what follows it.

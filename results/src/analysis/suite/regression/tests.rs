@@ -108,7 +108,7 @@ fn after(expected: &str, segments: &[(usize, f64, &str)]) -> Summary {
         night: format!("202601{day:02}T020000Z"),
         metrics: [("throughput.ok".to_owned(), level + f64::from(day % 3))].into(),
         load: load.into(),
-        ..run(1, "a", 1, Ended::Valid)
+        ..run(1, "a", 1, RunOutcome::Valid)
     });
     let history: Vec<Run> = runs.collect();
     let last = history.last().unwrap();
@@ -117,8 +117,8 @@ fn after(expected: &str, segments: &[(usize, f64, &str)]) -> Summary {
     plan.tests[0]
         .expect
         .insert("throughput.ok".into(), expected.into());
-    let mut summary = Summary::of(&plan, vec![last.clone()], false, Vec::new());
-    summary.hold_against(&history);
+    let mut summary = Summary::new(&plan, vec![last.clone()], false, Vec::new());
+    summary.check_regressions(&history);
     summary
 }
 
@@ -127,7 +127,7 @@ fn a_regression_fails_until_it_is_fixed_or_accepted() {
     let is_red = |segments: &[_]| after("no regression", segments).outcome == Outcome::Missed;
     let usual = (7, 500.0, "x");
     assert_eq!(
-        after("no regression", &[usual, (3, 400.0, "x")]).reds()[0].to_string(),
+        after("no regression", &[usual, (3, 400.0, "x")]).failures()[0].to_string(),
         "[store] throughput.ok regressed from 501.0/s (7 suite runs) to 401.0/s (3 suite runs, since 20260108T020000Z)"
     );
     assert!(

@@ -1,7 +1,7 @@
-use super::super::expect::Gate;
+use super::super::expect::ThresholdResult;
 use super::*;
 
-pub fn run(number: u32, test: &str, seed: u64, ended: Ended) -> Run {
+pub fn run(number: u32, test: &str, seed: u64, ended: RunOutcome) -> Run {
     Run {
         night: "20260102T000000Z".into(),
         number,
@@ -33,8 +33,8 @@ pub fn plan(tests: &[(&str, &[u64])]) -> Plan {
     }
 }
 
-fn missed() -> Gate {
-    Gate {
+fn missed() -> ThresholdResult {
+    ThresholdResult {
         metric: "rpo.lost".into(),
         expected: "0".into(),
         found: None,
@@ -44,7 +44,7 @@ fn missed() -> Gate {
 }
 
 fn outcome(runs: Vec<Run>) -> Outcome {
-    Summary::of(&plan(&[]), runs, false, Vec::new()).outcome
+    Summary::new(&plan(&[]), runs, false, Vec::new()).outcome
 }
 
 #[test]
@@ -52,23 +52,23 @@ fn the_worst_run_decides_in_the_order_of_the_contract() {
     let of = |ended| run(1, "a", 1, ended);
     let missed = Run {
         gates: vec![missed()],
-        ..of(Ended::Valid)
+        ..of(RunOutcome::Valid)
     };
-    assert_eq!(outcome(vec![of(Ended::Valid)]), Outcome::Valid);
+    assert_eq!(outcome(vec![of(RunOutcome::Valid)]), Outcome::Valid);
     assert_eq!(
-        outcome(vec![of(Ended::Valid), of(Ended::Unknown)]),
+        outcome(vec![of(RunOutcome::Valid), of(RunOutcome::Unknown)]),
         Outcome::Unknown
     );
     assert_eq!(
-        outcome(vec![of(Ended::Unknown), missed.clone()]),
+        outcome(vec![of(RunOutcome::Unknown), missed.clone()]),
         Outcome::Missed
     );
     assert_eq!(
-        outcome(vec![missed.clone(), of(Ended::Invalid)]),
+        outcome(vec![missed.clone(), of(RunOutcome::Invalid)]),
         Outcome::Invalid
     );
     assert_eq!(
-        outcome(vec![of(Ended::Invalid), of(Ended::Broken)]),
+        outcome(vec![of(RunOutcome::Invalid), of(RunOutcome::Broken)]),
         Outcome::Broken
     );
     assert_eq!(outcome(Vec::new()), Outcome::Unknown);
@@ -76,17 +76,22 @@ fn the_worst_run_decides_in_the_order_of_the_contract() {
 
 #[test]
 fn reruns_state_a_rate_and_never_make_a_violation_pass() {
-    let mut runs = vec![run(1, "a", 7, Ended::Invalid)];
-    for (n, ended) in [Ended::Valid, Ended::Invalid, Ended::Valid, Ended::Broken]
-        .into_iter()
-        .enumerate()
+    let mut runs = vec![run(1, "a", 7, RunOutcome::Invalid)];
+    for (n, ended) in [
+        RunOutcome::Valid,
+        RunOutcome::Invalid,
+        RunOutcome::Valid,
+        RunOutcome::Broken,
+    ]
+    .into_iter()
+    .enumerate()
     {
         runs.push(Run {
-            because: Because::Rerun,
+            because: RunReason::Rerun,
             ..run(2 + n as u32, "a", 7, ended)
         });
     }
-    let summary = Summary::of(&plan(&[("a", &[7])]), runs, false, Vec::new());
+    let summary = Summary::new(&plan(&[("a", &[7])]), runs, false, Vec::new());
     assert_eq!(summary.outcome, Outcome::Invalid);
     assert_eq!(summary.violations.len(), 1);
     let violation = &summary.violations[0];
@@ -99,8 +104,8 @@ fn reruns_state_a_rate_and_never_make_a_violation_pass() {
 
 #[test]
 fn a_missing_planned_run_makes_the_suite_run_unknown() {
-    let runs = vec![run(1, "a", 1, Ended::Valid)];
-    let summary = Summary::of(&plan(&[("a", &[1, 2])]), runs, true, Vec::new());
+    let runs = vec![run(1, "a", 1, RunOutcome::Valid)];
+    let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, true, Vec::new());
     assert_eq!(summary.outcome, Outcome::Unknown);
     assert!(!summary.finished);
     assert_eq!(summary.missing[0].seed, 2);
@@ -110,14 +115,14 @@ fn a_missing_planned_run_makes_the_suite_run_unknown() {
 #[test]
 fn medians_are_over_the_runs_that_have_the_metric() {
     let runs = vec![
-        run(1, "a", 1, Ended::Valid),
-        run(2, "a", 3, Ended::Valid),
+        run(1, "a", 1, RunOutcome::Valid),
+        run(2, "a", 3, RunOutcome::Valid),
         Run {
             metrics: BTreeMap::new(),
-            ..run(3, "a", 4, Ended::Valid)
+            ..run(3, "a", 4, RunOutcome::Valid)
         },
     ];
-    let summary = Summary::of(&plan(&[("a", &[1, 3, 4])]), runs, false, Vec::new());
+    let summary = Summary::new(&plan(&[("a", &[1, 3, 4])]), runs, false, Vec::new());
     assert_eq!(summary.tests[0].medians["throughput.ok"], 502.0);
     assert_eq!(summary.tests[0].medians.len(), 1);
 }
@@ -126,15 +131,15 @@ fn medians_are_over_the_runs_that_have_the_metric() {
 fn a_median_on_a_censored_value_is_a_lower_bound() {
     let steady = |seed, ms| Run {
         metrics: BTreeMap::from([("rto.steady_p95".to_owned(), ms)]),
-        ..run(1, "a", seed, Ended::Valid)
+        ..run(1, "a", seed, RunOutcome::Valid)
     };
     let censored = |seed, ms| Run {
         metrics: BTreeMap::new(),
         at_least: BTreeMap::from([("rto.steady_p95".to_owned(), ms)]),
-        ..run(1, "a", seed, Ended::Valid)
+        ..run(1, "a", seed, RunOutcome::Valid)
     };
     let of = |runs: Vec<Run>| {
-        let summary = Summary::of(&plan(&[("a", &[1, 2, 3])]), runs, false, Vec::new());
+        let summary = Summary::new(&plan(&[("a", &[1, 2, 3])]), runs, false, Vec::new());
         summary.tests[0].median("rto.steady_p95")
     };
     let one = of(vec![
@@ -154,12 +159,12 @@ fn a_median_on_a_censored_value_is_a_lower_bound() {
 #[test]
 fn a_broken_run_is_superseded_by_its_retry() {
     let runs = vec![
-        run(1, "a", 1, Ended::Broken),
-        run(2, "a", 2, Ended::Broken),
-        run(3, "a", 1, Ended::Valid),
+        run(1, "a", 1, RunOutcome::Broken),
+        run(2, "a", 2, RunOutcome::Broken),
+        run(3, "a", 1, RunOutcome::Valid),
     ];
-    let summary = Summary::of(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
-    assert_eq!(summary.count(Ended::Broken), 1);
-    assert_eq!(summary.made().count(), 2);
+    let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
+    assert_eq!(summary.count(RunOutcome::Broken), 1);
+    assert_eq!(summary.original_runs().count(), 2);
     assert_eq!(summary.outcome, Outcome::Broken);
 }

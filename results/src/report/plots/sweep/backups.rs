@@ -5,14 +5,14 @@ use super::{FRAME, up_to};
 use crate::amounts::{duration, size};
 use crate::analysis::statistics::mean;
 use crate::analysis::sweep::backups::BackupCell;
-use crate::report::draw::{Canvas, Color, Line, Picture};
+use crate::report::draw::{Canvas, Color, Line, Plot};
 use crate::sweep::Target;
 
 /// The values of one cell in a plot: every measurement, and a bound.
 type Values = (Vec<f64>, Option<f64>);
 
 /// The name and the title of a plot, its values, and the target.
-type Plot<'a> = (
+type PlotSpec<'a> = (
     &'a str,
     &'a str,
     &'a dyn Fn(&BackupCell) -> Values,
@@ -20,7 +20,7 @@ type Plot<'a> = (
 );
 
 /// Returns the plots of cells that differ only in their interval. `suffix` makes their names unique.
-pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Vec<Picture> {
+pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Vec<Plot> {
     let rpo = |cell: &BackupCell| {
         let lost = cell.lost.iter().map(|(_, seconds)| seconds * 1e3);
         (
@@ -35,7 +35,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         )
     };
     let bytes = |cell: &BackupCell| (Vec::from_iter(cell.bytes_per_hour()), None);
-    let plots: [Plot; 3] = [
+    let plots: [PlotSpec; 3] = [
         (
             "rpo",
             "RPO against the backup interval: each loss, and the mean",
@@ -56,7 +56,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         ),
     ];
     let scale = Scale::of(cells.iter().map(|cell| cell.interval()));
-    let draw = |(name, title, values, target): Plot| {
+    let draw = |(name, title, values, target): PlotSpec| {
         let columns = Vec::from_iter(
             cells
                 .iter()
@@ -69,7 +69,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
         let highest = all.reduce(f64::max)?;
         // A distant target would flatten the curve.
         let target = target.filter(|target| *target <= 3.0 * highest);
-        Some(Picture::draw(
+        Some(Plot::draw(
             format!("backups-{name}{suffix}"),
             title,
             FRAME,

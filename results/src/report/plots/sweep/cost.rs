@@ -3,7 +3,7 @@
 use super::scale::Scale;
 use super::{FRAME, color, key, up_to};
 use crate::amounts::{duration, size};
-use crate::report::draw::{Line, Picture};
+use crate::report::draw::{Line, Plot};
 use crate::report::plots::rate;
 use crate::sweep::{Costs, Spread};
 use itertools::Itertools;
@@ -57,12 +57,12 @@ fn alone(value: Option<f64>) -> Option<Spread> {
 }
 
 /// Returns a plot for each metric that has data.
-pub fn costs(costs: &[Costs]) -> Vec<Picture> {
+pub fn costs(costs: &[Costs]) -> Vec<Plot> {
     let pictures = PANELS.iter().filter_map(|panel| draw(panel, costs));
     pictures.collect()
 }
 
-fn draw(panel: &Panel, costs: &[Costs]) -> Option<Picture> {
+fn draw(panel: &Panel, costs: &[Costs]) -> Option<Plot> {
     let shown: Vec<_> = costs
         .iter()
         .filter_map(|cost| Some((cost.name.as_str(), cost.interval?, (panel.value)(cost)?)))
@@ -76,7 +76,7 @@ fn draw(panel: &Panel, costs: &[Costs]) -> Option<Picture> {
         .iter()
         .map(|(.., spread)| spread.high.unwrap_or(spread.mean));
     let y = up_to(tops);
-    Some(Picture::draw(panel.name, panel.title, FRAME, |canvas| {
+    Some(Plot::draw(panel.name, panel.title, FRAME, |canvas| {
         let steps = if panel.bytes {
             y.steps_of_bytes(6)
         } else {

@@ -6,12 +6,12 @@ use super::{FRAME, color, key, up_to};
 use crate::amounts::duration;
 use crate::analysis::measure::Recovery;
 use crate::records::reading::Reading;
-use crate::report::draw::{Axis, Canvas, Color, Font, Line, Picture, Side};
+use crate::report::draw::{Axis, Canvas, Color, Font, Line, Plot, Side};
 use crate::sweep::{Chart, Curve, CurveCell};
 use itertools::Itertools;
 
 /// Plots the recoveries, means and predictions of one scenario.
-pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
+pub fn durations(chart: &Chart, marks: &[Mark]) -> Plot {
     let places = || chart.curves.iter().flat_map(|curve| &curve.places);
     let scale = Scale::of(places().map(|place| place.interval));
     let points = places().flat_map(|place| &place.points);
@@ -25,7 +25,7 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Picture {
     let title = format!(
         "{measure} after {scenario} against the checkpoint interval: points, means with 95 % intervals, dashed: predicted"
     );
-    Picture::draw(format!("{scenario}-{measure}"), title, FRAME, |canvas| {
+    Plot::draw(format!("{scenario}-{measure}"), title, FRAME, |canvas| {
         canvas.rows(&y, y.steps(6), duration);
         scale.draw(canvas);
         scale.marks(canvas, marks);
@@ -72,7 +72,7 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
 }
 
 /// Plots the mean duration of each restart phase. Returns `None` if the servers report no phases.
-pub fn phases(chart: &Chart) -> Option<Picture> {
+pub fn phases(chart: &Chart) -> Option<Plot> {
     const COLORS: [Color; 6] = [
         Color::Muted,
         Color::Sky,
@@ -105,7 +105,7 @@ pub fn phases(chart: &Chart) -> Option<Picture> {
         }
     );
     let name = format!("{}-phases", chart.scenario);
-    Some(Picture::draw(name, title, FRAME, |canvas| {
+    Some(Plot::draw(name, title, FRAME, |canvas| {
         canvas.rows(&y, y.steps(6), duration);
         scale.draw(canvas);
         for (at, curve) in chart.curves.iter().enumerate() {

@@ -44,10 +44,10 @@ fn up_to(values: impl Iterator<Item = f64>) -> Axis {
 #[cfg(test)]
 mod tests {
     use crate::analysis::sweep::made_up::MadeUp;
-    use crate::report::plots::Picture;
-    use crate::sweep::{Scenario, Target, Waited, analyse};
+    use crate::report::plots::Plot;
+    use crate::sweep::{Scenario, Target, WaitTime, analyse};
 
-    fn count(picture: &Picture, what: &str) -> usize {
+    fn count(picture: &Plot, what: &str) -> usize {
         picture.inline().matches(what).count()
     }
 
@@ -78,7 +78,7 @@ mod tests {
             .iter_mut()
             .filter(|repeat| repeat.cell == cell)
         {
-            repeat.recoveries[0].restart = Some(Waited::LongerThanMs(700.0));
+            repeat.recoveries[0].restart = Some(WaitTime::LongerThanMs(700.0));
         }
         let findings = analyse(&sweep, Target::default());
         let picture = super::durations(&findings.charts[0], &[]);

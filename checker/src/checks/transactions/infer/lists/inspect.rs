@@ -3,7 +3,7 @@
 use super::super::Detected;
 use super::{Append, List, Lists, NOWHERE, reads};
 use crate::meter::{Exhausted, Meter};
-use crate::transactions::anomalies::Name;
+use crate::transactions::anomalies::AnomalyKind;
 use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId};
 use crate::transactions::witness::Shortened;
 
@@ -101,7 +101,7 @@ impl<'a> Lists<'_, 'a> {
             let mut sorted = read.to_vec();
             sorted.sort_unstable();
             if let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                detected.add(Name::DuplicateElements, transactions, &[reader], || {
+                detected.add(AnomalyKind::DuplicateElements, transactions, &[reader], || {
                     format!(
                         "{} read {} more than once in {name}, where it was appended at most once",
                         subject(),
@@ -118,7 +118,7 @@ impl<'a> Lists<'_, 'a> {
             }
         }
         if let Some(value) = garbage {
-            detected.add(Name::GarbageRead, transactions, &[reader], || {
+            detected.add(AnomalyKind::GarbageRead, transactions, &[reader], || {
                 format!(
                     "{} read {value} in {name}, which was never appended",
                     subject()
@@ -126,14 +126,19 @@ impl<'a> Lists<'_, 'a> {
             });
         }
         if let Some(append) = aborted.and_then(|value| self.find(key, *value)) {
-            detected.add(Name::G1a, transactions, &[reader, append.writer], || {
-                let writer = transactions.name(append.writer);
-                format!(
-                    "{} read {} in {name}, which {writer} appended, but {writer} failed",
-                    subject(),
-                    append.value
-                )
-            });
+            detected.add(
+                AnomalyKind::G1a,
+                transactions,
+                &[reader, append.writer],
+                || {
+                    let writer = transactions.name(append.writer);
+                    format!(
+                        "{} read {} in {name}, which {writer} appended, but {writer} failed",
+                        subject(),
+                        append.value
+                    )
+                },
+            );
         }
         Ok(())
     }
@@ -148,7 +153,7 @@ impl<'a> Lists<'_, 'a> {
             return;
         };
         if append.is_intermediate {
-            detected.add(Name::G1b, transactions, &[reader, append.writer], || {
+            detected.add(AnomalyKind::G1b, transactions, &[reader, append.writer], || {
                 let (subject, writer) = (transactions.name(reader), transactions.name(append.writer));
                 format!(
                     "{subject} read {} as the last element that {writer} appended to {}, but {writer} appended more",
@@ -179,7 +184,7 @@ impl<'a> Lists<'_, 'a> {
                 continue;
             };
             if self.is_aborted(before) && transactions.happened(after.writer) {
-                detected.add(Name::DirtyUpdate, transactions, &[after.writer, before.writer], || {
+                detected.add(AnomalyKind::DirtyUpdate, transactions, &[after.writer, before.writer], || {
                     let failed = transactions.name(before.writer);
                     format!(
                         "{} appended {} to {} after {}, which {failed} appended, but {failed} failed",
@@ -230,7 +235,7 @@ impl<'a> Lists<'_, 'a> {
                     let name = transactions.keys[step.key.at()];
                     if let Some(value) = future {
                         slot.is_broken = true;
-                        detected.add(Name::FutureRead, transactions, &[id], || {
+                        detected.add(AnomalyKind::FutureRead, transactions, &[id], || {
                             let subject = transactions.name(id);
                             format!(
                                 "{subject} read {value} in {name} before appending that value itself"
@@ -238,7 +243,7 @@ impl<'a> Lists<'_, 'a> {
                         });
                     } else if !slot.allows(list) && !slot.is_broken {
                         slot.is_broken = true;
-                        detected.add(Name::Internal, transactions, &[id], || {
+                        detected.add(AnomalyKind::Internal, transactions, &[id], || {
                             format!(
                                 "{} read a value of {name} that contradicts its own earlier reads and appends",
                                 transactions.name(id)
@@ -294,15 +299,20 @@ impl<'a> Lists<'_, 'a> {
         {
             let (key, length, first) = conflicting[0];
             let second = conflicting[1].2;
-            detected.add(Name::LostUpdate, transactions, &[first, second], || {
-                format!(
-                    "{} and {} both read {} as {} and appended to it",
-                    transactions.name(first),
-                    transactions.name(second),
-                    transactions.keys[key.at()],
-                    Shortened(&self.list(key).longest[..length as usize])
-                )
-            });
+            detected.add(
+                AnomalyKind::LostUpdate,
+                transactions,
+                &[first, second],
+                || {
+                    format!(
+                        "{} and {} both read {} as {} and appended to it",
+                        transactions.name(first),
+                        transactions.name(second),
+                        transactions.keys[key.at()],
+                        Shortened(&self.list(key).longest[..length as usize])
+                    )
+                },
+            );
         }
     }
 }

@@ -6,7 +6,7 @@
 mod edges;
 mod inspect;
 
-use super::super::anomalies::Name;
+use super::super::anomalies::AnomalyKind;
 use super::super::intern::{Action, KeyId, TransactionStatus, Transactions, TxnId};
 use super::super::order::{self, VersionId};
 use super::super::witness::Shortened;
@@ -254,7 +254,7 @@ impl<'a> Index<'a> {
                     seen_elsewhere.push(self.appends[*append as usize].writer);
                 }
             }
-            detected.add(Name::IncompatibleOrder, transactions, &[reader, list.longest_reader], || {
+            detected.add(AnomalyKind::IncompatibleOrder, transactions, &[reader, list.longest_reader], || {
                 let name = transactions.keys[key.at()];
                 let why = format!(
                     "{} read {name} as {} and {} read it as {}: neither is a prefix of the other",

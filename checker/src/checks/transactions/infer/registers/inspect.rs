@@ -4,7 +4,7 @@ use super::super::Detected;
 use super::{Registers, Version};
 use crate::Value;
 use crate::meter::{Exhausted, Meter};
-use crate::transactions::anomalies::Name;
+use crate::transactions::anomalies::AnomalyKind;
 use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId, TxnStep};
 
 /// The value that one transaction last read from or wrote to a register.
@@ -71,7 +71,7 @@ impl<'a> Registers<'_, 'a> {
                     && matches!(version, Version::Written(write) if self.write(write).writer == id)
                     && steps[at + 1..].iter().any(is_this_write);
                 if is_future {
-                    detected.add(Name::FutureRead, transactions, &[id], || {
+                    detected.add(AnomalyKind::FutureRead, transactions, &[id], || {
                         format!(
                             "{} read {value} in {} before writing that value itself",
                             transactions.name(id),
@@ -93,7 +93,7 @@ impl<'a> Registers<'_, 'a> {
             let holds = std::mem::replace(&mut slot.holds, value);
             if is_read && holds != value && !is_future && !slot.is_broken {
                 slot.is_broken = true;
-                detected.add(Name::Internal, transactions, &[id], || {
+                detected.add(AnomalyKind::Internal, transactions, &[id], || {
                     format!(
                         "{} read {value} in {}, where it had last read or written {holds}",
                         transactions.name(id),
@@ -118,7 +118,7 @@ impl<'a> Registers<'_, 'a> {
         let write = match version {
             Version::Initial | Version::Unknown => return,
             Version::Garbage => {
-                return detected.add(Name::GarbageRead, transactions, &[reader], || {
+                return detected.add(AnomalyKind::GarbageRead, transactions, &[reader], || {
                     format!(
                         "{} read {value} in {name}, which was never written",
                         subject()
@@ -130,7 +130,7 @@ impl<'a> Registers<'_, 'a> {
         let involved = [reader, write.writer];
         let writer = || transactions.name(write.writer);
         if transactions.get(write.writer).status == TransactionStatus::Aborted {
-            detected.add(Name::G1a, transactions, &involved, || {
+            detected.add(AnomalyKind::G1a, transactions, &involved, || {
                 let writer = writer();
                 format!(
                     "{} read {value} in {name}, which {writer} wrote, but {writer} failed",
@@ -138,7 +138,7 @@ impl<'a> Registers<'_, 'a> {
                 )
             });
         } else if write.is_intermediate && write.writer != reader {
-            detected.add(Name::G1b, transactions, &involved, || {
+            detected.add(AnomalyKind::G1b, transactions, &involved, || {
                 let writer = writer();
                 format!(
                     "{} read {value} in {name}, which {writer} wrote, but {writer} overwrote it before committing",
@@ -162,15 +162,20 @@ impl<'a> Registers<'_, 'a> {
         if transactions.get(write.writer).status != TransactionStatus::Aborted {
             return;
         }
-        detected.add(Name::DirtyUpdate, transactions, &[id, write.writer], || {
-            let failed = transactions.name(write.writer);
-            format!(
-                "{} wrote {} after reading {}, which {failed} wrote, but {failed} failed",
-                transactions.name(id),
-                transactions.keys[key.at()],
-                write.value
-            )
-        });
+        detected.add(
+            AnomalyKind::DirtyUpdate,
+            transactions,
+            &[id, write.writer],
+            || {
+                let failed = transactions.name(write.writer);
+                format!(
+                    "{} wrote {} after reading {}, which {failed} wrote, but {failed} failed",
+                    transactions.name(id),
+                    transactions.keys[key.at()],
+                    write.value
+                )
+            },
+        );
     }
 
     fn lost_update(
@@ -185,7 +190,7 @@ impl<'a> Registers<'_, 'a> {
             Version::Written(write) => self.write(write).value,
             _ => &Value::Nil,
         };
-        detected.add(Name::LostUpdate, transactions, &conflicting, || {
+        detected.add(AnomalyKind::LostUpdate, transactions, &conflicting, || {
             format!(
                 "{} and {} both read {value} in {} and then overwrote it",
                 transactions.name(conflicting[0]),

@@ -3,7 +3,7 @@
 use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
 use results::statistics::random::Random;
-use results::sweep::{Cell, Recovered, Repeat, Waited};
+use results::sweep::{Cell, Recovered, Repeat, WaitTime};
 use results::tune::{Dimension, Outcome, Purpose, Tradeoff, Trial};
 use std::collections::BTreeSet;
 
@@ -112,7 +112,7 @@ impl Case {
                     let (mib, log) = state(variant);
                     let ms = (self.recovery_ms)(mib, log) + 30.0 * random.normal();
                     repeat.recoveries.push(Recovered {
-                        service: Some(Waited::Ms(ms)),
+                        service: Some(WaitTime::Ms(ms)),
                         ..Recovered::default()
                     });
                     seconds = sizing.trial_s;

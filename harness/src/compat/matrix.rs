@@ -1,6 +1,7 @@
 //! The former API of [`vary`] for suites, kept for compatibility.
 
-pub use super::file::merge;
+pub use crate::campaigns::suite::file::merge;
+use crate::campaigns::suite::file::name_suffix;
 use crate::campaigns::vary::{self, Axes};
 use serde_yaml::{Mapping, Value};
 
@@ -23,7 +24,7 @@ pub fn variants(matrix: &Mapping) -> Result<Vec<Variant>, String> {
     let variants = axes.combinations().into_iter().map(|combination| {
         let (mut name_parts, mut fields) = (Vec::new(), Mapping::new());
         for (name, value) in combination {
-            name_parts.push(super::file::name_suffix(name, value));
+            name_parts.push(name_suffix(name, value));
             vary::assign(&mut fields, name, value.clone());
         }
         Variant {

@@ -1,0 +1,325 @@
+//! Former names of public items, which keep code that was written for an earlier release compiling.
+//!
+//! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
+//! former names of methods.
+
+pub mod matrix;
+
+pub(crate) mod root {
+    pub use crate::campaigns::{compare, merge, part, shrink, suite, sweep, tune};
+}
+
+pub(crate) mod campaigns {
+    pub use crate::campaigns::{ConsecutiveErrors as Unmade, lock as hold, new_dir as new_folder};
+}
+
+pub(crate) mod campaigns_compare_alike {
+    pub use crate::campaigns::compare::alike::align as make_alike;
+}
+
+pub(crate) mod campaigns_compare_origin {
+    pub use crate::campaigns::compare::origin::CellInterval as Served;
+}
+
+pub(crate) mod campaigns_compare_subject {
+    pub use crate::campaigns::compare::subject::LoadedSide as Read;
+}
+
+pub(crate) mod campaigns_shrink {
+    pub use crate::campaigns::shrink::{
+        AttemptEnd as Ended, PendingCandidate as Unanswered, SearchLimits as Limits,
+        StopReason as Why,
+    };
+}
+
+pub(crate) mod campaigns_shrink_attempts {
+    pub use crate::campaigns::shrink::attempts::AttemptEnd as Ended;
+}
+
+pub(crate) mod campaigns_shrink_kept {
+    pub use crate::campaigns::shrink::kept::save as keep;
+}
+
+pub(crate) mod campaigns_shrink_reduce {
+    pub use crate::campaigns::shrink::reduce::PendingCandidate as Unanswered;
+}
+
+pub(crate) mod campaigns_shrink_search {
+    pub use crate::campaigns::shrink::search::{
+        SearchLimits as Limits, StopReason as Why, describe_size as in_words,
+    };
+}
+
+pub(crate) mod campaigns_suite {
+    pub use crate::campaigns::suite::{
+        latest_suite_runs as latest_nights, refresh_after_removal as tell_removed,
+        write_index as show_nights, write_reports as show,
+    };
+
+    pub use super::matrix;
+}
+
+pub(crate) mod campaigns_suite_board {
+    pub use crate::campaigns::suite::board::KnownViolation as Known;
+}
+
+pub(crate) mod campaigns_suite_choice {
+    pub use crate::campaigns::suite::choice::{NextRun as Next, SchedulerState as Standing};
+}
+
+pub(crate) mod campaigns_suite_github {
+    pub use crate::campaigns::suite::github::report as tell;
+}
+
+pub(crate) mod campaigns_suite_runner {
+    pub use crate::campaigns::suite::runner::{
+        FinishedSuiteRun as Done, approximate_duration as rough,
+    };
+}
+
+pub(crate) mod campaigns_sweep {
+    pub use crate::campaigns::sweep::{SweepEnd as Ended, SweepEngine as Engine};
+    pub use crate::campaigns::vary as axes;
+}
+
+pub(crate) mod campaigns_sweep_common {
+    pub use crate::campaigns::sweep::common::SharedSetup as Common;
+}
+
+pub(crate) mod campaigns_sweep_maker {
+    pub use crate::campaigns::sweep::maker::{RunExecutor as Maker, RunRequest as Wanted};
+}
+
+pub(crate) mod campaigns_sweep_queue {
+    pub use crate::campaigns::sweep::queue::{
+        contribution as brought, relative_half_width as reach,
+    };
+}
+
+pub(crate) mod campaigns_sweep_shared {
+    pub use crate::campaigns::sweep::shared::{
+        MAX_LOAD_TIME as LONGEST, PlannedRun as SharedRun, RunSegment as Piece,
+    };
+}
+
+pub(crate) mod campaigns_sweep_spec {
+    pub use crate::campaigns::sweep::spec::ScenarioSpec as Planned;
+}
+
+pub(crate) mod campaigns_tune {
+    pub use crate::campaigns::tune::TuneEngine as Engine;
+}
+
+pub(crate) mod campaigns_tune_plan {
+    pub use crate::campaigns::tune::plan::PlannedTrial as Attempt;
+}
+
+pub(crate) mod cli {
+    pub use crate::flags::{
+        CheckLimits as Limits, Deployment, Input, Output, RunsDir as Store, override_with,
+    };
+}
+
+pub(crate) mod commands {
+    pub use crate::cli::run;
+}
+
+pub(crate) mod flags {
+    pub use crate::flags::{ReportFiles as Pages, RunsDir as RunsFolder};
+}
+
+pub(crate) mod log {
+    pub use crate::log::redirect_to as to;
+}
+
+pub(crate) mod progress {
+    pub use crate::progress::ProgressState as Now;
+}
+
+pub(crate) mod run {
+    pub use crate::spec::stored;
+}
+
+pub(crate) mod run_judge {
+    pub use crate::run::judge::{
+        CheckedRun as Judged, check_run as judge, measure_interval as judge_stretch,
+        total_time_limit as time_of, write_reports as show,
+    };
+}
+
+pub(crate) mod run_online {
+    pub use crate::run::online::OnlineCheckers as Online;
+}
+
+pub(crate) mod run_prefill {
+    pub use crate::run::prefill::run_with_progress as shown;
+}
+
+pub(crate) mod run_prepare {
+    pub use crate::run::prepare::{ValidatedSpec as Checked, requested_environment as wanted};
+}
+
+pub(crate) mod run_program {
+    pub use crate::run::program::built_in as carried;
+}
+
+pub(crate) mod run_servers {
+    pub use crate::run::servers::{require as of, startup_timeout as answer_within};
+}
+
+pub(crate) mod run_session {
+    pub use crate::run::session::{EnvironmentEntry as Settled, enter_environment as settle};
+}
+
+pub(crate) mod run_vagrant {
+    pub use crate::run::vagrant::{directory as folder, halt_started_machines as leave_as_found};
+}
+
+pub(crate) mod run_watched {
+    pub use crate::run::watched::{
+        WatchdogStop as End, peak_resident_bytes as held_at_most, resident_bytes as held,
+    };
+}
+
+pub(crate) mod run_workload {
+    pub use crate::run::workload::defaults_for as usual;
+}
+
+pub(crate) mod run_store {
+    pub use crate::run_store::walk as folders;
+}
+
+pub(crate) mod spec_files {
+    pub use crate::spec::files::save as keep;
+}
+
+pub(crate) mod spec_stored {
+    pub use crate::spec::stored::StoredSpec as Stored;
+}
+
+pub(crate) mod watch_recent {
+    pub use crate::watch::recent::ServiceLevel as Level;
+}
+
+pub(crate) mod watch_status {
+    pub use crate::watch::recent::Recent as Newest;
+}
+
+mod methods {
+    use crate::campaigns::ConsecutiveErrors;
+    use crate::campaigns::compare::origin::{Origin, Origins};
+    use crate::campaigns::sweep::common::SharedSetup;
+    use crate::campaigns::tune::design::Candidates;
+    use crate::exit::{Failure, Result};
+    use crate::interpreter::Recorder;
+    use crate::interrupt::Interrupt;
+    use crate::run::prepare::{Prepared, ValidatedSpec};
+    use crate::run_store::Contents;
+    use crate::spec::Spec;
+    use crate::spec::repeat::Repeat;
+    use crate::spec::stored::StoredSpec;
+    use crate::watch::Observation;
+    use crate::watch::recent::Recent;
+    use checker::history::Event;
+    use results::records::folder::RunDir;
+    use results::records::sweep::Scenario;
+    use std::fmt;
+    use std::path::Path;
+    use systems::System;
+
+    impl ConsecutiveErrors {
+        #[deprecated(note = "use `should_stop`")]
+        pub fn is_too_much(&mut self, executed: bool) -> bool {
+            self.should_stop(executed)
+        }
+    }
+
+    impl Origins {
+        #[deprecated(note = "use `origin_of`")]
+        pub fn of(&mut self, run: &Path) -> Result<Origin> {
+            self.origin_of(run)
+        }
+    }
+
+    impl SharedSetup {
+        #[deprecated(note = "use `from_spec`")]
+        pub fn of(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
+            Self::from_spec(spec, scenario, system)
+        }
+    }
+
+    impl Candidates {
+        #[deprecated(note = "use `for_system`")]
+        pub fn of(system: &dyn System) -> Self {
+            Self::for_system(system)
+        }
+    }
+
+    impl Failure {
+        #[deprecated(note = "use `context`")]
+        pub fn of(self, what: impl fmt::Display) -> Self {
+            self.context(what)
+        }
+    }
+
+    impl Recorder {
+        #[deprecated(note = "use `subscribe`")]
+        pub fn judged_by(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
+            self.subscribe(take)
+        }
+
+        #[deprecated(note = "use `flush_if_due`")]
+        pub fn keep_up(&mut self) -> Result<()> {
+            self.flush_if_due()
+        }
+    }
+
+    impl Interrupt {
+        #[deprecated(note = "use `wait`")]
+        pub async fn comes(&self) {
+            self.wait().await
+        }
+    }
+
+    impl ValidatedSpec {
+        #[deprecated(note = "use `print_differences`")]
+        pub fn tell_differences(&self, path: &Path) {
+            self.print_differences(path)
+        }
+    }
+
+    impl Prepared {
+        #[deprecated(note = "use `remote_environment`")]
+        pub fn elsewhere(&self) -> Option<&str> {
+            self.remote_environment()
+        }
+    }
+
+    impl Contents {
+        #[deprecated(note = "use `detect`")]
+        pub fn of(directory: &Path) -> Self {
+            Self::detect(directory)
+        }
+    }
+
+    impl Repeat {
+        #[deprecated(note = "use `load`")]
+        pub fn of(text: &str, path: &Path) -> Option<Self> {
+            Self::load(text, path)
+        }
+    }
+
+    impl StoredSpec {
+        #[deprecated(note = "use `save`")]
+        pub async fn keep(&self, folder: &RunDir) -> Result<()> {
+            self.save(folder).await
+        }
+    }
+
+    impl Recent {
+        #[deprecated(note = "use `observe`")]
+        pub fn see(&self, observation: &Observation) {
+            self.observe(observation)
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Former names of public items, which keep code that was written for an earlier release compiling.
+//!
+//! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
+//! former names of methods.
+
+pub(crate) mod root {
+    pub use crate::{
+        Capabilities as Place, Capabilities as Surroundings, FaultTarget as Aim, create as of,
+    };
+}
+
+pub(crate) mod archive {
+    pub use crate::archive::ArchiveVariant as Mishap;
+}
+
+pub(crate) mod capability {
+    pub use crate::capability::Capabilities as Surroundings;
+}
+
+pub(crate) mod definition {
+    pub use crate::definition::{Frequency as Rhythm, Lifetime as Lasts};
+}
+
+mod methods {
+    use crate::PlannedFault;
+    use crate::capability::Capabilities;
+    use crate::links::Shape;
+    use crate::plan::Plan;
+    use crate::view::View;
+    use std::time::Duration;
+    use testbed::Environment;
+
+    impl Capabilities {
+        #[deprecated(note = "use `from_environment`")]
+        pub fn of(env: &dyn Environment) -> Self {
+            Self::from_environment(env)
+        }
+    }
+
+    impl Shape {
+        #[deprecated(note = "use `min_nodes`")]
+        pub fn least_nodes(self) -> usize {
+            self.min_nodes()
+        }
+    }
+
+    impl Plan {
+        #[deprecated(note = "use `from_faults`")]
+        pub fn of(seed: u64, nodes: usize, duration: Duration, faults: &[PlannedFault]) -> Self {
+            Self::from_faults(seed, nodes, duration, faults)
+        }
+    }
+
+    impl View {
+        #[deprecated(note = "use `reports_roles`")]
+        pub fn tells_leader(&self) -> bool {
+            self.reports_roles()
+        }
+
+        #[deprecated(note = "use `why_unhealthy`")]
+        pub fn why_not_whole(&self) -> Option<String> {
+            self.why_unhealthy()
+        }
+    }
+}
