@@ -256,7 +256,6 @@ paths! {
     use results::analysis::tune::{Answer, Beyond, Choice, Controlled, Miss, Model, Outcome, Tested, Tried, two_digits};
     use results::compare::{ALPHA, Change, Comparison, Entry, Group, Row, Runs, Side, Summary, Tally, Verdict, aligned,
         circumstances, compare, compare_at, document, environments, headline, page, text};
-    use results::compare::document::document;
     use results::records::{campaign, folder, hold, lines, reading, recorded, stretch, suite, sweep, tune};
     use results::records::campaign::{Campaign, Header};
     use results::records::folder::{Error, Folder, Result, replace};
@@ -311,15 +310,12 @@ paths! {
     use results::suite::{Because, Blame, Ended, Expectations, Failing, Gate, Links, Night, Outcome, Place, Plan,
         Resolution, Run, Smallest, SuiteFolder, Summary, Test, annotations, document, expect, junit, markdown, nights,
         page, record, reds, regression, store, summary, table, trend};
-    use results::suite::document::document;
     use results::sweep::{Calibrated, Calibration, Cell, CellEffect, Chart, Cost, Costs, Curve, CurveCell, Durability,
         ENOUGH, Findings, Fit, Interval, Judged, Loss, Measure, Measured, Optimum, Overhead, Place, Point, Predicted,
         Quantile, Recommendation, Recovered, Repeat, STEP, Scenario, Slowest, Spread, Store, Summary, Sweep, Target,
         Unplaced, Verdict, Waited, analyse, document, is_allowed, markdown, page, repeat, text};
-    use results::sweep::document::document;
     use results::tune::{Answer, Beyond, Choice, Controlled, Design, Factor, Level, Limits, Method, Miss, Model, Outcome,
         Purpose, STATE_SIZE, Store, TODAY, Tested, Trial, Tried, Tuning, document, page, sentence, text, two_digits};
-    use results::tune::document::document;
     use shakedown_judge::{Budget, Checker, Client, Event, History, Judgement, Key, MODELS, Mop, Op, Outcome, Pending,
         Phase, ProcessId, Reason, Recorder, Ret, Seen, Specification, UnknownModel, Validity, Value, Verdict, Watch,
         adya_g2, availability, bank, broadcast, causal, causal_reverse, check_all, checkers_for, counter_bounds,

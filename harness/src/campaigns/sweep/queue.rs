@@ -42,7 +42,7 @@ const MIN_RECOVERIES: u64 = 5;
 /// Keeps the tasks whose cells have not [reached](relative_half_width) the precision, the least precise first. Controls
 /// are always kept.
 pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f64) -> Vec<Task> {
-    let reach = |cell: u32| {
+    let width_of = |cell: u32| {
         let point = points.iter().find(|point| point.cell.number == cell);
         point.map_or(f64::INFINITY, |point| {
             relative_half_width(&point.cell, done)
@@ -50,8 +50,8 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
     };
     let mut needed: Vec<(f64, Task)> = tasks
         .into_iter()
-        .map(|task| (relative_half_width(task.cell), task))
-        .filter(|(reach, _)| *reach > precision)
+        .map(|task| (width_of(task.cell), task))
+        .filter(|(width, _)| *width > precision)
         .collect();
     // The sort is stable, so ties keep their random order.
     needed.sort_by(|a, b| b.0.total_cmp(&a.0));
