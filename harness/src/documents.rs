@@ -140,9 +140,9 @@ fn every_documented_command_parses() {
             };
             commands += 1;
             if let Err(error) = Cli::try_parse_from(&arguments) {
-                let asked = [ErrorKind::DisplayHelp, ErrorKind::DisplayVersion];
+                let requested = [ErrorKind::DisplayHelp, ErrorKind::DisplayVersion];
                 assert!(
-                    asked.contains(&error.kind()),
+                    requested.contains(&error.kind()),
                     "{}: {command}\n{error}",
                     path.display()
                 );

@@ -79,12 +79,12 @@ pub fn check(kinds: &[Kind], env: &dyn Environment, system: &dyn System) -> Resu
 /// Returns the supported faults among `kinds`, and the reason why each of the others is unsupported.
 pub fn available(
     kinds: &[Kind],
-    surroundings: &Capabilities,
+    capabilities: &Capabilities,
     system: &dyn System,
 ) -> (Vec<Kind>, Vec<String>) {
     let (mut supported, mut missing) = (Vec::new(), Vec::new());
     for kind in kinds {
-        match why_not(*kind, surroundings, system) {
+        match why_not(*kind, capabilities, system) {
             None => supported.push(*kind),
             Some(reason) => missing.push(format!("{kind}: {reason}")),
         }
@@ -93,9 +93,9 @@ pub fn available(
 }
 
 /// Like [`check`], for an environment that may not exist yet.
-pub fn check_at(kinds: &[Kind], surroundings: &Capabilities, system: &dyn System) -> Result<()> {
+pub fn check_at(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System) -> Result<()> {
     Error::refuse_all(kinds.iter().filter_map(|kind| {
-        let reason = why_not(*kind, surroundings, system)?;
+        let reason = why_not(*kind, capabilities, system)?;
         Some(format!("cannot inject `{kind}`: {reason}"))
     }))
 }
@@ -133,8 +133,8 @@ pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()
     Ok(())
 }
 
-fn why_not(kind: Kind, surroundings: &Capabilities, system: &dyn System) -> Option<String> {
-    let (nodes, name) = (surroundings.nodes, system.name());
+fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Option<String> {
+    let (nodes, name) = (capabilities.nodes, system.name());
     if system.servers().is_none() {
         return Some(format!("system {name} runs no servers"));
     }
@@ -144,12 +144,12 @@ fn why_not(kind: Kind, surroundings: &Capabilities, system: &dyn System) -> Opti
             "it needs {min_nodes} nodes, but the cluster has {nodes}; use --nodes {min_nodes}"
         ));
     }
-    let missed = |need: &Need| missing(*need, surroundings, system);
+    let missed = |need: &Need| missing(*need, capabilities, system);
     kind.definition().needs.iter().find_map(missed)
 }
 
-fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Option<String> {
-    let (env, name) = (&surroundings.name, system.name());
+fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Option<String> {
+    let (env, name) = (&capabilities.name, system.name());
     let is_netns = environments::by_name(env).is_none_or(|known| known.name == "netns");
     let (is_supported, reason) = match need {
         Need::Links if env == "loopback" && system.shares_addresses() => (
@@ -160,10 +160,10 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::Links => (
-            surroundings.cuts,
+            capabilities.cuts,
             format!("environment {env} cannot partition the network; use --env netns"),
         ),
-        Need::ShapedLinks => return surroundings.no_shapes.clone(),
+        Need::ShapedLinks => return capabilities.no_shapes.clone(),
         Need::HeldLinks => (
             is_netns,
             format!("environment {env} cannot hold packets back; use --env netns"),
@@ -176,8 +176,8 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::OwnClocks => {
-            let preloaded = system.program().filter(|_| !surroundings.reboots);
-            return surroundings
+            let preloaded = system.program().filter(|_| !capabilities.reboots);
+            return capabilities
                 .no_clocks
                 .clone()
                 .or_else(|| testbed::netns::clock::incompatibility(preloaded?));
@@ -189,7 +189,7 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::Machines => (
-            surroundings.reboots,
+            capabilities.reboots,
             format!(
                 "nodes of environment {env} are not separate machines; use --env ssh or --env vagrant"
             ),
@@ -229,10 +229,10 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::UnsyncedLoss => (
-            system.guarantees().kill_loses_unsynced || surroundings.no_disks.is_none(),
+            system.guarantees().kill_loses_unsynced || capabilities.no_disks.is_none(),
             format!(
                 "killing {name} does not lose unsynced data, and {}{}",
-                surroundings.no_disks.as_deref().unwrap_or_default(),
+                capabilities.no_disks.as_deref().unwrap_or_default(),
                 if name == systems::strata::NAME {
                     "; or use --set disk=power-loss"
                 } else {
@@ -240,7 +240,7 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
                 }
             ),
         ),
-        Need::Disks => return surroundings.no_disks.clone(),
+        Need::Disks => return capabilities.no_disks.clone(),
         Need::Release if system.servers().and_then(Servers::releases).is_none() => (
             false,
             format!(
@@ -274,7 +274,7 @@ fn missing(need: Need, surroundings: &Capabilities, system: &dyn System) -> Opti
                      setting `archive`"
                 ),
             ),
-            Some(_) => return surroundings.no_disks.clone(),
+            Some(_) => return capabilities.no_disks.clone(),
         },
     };
     (!is_supported).then_some(reason)

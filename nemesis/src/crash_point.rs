@@ -142,23 +142,23 @@ impl Nemesis for AtPoint {
         self.fault.aim(fault, view, stream)
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
-        let node = aim.reached_by().ok_or_else(not_frozen)?;
+        let node = target.reached_by().ok_or_else(not_frozen)?;
         let freeze =
             disks::run_blocking(&disks::for_node(ctx, &node)?, |disk| disk.frozen()).await??;
         let freeze = freeze.ok_or_else(not_frozen)?;
         let mut unsynced = Vec::new();
         if self.kind() == Kind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
-            unsynced = unsynced_files(ctx, &aim.nodes).await?;
+            unsynced = unsynced_files(ctx, &target.nodes).await?;
         }
         if self.action == PointAction::Crash {
-            for node in &aim.nodes {
+            for node in &target.nodes {
                 disks::act(ctx, node, PointAction::Crash).await?;
             }
         }
-        let mut effect = self.fault.inject(ctx, aim).await?;
+        let mut effect = self.fault.inject(ctx, target).await?;
         effect.proof.extend(crate::proof_from([
             ("point", json!(freeze.point)),
             (REACHED_BY, json!(node)),

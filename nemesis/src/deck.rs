@@ -8,9 +8,9 @@ use crate::{Kind, Target};
 
 /// Chooses the variant and the target of each fault of one kind.
 pub trait Draw: Send {
-    /// Draws the next variant and target. `asked` is the user's target, if any, which applies to faults that allow a
+    /// Draws the next variant and target. `requested` is the user's target, if any, which applies to faults that allow a
     /// choice.
-    fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target);
+    fn draw(&mut self, requested: Option<&Target>) -> (Option<Variant>, Target);
 }
 
 /// A shuffled deck that is reshuffled when it runs out.
@@ -40,9 +40,9 @@ impl<T: Clone> Deck<T> {
 }
 
 impl Draw for Deck<Target> {
-    fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target) {
+    fn draw(&mut self, requested: Option<&Target>) -> (Option<Variant>, Target) {
         let drawn = Deck::draw(self);
-        (None, asked.cloned().or(drawn).unwrap_or(Target::One))
+        (None, requested.cloned().or(drawn).unwrap_or(Target::One))
     }
 }
 
@@ -54,8 +54,8 @@ pub(crate) fn from_fn(
 }
 
 impl<F: FnMut(Option<&Target>) -> (Option<Variant>, Target) + Send> Draw for F {
-    fn draw(&mut self, asked: Option<&Target>) -> (Option<Variant>, Target) {
-        self(asked)
+    fn draw(&mut self, requested: Option<&Target>) -> (Option<Variant>, Target) {
+        self(requested)
     }
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn for_variants(
 ) -> Box<dyn Draw> {
     let mut variants = Deck::new(seed, name, variants.into_iter().map(Into::into).collect());
     let mut targets = Deck::new(seed, &format!("{name}/targets"), targets.to_vec());
-    from_fn(move |asked| (variants.draw(), Draw::draw(&mut targets, asked).1))
+    from_fn(move |requested| (variants.draw(), Draw::draw(&mut targets, requested).1))
 }
 
 /// Returns the source of variants and targets for faults of this kind.

@@ -64,8 +64,8 @@ pub(crate) struct DiskNemesis {
 }
 
 impl DiskNemesis {
-    pub(crate) fn create(kind: Kind, trouble: DiskFault) -> Box<dyn Nemesis> {
-        Self::boxed(kind, trouble, None)
+    pub(crate) fn create(kind: Kind, fault: DiskFault) -> Box<dyn Nemesis> {
+        Self::boxed(kind, fault, None)
     }
 
     /// Creates the fault that applies `action` to the operation at which its target is frozen.
@@ -73,10 +73,10 @@ impl DiskNemesis {
         Self::boxed(kind, DiskFault::None, Some(action))
     }
 
-    fn boxed(kind: Kind, trouble: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
+    fn boxed(kind: Kind, fault: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
         Box::new(Self {
             kind,
-            trouble,
+            trouble: fault,
             at_point,
             hit: Servers::default(),
             met: BTreeMap::new(),
@@ -87,9 +87,9 @@ impl DiskNemesis {
 
 /// Verifies that the fault affects a test file, and returns a description for the proof. `owner` names the disk in
 /// errors.
-pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: DiskFault) -> Result<String> {
+pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, fault: DiskFault) -> Result<String> {
     let stalled = async {
-        if !matches!(trouble, DiskFault::Slow(by) if by > MAX_PROBE_WAIT) {
+        if !matches!(fault, DiskFault::Slow(by) if by > MAX_PROBE_WAIT) {
             std::future::pending::<()>().await;
         }
         while disk.met() == 0 {
@@ -101,14 +101,14 @@ pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, trouble: DiskFault)
         probe = run_blocking(disk, |disk| disk.probe()) => probe?,
         () = stalled => return Ok(format!("a file was still not synced after {MAX_PROBE_WAIT:?}")),
     };
-    describe_probe(trouble, &probe)
+    describe_probe(fault, &probe)
         .filter(|_| disk.met() > 0)
         .ok_or_else(|| Error::NoEffect(format!("{owner}: a test file was not affected: {probe:?}")))
 }
 
 /// Describes the result of a probe, or returns `None` if it does not match the fault.
-fn describe_probe(trouble: DiskFault, probe: &io::Result<Duration>) -> Option<String> {
-    match (trouble, probe) {
+fn describe_probe(fault: DiskFault, probe: &io::Result<Duration>) -> Option<String> {
+    match (fault, probe) {
         // The disk's machine is unreachable.
         (_, Err(error)) if error.kind() == ErrorKind::NotConnected => None,
         (DiskFault::None, Ok(_)) => Some("a file can be written and synced".into()),
@@ -205,23 +205,27 @@ impl Nemesis for DiskNemesis {
         2
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.hit = Servers::on_nodes(ctx, &aim.nodes)?;
-        let disks = aim.nodes.iter().map(|node| for_node(ctx, node));
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.hit = Servers::on_nodes(ctx, &target.nodes)?;
+        let disks = target.nodes.iter().map(|node| for_node(ctx, node));
         let disks = disks.collect::<Result<Vec<_>>>()?;
         for server in self.hit.iter() {
             ctx.impairments.disks.begin_disk_fault(server);
         }
         disks.iter().for_each(|disk| disk.set_trouble(self.trouble));
         let at = ctx.clock.now();
-        let (trouble, at_point) = (self.trouble, self.at_point);
-        let probes = aim.nodes.iter().zip(&disks).map(|(node, disk)| async move {
-            let met = match at_point {
-                Some(action) => hit_operation(disk, node, action).await?,
-                None => prove(disk, node.as_str(), trouble).await?,
-            };
-            Ok::<_, Error>((node.to_string(), json!(met)))
-        });
+        let (fault, at_point) = (self.trouble, self.at_point);
+        let probes = target
+            .nodes
+            .iter()
+            .zip(&disks)
+            .map(|(node, disk)| async move {
+                let met = match at_point {
+                    Some(action) => hit_operation(disk, node, action).await?,
+                    None => prove(disk, node.as_str(), fault).await?,
+                };
+                Ok::<_, Error>((node.to_string(), json!(met)))
+            });
         let proof = try_join_all(probes).await?.into_iter().collect();
         Ok(Effect { at, proof })
     }

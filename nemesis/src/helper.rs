@@ -43,8 +43,8 @@ impl Nemesis for HelperFault {
         self.kind
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.nodes.clone_from(&aim.nodes);
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.nodes.clone_from(&target.nodes);
         match self.kind {
             Kind::Kill => self.signal(ctx, Signal::Kill, "is gone").await,
             _ => self.signal(ctx, Signal::Stop, "is stopped").await,

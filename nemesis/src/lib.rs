@@ -237,7 +237,7 @@ pub trait Nemesis: Send {
     }
 
     /// Injects the fault and verifies its effect.
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect>;
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect>;
     /// Performs the part of the healing that precedes the start of a server, if any. Otherwise [`Self::heal`] does it.
     async fn prepare_healing(&mut self, _ctx: &Context) -> Result<()> {
         Ok(())

@@ -46,19 +46,19 @@ fn main() -> Result<(), results::Error> {
     let plots = plots::draw(&recorded, &results);
     let drawn = started_at.elapsed() - measured;
     let spec = "name: smoke\nseed: 7\nsystem: strata\nsettings:\n  checkpoint.every: 1000\n  sync: always\n";
-    let folder = RunDir::create(&root, &recorded.run.name, recorded.run.seed)?;
-    folder.write_spec(spec)?;
-    folder.write_results(&results)?;
-    folder.write_plots(&plots)?;
+    let directory = RunDir::create(&root, &recorded.run.name, recorded.run.seed)?;
+    directory.write_spec(spec)?;
+    directory.write_results(&results)?;
+    directory.write_plots(&plots)?;
     let page = report::render(&results, &plots, spec);
-    folder.write_report(&page)?;
-    folder.write_junit(&junit::render(&results))?;
+    directory.write_report(&page)?;
+    directory.write_junit(&junit::render(&results))?;
     print!("{}", table::summary(&results, false));
     println!();
     print!("{}", table::faults(&results));
     println!(
         "\nreport: {} ({} events measured in {measured:.1?}, drawn in {drawn:.1?}, a page of {} kB)",
-        folder.report().display(),
+        directory.report().display(),
         recorded.history.events.len(),
         page.len() / 1_000
     );

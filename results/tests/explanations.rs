@@ -26,14 +26,14 @@ fn explanation(case: &Case) -> Explanation {
 }
 
 /// Returns the SVG diagrams of the page, with one tag per line.
-fn pictures(case: &Case) -> String {
+fn plots(case: &Case) -> String {
     let html = section(&explanation(case)).into_string();
-    let mut pictures = String::new();
+    let mut plots = String::new();
     for part in html.split("<svg ").skip(1) {
         let svg = part.split("</svg>").next().unwrap_or_default();
-        pictures.push_str(&format!("<svg {svg}</svg>\n").replace("><", ">\n<"));
+        plots.push_str(&format!("<svg {svg}</svg>\n").replace("><", ">\n<"));
     }
-    pictures
+    plots
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn diagrams_match_their_snapshots() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/shown");
     for case in [violations::stale_read(), violations::g_single()] {
         let path = dir.join(format!("{}.svg.txt", case.name));
-        let drawn = pictures(&case);
+        let drawn = plots(&case);
         if std::env::var_os("UPDATE").is_some() {
             fs::write(&path, &drawn).unwrap();
         }

@@ -15,12 +15,12 @@ fn page(recorded: &Recorded) -> String {
 #[test]
 fn results_json_has_the_keys_of_the_contract_and_reads_back() {
     let root = tempfile::tempdir().unwrap();
-    let folder = RunDir::create(root.path(), "smoke", 7).unwrap();
+    let directory = RunDir::create(root.path(), "smoke", 7).unwrap();
     let results = measure(&specimen::recorded());
-    folder.write_results(&results).unwrap();
-    assert_eq!(folder.read_results().unwrap(), results);
+    directory.write_results(&results).unwrap();
+    assert_eq!(directory.read_results().unwrap(), results);
 
-    let text = std::fs::read_to_string(folder.results()).unwrap();
+    let text = std::fs::read_to_string(directory.results()).unwrap();
     let json: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(json["valid"], "valid");
     assert_eq!(json["seed"], 7);
@@ -54,28 +54,28 @@ fn results_json_has_the_keys_of_the_contract_and_reads_back() {
 #[test]
 fn a_run_measured_again_from_its_directory_gives_the_same_results() {
     let root = tempfile::tempdir().unwrap();
-    let folder = RunDir::create(root.path(), "again", 7).unwrap();
+    let directory = RunDir::create(root.path(), "again", 7).unwrap();
     let recorded = specimen::recorded();
     let results = measure(&recorded);
-    let faults = folder.append_faults().unwrap();
+    let faults = directory.append_faults().unwrap();
     recorded
         .faults
         .iter()
         .for_each(|r| faults.append(r).unwrap());
-    let probes = folder.append_probes().unwrap();
+    let probes = directory.append_probes().unwrap();
     recorded
         .probes
         .iter()
         .for_each(|p| probes.append(p).unwrap());
-    let status = folder.append_status().unwrap();
+    let status = directory.append_status().unwrap();
     recorded
         .samples
         .iter()
         .for_each(|s| status.append(s).unwrap());
-    folder.write_results(&results).unwrap();
+    directory.write_results(&results).unwrap();
 
-    let stored = folder.read_results().unwrap();
-    let again = folder.recorded(&stored, recorded.history).unwrap();
+    let stored = directory.read_results().unwrap();
+    let again = directory.recorded(&stored, recorded.history).unwrap();
     assert_eq!(measure(&again), results);
 }
 
@@ -217,9 +217,9 @@ fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
     let results: Results = measure(&recorded);
     let plots = plots::draw(&recorded, &results);
     let root = tempfile::tempdir().unwrap();
-    let folder = RunDir::create(root.path(), "plots", 7).unwrap();
-    folder.write_plots(&plots).unwrap();
-    let mut names: Vec<String> = std::fs::read_dir(folder.plots())
+    let directory = RunDir::create(root.path(), "plots", 7).unwrap();
+    directory.write_plots(&plots).unwrap();
+    let mut names: Vec<String> = std::fs::read_dir(directory.plots())
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
@@ -240,16 +240,12 @@ fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
             "throughput.svg",
         ]
     );
-    for picture in plots.all() {
-        let svg = picture.document();
-        assert!(svg.starts_with("<svg xmlns="), "{}", picture.name);
-        assert!(svg.trim_end().ends_with("</svg>"), "{}", picture.name);
-        assert!(
-            svg.contains("prefers-color-scheme:dark"),
-            "{}",
-            picture.name
-        );
-        assert!(svg.len() < 100_000, "{}: {} bytes", picture.name, svg.len());
+    for plot in plots.all() {
+        let svg = plot.document();
+        assert!(svg.starts_with("<svg xmlns="), "{}", plot.name);
+        assert!(svg.trim_end().ends_with("</svg>"), "{}", plot.name);
+        assert!(svg.contains("prefers-color-scheme:dark"), "{}", plot.name);
+        assert!(svg.len() < 100_000, "{}: {} bytes", plot.name, svg.len());
     }
 }
 

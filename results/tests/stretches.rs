@@ -11,13 +11,13 @@ fn a_fault_is_measured_in_its_interval_as_in_the_whole_run() {
     let mut from = whole.marks.load_start;
     for (at, fault) in whole.faults.iter().enumerate() {
         let next = whole.faults.get(at + 1).and_then(|next| next.effective_ms);
-        let stretch = RunInterval {
+        let interval = RunInterval {
             from,
             to: next.map_or(whole.marks.load_end, |ms| (ms * 1e6) as u64),
             faults: Some((fault.id, fault.id)),
         };
-        let part = stretch.extract(&recorded);
-        let alone = stretch.measure(&part, &whole);
+        let part = interval.extract(&recorded);
+        let alone = interval.measure(&part, &whole);
         assert_eq!(alone.faults.len(), 1);
         let (alone, whole) = (&alone.faults[0].rto, &fault.rto);
         let measures = |rto: &Option<results::measure::Rto>| {
@@ -37,12 +37,12 @@ fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
     let whole = measure(&recorded);
     let middle = (whole.marks.load_start + whole.marks.load_end) / 2;
     let half = |from, to| {
-        let stretch = RunInterval {
+        let interval = RunInterval {
             from,
             to,
             faults: None,
         };
-        stretch.measure(&stretch.extract(&recorded), &whole)
+        interval.measure(&interval.extract(&recorded), &whole)
     };
     let halves = [
         half(whole.marks.load_start, middle),

@@ -210,15 +210,15 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     let logged = logged.collect::<Result<Vec<L>, E>>()?;
     written.sync().map_err(StoreError::from)?;
     // The first shard's manifest is written last because it is also the manifest of the directory.
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for (shard, logged) in logged.into_iter().enumerate().rev() {
         let part =
             folder::open_shard(into, ShardId(shard as u16)).map_err(folder::ShardDirError::Io);
-        made.push(files(part.map_err(StoreError::from)?, logged)?);
+        created.push(files(part.map_err(StoreError::from)?, logged)?);
     }
     unfinished::end(into.as_ref()).map_err(StoreError::from)?;
-    made.reverse();
-    Ok(made)
+    created.reverse();
+    Ok(created)
 }
 
 /// Whether the state is loaded before the server starts serving, or on demand.

@@ -67,8 +67,10 @@ pub(crate) fn outcome(op: &Op, result: Result<Ret, Failure>) -> Outcome {
 
 /// Opens a TCP connection. Failures are definite, because nothing has been sent yet.
 pub(crate) async fn connect(server: SocketAddr, limit: Duration) -> Result<TcpStream, Failure> {
-    let made = tokio::time::timeout(limit.min(CONNECT_TIMEOUT), TcpStream::connect(server)).await;
-    made.map_err(|_| Failure::definite("connect: timed out"))?
+    let connection =
+        tokio::time::timeout(limit.min(CONNECT_TIMEOUT), TcpStream::connect(server)).await;
+    connection
+        .map_err(|_| Failure::definite("connect: timed out"))?
         .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
         .map_err(|error| Failure::definite(format!("connect: {error}")))
 }

@@ -73,9 +73,9 @@ pub fn run(container: &str, command: &[String]) -> u8 {
 
 /// Removes what the container in this directory needs only while it runs: the overlay's work directory, or the copy of
 /// its root.
-pub fn clean_up(folder: &Path) -> io::Result<()> {
-    tree::remove(&folder.join(STATE).join("work"))?;
-    tree::remove(&folder.join(STATE).join(COPY))
+pub fn clean_up(directory: &Path) -> io::Result<()> {
+    tree::remove(&directory.join(STATE).join("work"))?;
+    tree::remove(&directory.join(STATE).join(COPY))
 }
 
 impl Container {

@@ -21,7 +21,7 @@ pub const NO_DISKS: &str =
 /// The fault-injecting disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
     /// Sets the disk fault, which lasts until the next call.
-    fn set_trouble(&self, trouble: DiskFault);
+    fn set_trouble(&self, fault: DiskFault);
     /// Returns the number of requests that the current fault has affected.
     fn met(&self) -> u64;
     /// Writes and syncs an unlinked file, and returns how long that took.
@@ -152,20 +152,20 @@ pub fn mount_throttled(
 impl From<faultfs::Error> for Error {
     fn from(error: faultfs::Error) -> Self {
         let faultfs::Error {
-            folder,
+            folder: directory,
             what,
             source,
         } = error;
         Self::Io {
-            what: format!("{}: {what}", folder.display()),
+            what: format!("{}: {what}", directory.display()),
             source,
         }
     }
 }
 
 impl Disk for faultfs::Disk {
-    fn set_trouble(&self, trouble: DiskFault) {
-        self.set_trouble(trouble);
+    fn set_trouble(&self, fault: DiskFault) {
+        self.set_trouble(fault);
     }
 
     fn met(&self) -> u64 {

@@ -329,8 +329,8 @@ pub trait Network: Send + Sync {
         Ok(last.unwrap_or_else(Instant::now))
     }
     async fn mend_all(&self, links: &[Link]) -> Result<()> {
-        let mending = links.iter().map(|link| self.mend(&link.from, &link.to));
-        try_join_all(mending).await.map(drop)
+        let healing = links.iter().map(|link| self.mend(&link.from, &link.to));
+        try_join_all(healing).await.map(drop)
     }
     /// Returns the counters of several links, in the same order.
     async fn counters_of_all(&self, links: &[Link]) -> Result<Vec<LinkCounters>> {

@@ -171,8 +171,8 @@ fn unpack_one(
     };
     let dir = path.parent().unwrap_or(root);
     fs::create_dir_all(dir)?;
-    for made in path.ancestors() {
-        if !new.insert(made.to_owned()) {
+    for created in path.ancestors() {
+        if !new.insert(created.to_owned()) {
             break;
         }
     }

@@ -111,14 +111,14 @@ impl ObjectKind {
     /// Defines objects that have one key each.
     pub(crate) const fn single(
         first_key: i64,
-        finale: FinalReads,
+        final_reads: FinalReads,
         make: fn(ObjectContext) -> Box<dyn Object>,
     ) -> Self {
         Self {
             first_key,
             width: 1,
             make,
-            finale,
+            finale: final_reads,
             one_by_one: false,
         }
     }

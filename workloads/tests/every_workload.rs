@@ -25,13 +25,13 @@ fn run(workload: &dyn Workload, mood: FailureModel, ops: u64) -> (History, usize
     let (mut store, mut history) = (Store::default(), History::default());
     let mut main = Limit::new(ops, workload.generator(simulation.seed));
     simulation.resume(&mut store, &mut history, &mut main);
-    let finale = history.events.len();
+    let final_reads = history.events.len();
     simulation.resume(
         &mut store,
         &mut history,
         &mut workload.finale(simulation.seed),
     );
-    (history, finale)
+    (history, final_reads)
 }
 
 fn invocations(history: &History) -> impl Iterator<Item = &Op> {
@@ -227,7 +227,7 @@ fn combined_workloads_are_each_checked_on_their_own_operations() {
 fn the_final_reads_cover_every_used_key() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
-        let (history, finale) = run(workload.as_ref(), IMPERFECT, 2_000);
+        let (history, final_reads) = run(workload.as_ref(), IMPERFECT, 2_000);
         let keys = |op: &Op| -> Vec<Key> {
             match op {
                 Op::Txn { ops } => ops.iter().map(|op| op.key().clone()).collect(),
@@ -236,7 +236,7 @@ fn the_final_reads_cover_every_used_key() {
                 op => op.key().cloned().into_iter().collect(),
             }
         };
-        let (main, last) = history.events.split_at(finale);
+        let (main, last) = history.events.split_at(final_reads);
         let used: BTreeSet<Key> = main.iter().flat_map(|event| keys(&event.op)).collect();
         let seen: BTreeSet<Key> = last
             .iter()

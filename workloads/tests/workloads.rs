@@ -76,12 +76,12 @@ fn a_store_that_loses_its_last_second_is_detected() {
         store = synced;
         simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
         let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
-        let figures = ledger.analyze(&history).figures;
-        assert!(figures.lost > 10, "{figures:?}");
+        let metrics = ledger.analyze(&history).figures;
+        assert!(metrics.lost > 10, "{metrics:?}");
         let window = (lost_from.end - lost_from.start) as f64 / 1e9;
         assert!(
-            figures.lost_seconds > 0.5 && figures.lost_seconds < window + 0.5,
-            "{figures:?}"
+            metrics.lost_seconds > 0.5 && metrics.lost_seconds < window + 0.5,
+            "{metrics:?}"
         );
         let verdicts = check_all(&history, &workload.checkers(), Budget::default());
         assert!(
@@ -193,12 +193,12 @@ fn the_final_reads_retry_every_key_until_they_succeed() {
         .iter()
         .filter_map(|event| event.op.key())
         .collect();
-    let answered: BTreeSet<&Key> = history.events[main_events..]
+    let responded: BTreeSet<&Key> = history.events[main_events..]
         .iter()
         .filter(|event| matches!(event.phase, Phase::Ok(_)))
         .filter_map(|event| event.op.key())
         .collect();
-    assert_eq!(used, answered);
+    assert_eq!(used, responded);
 }
 
 #[test]

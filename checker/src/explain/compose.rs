@@ -98,7 +98,7 @@ pub fn explain_within(
             .iter()
             .any(|core| core.invocation.index == one.index);
     }
-    let place = located.and_then(|located| located.place(&window));
+    let placement = located.and_then(|located| located.place(&window));
     let (faults, more_faults) = faults::active(history, &moments);
     if more_faults > 0 {
         remarks.push(format!(
@@ -131,7 +131,7 @@ pub fn explain_within(
             .unwrap_or_default(),
         core: Counterexample { remarks, ..core },
         operations: drawn,
-        place,
+        place: placement,
         anomalies,
         faults,
         witness,

@@ -123,7 +123,7 @@ pub(super) fn draw(
         .flatten()
         .collect();
     moments.sort_unstable();
-    let place = |at: Option<usize>| moments.partition_point(|(other, ..)| *other < at);
+    let position = |at: Option<usize>| moments.partition_point(|(other, ..)| *other < at);
     let keys: BTreeSet<Option<&Key>> = window.iter().map(|at| operations[*at].op().key()).collect();
     let shown = window
         .iter()
@@ -143,8 +143,8 @@ pub(super) fn draw(
                 told: words::describe(operation),
                 from: operation.invocation.time,
                 to: known_end(operation).map(|event| event.time),
-                invoked_at: place(Some(operation.invoked_at)),
-                completed_at: known_end(operation).map(|_| place(operation.completed_at)),
+                invoked_at: position(Some(operation.invoked_at)),
+                completed_at: known_end(operation).map(|_| position(operation.completed_at)),
                 fate: match operation.failure() {
                     Some(_) => DrawnOutcome::Failed,
                     None if operation.is_ok() => DrawnOutcome::Happened,

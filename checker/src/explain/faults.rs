@@ -75,13 +75,13 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
     let (Some((first, _)), Some((last, _))) = (moments.first(), moments.last()) else {
         return (Vec::new(), 0);
     };
-    let place = |index: u64| moments.partition_point(|(other, _)| *other < index);
+    let position = |index: u64| moments.partition_point(|(other, _)| *other < index);
     let mut active: Vec<FaultSpan> = all(history)
         .into_iter()
         .filter(|fault| fault.begin < *last && fault.end.is_none_or(|end| end > *first))
         .map(|fault| FaultSpan {
-            from_at: place(fault.begin),
-            to_at: fault.end.map_or(moments.len(), place),
+            from_at: position(fault.begin),
+            to_at: fault.end.map_or(moments.len(), position),
             ..fault.span
         })
         .collect();

@@ -52,10 +52,11 @@ pub fn frontier<M: Model>(
     }
     let limits = limits(Instant::now() + TIME_LIMIT, usize::MAX);
     let checker = Linearizable::new(initial.clone(), |_| true);
-    let (places, complete) = checker.placements(operations, &stuck, MAX_STATES, limits);
+    let (placements, complete) = checker.placements(operations, &stuck, MAX_STATES, limits);
     // Pick the order with the most operations before the culprit, and the shortest one on a tie.
-    let longest = places.iter();
-    let longest = longest.max_by_key(|place| (place.before, Reverse(place.order.len())))?;
+    let longest = placements.iter();
+    let longest =
+        longest.max_by_key(|placement| (placement.before, Reverse(placement.order.len())))?;
     let mut state = initial.clone();
     let mut after = vec![state.describe()];
     for at in &longest.order {
@@ -64,12 +65,15 @@ pub fn frontier<M: Model>(
         state = state.step(operations[*at].op(), operations[*at].ret().filter(known))?;
         after.push(state.describe());
     }
-    let (fitting, states) = places
+    let (fitting, states) = placements
         .iter()
-        .partition::<Vec<_>, _>(|place| place.allows(stuck.op(), ret));
-    let descriptions = |places: Vec<&Placement<M>>| {
+        .partition::<Vec<_>, _>(|placement| placement.allows(stuck.op(), ret));
+    let descriptions = |placements: Vec<&Placement<M>>| {
         let mut descriptions: Vec<String> = Vec::new();
-        for text in places.iter().map(|place| place.state.describe()) {
+        for text in placements
+            .iter()
+            .map(|placement| placement.state.describe())
+        {
             if !descriptions.contains(&text) {
                 descriptions.push(text);
             }

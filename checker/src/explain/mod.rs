@@ -116,9 +116,12 @@ impl Explanation {
         };
         operations <= OPERATIONS_MAX
             && self.operations.iter().all(is_in_range)
-            && self.place.iter().all(|place| {
-                place.stuck < operations
-                    && place.order.iter().all(|taken| taken.operation < operations)
+            && self.place.iter().all(|placement| {
+                placement.stuck < operations
+                    && placement
+                        .order
+                        .iter()
+                        .all(|taken| taken.operation < operations)
             })
     }
 }

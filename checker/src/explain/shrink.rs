@@ -49,14 +49,14 @@ pub struct Shrunk {
     pub judged: u64,
 }
 
-/// Shrinks an invalid history. Returns `None` if `judge` does not find it invalid within `time`.
+/// Shrinks an invalid history. Returns `None` if `check` does not find it invalid within `time`.
 pub fn shrink(
     history: &History,
     hints: &Hints,
-    judge: &dyn Fn(&History) -> Validity,
+    check: &dyn Fn(&History) -> Validity,
     time: Duration,
 ) -> Result<Option<Shrunk>, StructureError> {
-    shrink_under(None, history, hints, judge, time)
+    shrink_under(None, history, hints, check, time)
 }
 
 /// Like [`shrink`], for a checker whose model is `object`.
@@ -64,7 +64,7 @@ pub(super) fn shrink_under(
     object: Option<&dyn Sequential>,
     history: &History,
     hints: &Hints,
-    judge: &dyn Fn(&History) -> Validity,
+    check: &dyn Fn(&History) -> Validity,
     time: Duration,
 ) -> Result<Option<Shrunk>, StructureError> {
     let deadline = Instant::now() + time;
@@ -73,13 +73,13 @@ pub(super) fn shrink_under(
         history,
         traces: match object.filter(|object| !object.is_traceable()) {
             Some(object) => Traces::untraceable(&operations, |one| object.partition(one.op())),
-            None => Traces::of(&operations),
+            None => Traces::new(&operations),
         },
         named: positions(&operations, &hints.operations),
         operations: &operations,
         key: hints.key.as_ref(),
     };
-    Ok(search.run(&mut Oracle::new(judge, deadline)))
+    Ok(search.run(&mut Oracle::new(check, deadline)))
 }
 
 impl Shrunk {
@@ -91,7 +91,7 @@ impl Shrunk {
         for at in positions(&operations, &self.operations) {
             kept[at as usize] = operations[at as usize].invocation.index != index;
         }
-        Traces::of(&operations).close(&mut kept);
+        Traces::new(&operations).close(&mut kept);
         let kept = operations.iter().zip(kept);
         let kept = kept.filter_map(|(operation, kept)| kept.then_some(operation));
         let mut less = history_of(history, kept, usize::MAX);
@@ -129,15 +129,15 @@ struct CoreSearch<'o, 'h> {
 }
 
 impl<'h> CoreSearch<'_, 'h> {
-    fn run(&self, judge: &mut Oracle<'_>) -> Option<Shrunk> {
-        let (mut members, mut cut) = (self.near_named(judge), usize::MAX);
+    fn run(&self, check: &mut Oracle<'_>) -> Option<Shrunk> {
+        let (mut members, mut cut) = (self.near_named(check), usize::MAX);
         if members.is_none() {
-            let all = self.on_key(judge).or_else(|| self.whole(judge))?;
+            let all = self.on_key(check).or_else(|| self.whole(check))?;
             let mut part = self.part(&all, cut);
-            part.truncate(judge);
+            part.truncate(check);
             cut = part.cut;
             members = Some(if all.len() > MAX_UNWINDOWED_OPERATIONS {
-                self.near_cut(&all, cut, judge).unwrap_or(all)
+                self.near_cut(&all, cut, check).unwrap_or(all)
             } else {
                 all
             });
@@ -145,26 +145,26 @@ impl<'h> CoreSearch<'_, 'h> {
         let members = members?;
         let mut part = self.part(&members, cut);
         let mut kept = vec![true; members.len()];
-        let mut minimal = part.reduce(&mut kept, judge);
-        if part.cut != usize::MAX && !judge.is_past_deadline() {
+        let mut minimal = part.reduce(&mut kept, check);
+        if part.cut != usize::MAX && !check.is_past_deadline() {
             // Restore the completions that the cut removed, provided that the history stays invalid.
             cut = std::mem::replace(&mut part.cut, usize::MAX);
-            if judge.is_invalid(&part.history(&kept)) {
-                minimal = part.reduce(&mut kept, judge);
+            if check.is_invalid(&part.history(&kept)) {
+                minimal = part.reduce(&mut kept, check);
             } else {
                 part.cut = cut;
             }
         }
         let given_up = self.traces.gave_up();
         let stopped = (!minimal || given_up).then(|| {
-            if judge.is_past_deadline() {
+            if check.is_past_deadline() {
                 "shrinking reached its time limit".to_owned()
             } else if given_up {
                 "shrinking stopped because too many operations depend on each other".to_owned()
             } else {
                 format!(
                     "the check timed out on {} of the smaller histories",
-                    judge.given_up
+                    check.given_up
                 )
             }
         });
@@ -182,7 +182,7 @@ impl<'h> CoreSearch<'_, 'h> {
             core,
             minimal: stopped.is_none(),
             stopped,
-            judged: judge.judged,
+            judged: check.judged,
         })
     }
 
@@ -208,36 +208,36 @@ impl<'h> CoreSearch<'_, 'h> {
         part.history(&kept)
     }
 
-    fn is_invalid(&self, members: &[u32], cut: usize, judge: &mut Oracle<'_>) -> bool {
+    fn is_invalid(&self, members: &[u32], cut: usize, check: &mut Oracle<'_>) -> bool {
         let operations = members.iter().map(|at| &self.operations[*at as usize]);
-        judge.is_invalid(&history_of(self.history, operations, cut))
+        check.is_invalid(&history_of(self.history, operations, cut))
     }
 
-    fn on_key(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
+    fn on_key(&self, check: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let key = self.key?;
         let all = (0..).zip(self.operations);
         let members: Vec<u32> = all
             .filter(|(_, operation)| operation.op().key() == Some(key))
             .map(|(at, _)| at)
             .collect();
-        self.is_invalid(&members, usize::MAX, judge)
+        self.is_invalid(&members, usize::MAX, check)
             .then_some(members)
     }
 
-    fn whole(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
+    fn whole(&self, check: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let members: Vec<u32> = (0..self.operations.len() as u32).collect();
-        self.is_invalid(&members, usize::MAX, judge)
+        self.is_invalid(&members, usize::MAX, check)
             .then_some(members)
     }
 
     /// Returns the operations that the verdict mentions and their dependencies if they are invalid, and otherwise an
     /// invalid window around them.
-    fn near_named(&self, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
+    fn near_named(&self, check: &mut Oracle<'_>) -> Option<Vec<u32>> {
         if self.named.is_empty() {
             return None;
         }
         let named = self.traces.open(&self.named, usize::MAX);
-        if let Some(members) = named.filter(|members| self.is_invalid(members, usize::MAX, judge)) {
+        if let Some(members) = named.filter(|members| self.is_invalid(members, usize::MAX, check)) {
             return Some(members);
         }
         let all = (0..).zip(self.operations);
@@ -249,38 +249,38 @@ impl<'h> CoreSearch<'_, 'h> {
             .filter(|(_, operation)| on_key(operation))
             .map(|(at, _)| at)
             .collect();
-        self.around(&all, &self.named, usize::MAX, judge)
+        self.around(&all, &self.named, usize::MAX, check)
     }
 
     /// Returns an invalid window around the completion that makes `all` invalid.
-    fn near_cut(&self, all: &[u32], cut: usize, judge: &mut Oracle<'_>) -> Option<Vec<u32>> {
+    fn near_cut(&self, all: &[u32], cut: usize, check: &mut Oracle<'_>) -> Option<Vec<u32>> {
         let last = |at: &&u32| match cut {
             usize::MAX => true,
             cut => self.operations[**at as usize].completed_at == Some(cut - 1),
         };
         let last = all.iter().rfind(last)?;
-        self.around(all, &[*last], cut, judge)
+        self.around(all, &[*last], cut, check)
     }
 
-    /// Grows windows of `all` around each of `places`, including dependencies, until they form an invalid history.
+    /// Grows windows of `all` around each of `positions`, including dependencies, until they form an invalid history.
     fn around(
         &self,
         all: &[u32],
-        places: &[u32],
+        positions: &[u32],
         cut: usize,
-        judge: &mut Oracle<'_>,
+        check: &mut Oracle<'_>,
     ) -> Option<Vec<u32>> {
         let mut radius = INITIAL_WINDOW;
-        while radius < all.len() && !judge.is_past_deadline() {
+        while radius < all.len() && !check.is_past_deadline() {
             let mut near: BTreeSet<u32> = BTreeSet::new();
-            for place in places {
-                let at = all.partition_point(|other| other < place);
+            for position in positions {
+                let at = all.partition_point(|other| other < position);
                 let end = all.len().min(at + radius);
                 near.extend(&all[at.saturating_sub(radius)..end]);
             }
             let near: Vec<u32> = near.into_iter().collect();
             let opened = self.traces.open(&near, all.len() / 2)?;
-            if self.is_invalid(&opened, cut, judge) {
+            if self.is_invalid(&opened, cut, check) {
                 return Some(opened);
             }
             radius *= WINDOW_GROWTH;

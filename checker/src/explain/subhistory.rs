@@ -11,7 +11,7 @@ const TIMEOUT_THRESHOLD: Duration = Duration::from_millis(500);
 
 /// Checks candidate histories until a deadline.
 pub(super) struct Oracle<'j> {
-    judge: &'j dyn Fn(&History) -> Validity,
+    check: &'j dyn Fn(&History) -> Validity,
     deadline: Instant,
     pub judged: u64,
     /// Number of histories whose check timed out.
@@ -19,9 +19,9 @@ pub(super) struct Oracle<'j> {
 }
 
 impl<'j> Oracle<'j> {
-    pub fn new(judge: &'j dyn Fn(&History) -> Validity, deadline: Instant) -> Self {
+    pub fn new(check: &'j dyn Fn(&History) -> Validity, deadline: Instant) -> Self {
         Self {
-            judge,
+            check,
             deadline,
             judged: 0,
             given_up: 0,
@@ -40,7 +40,7 @@ impl<'j> Oracle<'j> {
         }
         self.judged += 1;
         let started = Instant::now();
-        let validity = (self.judge)(history);
+        let validity = (self.check)(history);
         if validity == Validity::Unknown && started.elapsed() > TIMEOUT_THRESHOLD {
             self.given_up += 1;
         }
@@ -93,7 +93,7 @@ impl Subhistory<'_> {
 
     /// Truncates the subhistory to its shortest invalid prefix. This assumes a safety property: every extension of an
     /// invalid prefix is invalid.
-    pub fn truncate(&mut self, judge: &mut Oracle<'_>) {
+    pub fn truncate(&mut self, check: &mut Oracle<'_>) {
         let ends = completions(&self.operations).into_iter();
         let ends: Vec<usize> = ends.map(|(end, _)| end).collect();
         let all = vec![true; self.operations.len()];
@@ -101,7 +101,7 @@ impl Subhistory<'_> {
         let others = &ends[..ends.len().saturating_sub(1)];
         let bad = others.partition_point(|end| {
             self.cut = end + 1;
-            judge.is_past_deadline() || !judge.is_invalid(&self.history(&all))
+            check.is_past_deadline() || !check.is_invalid(&self.history(&all))
         });
         // Do not set a cut that removes no completion.
         self.cut = match ends.get(bad) {
@@ -114,8 +114,8 @@ impl Subhistory<'_> {
     ///
     /// If a subhistory is legal without some operation, so is every smaller subhistory without it. That operation and
     /// its dependencies are therefore pinned and never tested again.
-    pub fn reduce(&self, kept: &mut Vec<bool>, judge: &mut Oracle<'_>) -> bool {
-        let given_up = judge.given_up;
+    pub fn reduce(&self, kept: &mut Vec<bool>, check: &mut Oracle<'_>) -> bool {
+        let given_up = check.given_up;
         let mut pinned = vec![false; kept.len()];
         let is_named = |at: &usize| self.named[*at];
         let mut order: Vec<usize> = (0..kept.len()).filter(|at| kept[*at]).collect();
@@ -129,10 +129,10 @@ impl Subhistory<'_> {
             .filter(|at| kept[*at])
             .collect::<Vec<usize>>()
         {
-            if judge.is_past_deadline() {
+            if check.is_past_deadline() {
                 return false;
             }
-            match self.without(kept, &[at], &pinned, judge) {
+            match self.without(kept, &[at], &pinned, check) {
                 None => self.pin(at, kept, &mut pinned),
                 Some(remaining) if !self.named[at] => *kept = remaining,
                 Some(_) => {}
@@ -146,11 +146,11 @@ impl Subhistory<'_> {
         while !order.is_empty() {
             let mut start = 0;
             while start < order.len() {
-                if judge.is_past_deadline() {
+                if check.is_past_deadline() {
                     return false;
                 }
                 let end = order.len().min(start + chunk_size);
-                if let Some(remaining) = self.without(kept, &order[start..end], &pinned, judge) {
+                if let Some(remaining) = self.without(kept, &order[start..end], &pinned, check) {
                     *kept = remaining;
                     order.retain(|at| kept[*at]);
                 } else if chunk_size == 1 {
@@ -162,7 +162,7 @@ impl Subhistory<'_> {
             }
             chunk_size = (chunk_size / 2).max(1);
         }
-        judge.given_up == given_up
+        check.given_up == given_up
     }
 
     /// Removes `gone` and their dependents, and returns the remaining operations if they are still invalid.
@@ -171,7 +171,7 @@ impl Subhistory<'_> {
         kept: &[bool],
         gone: &[usize],
         pinned: &[bool],
-        judge: &mut Oracle<'_>,
+        check: &mut Oracle<'_>,
     ) -> Option<Vec<bool>> {
         let mut remaining = kept.to_vec();
         for at in gone {
@@ -182,7 +182,7 @@ impl Subhistory<'_> {
             .iter()
             .zip(pinned)
             .any(|(remaining, pinned)| *pinned && !remaining);
-        (!lacks && judge.is_invalid(&self.history(&remaining))).then_some(remaining)
+        (!lacks && check.is_invalid(&self.history(&remaining))).then_some(remaining)
     }
 
     /// Marks an operation and its dependencies as impossible to remove.

@@ -257,7 +257,7 @@ fn subhistories_of_legal_histories_are_legal<const KIND: usize>(histories: u64) 
         let history = legal(KINDS[KIND], &mut rng);
         let operations = history.operations().unwrap();
         assert!(is_legal::<KIND>(&operations), "seed {seed}");
-        let traces = Traces::of(&operations);
+        let traces = Traces::new(&operations);
         for share in [0.5, 0.8, 0.9, 0.95] {
             let mut kept: Vec<bool> = operations.iter().map(|_| rng.random_bool(share)).collect();
             traces.close(&mut kept);

@@ -70,7 +70,7 @@ struct Dependencies {
 }
 
 impl<'o, 'a> Traces<'o, 'a> {
-    pub fn of(operations: &'o [Operation<'a>]) -> Self {
+    pub fn new(operations: &'o [Operation<'a>]) -> Self {
         let objects = Objects::new(operations);
         let hasher = RandomState::new();
         let (mut ended, mut unknown) = (Vec::new(), Vec::new());
@@ -116,7 +116,7 @@ impl<'o, 'a> Traces<'o, 'a> {
     /// Creates the dependencies for the operations on one object of model `M`.
     pub fn under<M: Model>(operations: &'o [Operation<'a>]) -> Self {
         if M::TRACEABLE {
-            Self::of(operations)
+            Self::new(operations)
         } else {
             Self::untraceable(operations, |_| None)
         }
@@ -129,7 +129,7 @@ impl<'o, 'a> Traces<'o, 'a> {
         Self {
             operations,
             untraceable: Some(operations.iter().map(object).collect()),
-            ..Self::of(&[])
+            ..Self::new(&[])
         }
     }
 
@@ -205,12 +205,12 @@ impl<'o, 'a> Traces<'o, 'a> {
     /// Returns the dependencies among `members`, which must be sorted. A member that requires a non-member can never be
     /// kept.
     pub fn within(&self, members: &[u32]) -> Requirements {
-        let place = |other: &u32| members.binary_search(other).ok().map(|at| at as u32);
+        let position = |other: &u32| members.binary_search(other).ok().map(|at| at as u32);
         let needs = members.iter().map(|at| {
             let needs = self.needs(*at);
-            let all: Option<Vec<u32>> = needs.all.iter().map(place).collect();
+            let all: Option<Vec<u32>> = needs.all.iter().map(position).collect();
             let one = needs.one.iter();
-            let one = one.map(|group| group.iter().filter_map(place).collect());
+            let one = one.map(|group| group.iter().filter_map(position).collect());
             all.map(|all| Dependencies {
                 all,
                 one: one.collect(),
@@ -467,7 +467,7 @@ mod tests {
         let operations = history.operations().unwrap();
         let mut kept = vec![true; operations.len()];
         kept[gone] = false;
-        Traces::of(&operations).close(&mut kept);
+        Traces::new(&operations).close(&mut kept);
         (0..kept.len()).filter(|at| kept[*at]).collect()
     }
 
@@ -530,7 +530,7 @@ mod tests {
         ]);
         assert_eq!(without(&stale, 0), [1, 2, 3]);
         let operations = stale.operations().unwrap();
-        let traces = Traces::of(&operations);
+        let traces = Traces::new(&operations);
         let mut kept = vec![false, false, true, true];
         traces.close(&mut kept);
         assert_eq!(kept, [false, false, true, false]);

@@ -384,7 +384,7 @@ fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
     };
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
-        let place = text.len() - rest.len() + at;
+        let offset = text.len() - rest.len() + at;
         plain.push_str(&rest[..at]);
         rest = &rest[at + 1..];
         let mut length = 1;
@@ -396,7 +396,7 @@ fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
             Some(b'f') => '\u{c}',
             Some(sign @ (b'\\' | b'"' | b'/')) => char::from(*sign),
             Some(b'u') => {
-                let first = unit(&rest[1..]).ok_or(place)?;
+                let first = unit(&rest[1..]).ok_or(offset)?;
                 let second = rest[5..].strip_prefix("\\u").and_then(unit);
                 let letters = char::decode_utf16(std::iter::once(first).chain(second)).next();
                 // An unpaired surrogate occurs only in strings that were already corrupt.
@@ -405,7 +405,7 @@ fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
                 length = if letter.len_utf16() == 2 { 11 } else { 5 };
                 letter
             }
-            _ => return Err(place),
+            _ => return Err(offset),
         });
         rest = &rest[length..];
     }

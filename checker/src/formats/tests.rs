@@ -466,9 +466,9 @@ fn input_beyond_the_limit_is_truncated_and_flagged() {
 
 #[test]
 fn the_completion_may_supply_the_value() {
-    let written = |invoked: &str, answered: &str, f: &str| {
+    let written = |invoked: &str, responded: &str, f: &str| {
         let history = edn(&format!(
-            "{{:process 0 :type :invoke :f {f} :value {invoked}}} {{:process 0 :type :ok :f {f} :value {answered}}}"
+            "{{:process 0 :type :invoke :f {f} :value {invoked}}} {{:process 0 :type :ok :f {f} :value {responded}}}"
         ));
         assert_eq!(history.events[0].op, history.events[1].op);
         history.events[0].op.clone()

@@ -84,26 +84,26 @@ pub(super) fn process(process: u64, nodes: &BTreeMap<u64, String>) -> String {
 pub(super) fn order(
     explanation: &Explanation,
     nodes: &BTreeMap<u64, String>,
-    place: &LongestOrder,
+    placement: &LongestOrder,
 ) -> Markup {
-    let first = place.before.saturating_sub(MAX_STEPS);
+    let first = placement.before.saturating_sub(MAX_STEPS);
     let label = |operation: usize| {
         let one = &explanation.operations[operation];
         format!("{}: {}", process(one.process, nodes), one.label)
     };
-    let after = place.order.iter().enumerate().skip(place.before);
+    let after = placement.order.iter().enumerate().skip(placement.before);
     html! {
         div.scroll { table.order {
             thead { tr { th.n { "#" } th { "the longest legal order of these operations" } th { "state after it" } } }
             tbody {
-                @if first > 0 { tr.faint { td {} td { (first + place.hidden) " omitted" } td {} } }
-                @else if place.hidden > 0 {
-                    tr.faint { td {} td { (place.hidden) " omitted" } td { (shortened(&place.initial)) } }
-                } @else { tr.faint { td {} td { "initial state" } td { (shortened(&place.initial)) } } }
-                @for (at, taken) in place.order.iter().enumerate().take(place.before).skip(first) {
+                @if first > 0 { tr.faint { td {} td { (first + placement.hidden) " omitted" } td {} } }
+                @else if placement.hidden > 0 {
+                    tr.faint { td {} td { (placement.hidden) " omitted" } td { (shortened(&placement.initial)) } }
+                } @else { tr.faint { td {} td { "initial state" } td { (shortened(&placement.initial)) } } }
+                @for (at, taken) in placement.order.iter().enumerate().take(placement.before).skip(first) {
                     tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
                 }
-                tr.wrong { td.n { "✗" } td { (label(place.stuck)) } td { "impossible: " (found(place)) } }
+                tr.wrong { td.n { "✗" } td { (label(placement.stuck)) } td { "impossible: " (found(placement)) } }
                 @for (at, taken) in after.take(MAX_STEPS) {
                     tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
                 }
@@ -113,20 +113,20 @@ pub(super) fn order(
 }
 
 /// Describes the states that the offending operation could have observed.
-pub(super) fn found(place: &LongestOrder) -> String {
-    let only = if place.complete {
+pub(super) fn found(placement: &LongestOrder) -> String {
+    let only = if placement.complete {
         "can only be"
     } else {
         "may be, among others,"
     };
-    let fits = match place.fitting.as_slice() {
+    let fits = match placement.fitting.as_slice() {
         [] => String::new(),
         fitting => format!(
             "it is legal in state {}, but then the remaining operations are not",
             join_alternatives(fitting)
         ),
     };
-    match place.states.as_slice() {
+    match placement.states.as_slice() {
         [] if fits.is_empty() => {
             "it does not fit into any order of the other operations".to_owned()
         }

@@ -49,17 +49,17 @@ pub(super) fn draw(
     let lanes_end = top + processes.len() as i32 * LANE + 4;
     let states_top = lanes_end + 22;
     let room = layout.width() - 8;
-    let place = explanation.place.as_ref();
-    let finding = place.map(|place| {
-        let stuck = &operations[place.stuck];
+    let placement = explanation.place.as_ref();
+    let finding = placement.map(|placement| {
+        let stuck = &operations[placement.stuck];
         // Wrap earlier, because this font is larger and bold.
         text::wrap(
-            &format!("✗ {}: {}", stuck.label, captions::found(place)),
+            &format!("✗ {}: {}", stuck.label, captions::found(placement)),
             room * 5 / 6,
         )
     });
     let finding = finding.unwrap_or_default();
-    let finding_top = states_top + if place.is_some() { 30 } else { 0 };
+    let finding_top = states_top + if placement.is_some() { 30 } else { 0 };
     let details_top = finding_top + finding.len() as i32 * LINE + 8;
     let details = |one: &DrawnOperation| text::wrap(&one.told, room);
     let max_detail_lines = operations
@@ -91,14 +91,14 @@ pub(super) fn draw(
             );
             canvas.line((layout.left, y), (layout.right, y), Color::Grid);
         }
-        if let Some(place) = place {
+        if let Some(placement) = placement {
             // Connect each linearization point to the state strip.
             for point in &layout.points {
                 let from = lane_of(operations[point.operation].process) + BAR_TOP + BAR / 2;
                 let line = [(point.x, from), (point.x, states_top + 20)];
                 canvas.path(line, color_of(point), Line::Dotted(1));
             }
-            states(canvas, place, &layout, states_top);
+            states(canvas, placement, &layout, states_top);
         }
         for (at, one) in operations.iter().enumerate() {
             canvas.group("op", &one.told, |canvas| {
@@ -205,10 +205,12 @@ fn violation_marker(canvas: &mut Canvas, at: (i32, i32)) {
 }
 
 /// Draws the state strip. Each state starts at the linearization point that produces it.
-fn states(canvas: &mut Canvas, place: &LongestOrder, layout: &Layout, top: i32) {
-    let mut segments: Vec<(i32, &str)> = vec![(layout.left, place.initial.as_str())];
+fn states(canvas: &mut Canvas, placement: &LongestOrder, layout: &Layout, top: i32) {
+    let mut segments: Vec<(i32, &str)> = vec![(layout.left, placement.initial.as_str())];
     for point in &layout.points {
-        let taken = point.number.and_then(|number| place.order.get(number - 1));
+        let taken = point
+            .number
+            .and_then(|number| placement.order.get(number - 1));
         // An operation that leaves the state unchanged does not start a new segment.
         match (taken, segments.last()) {
             (Some(taken), Some((_, before))) if taken.after != *before => {

@@ -145,14 +145,14 @@ fn next_in_lane(one: &DrawnOperation, operations: &[DrawnOperation]) -> Option<u
 }
 
 /// Returns the operations of the legal order with their numbers, with the offending operation inserted.
-fn in_order(place: &LongestOrder) -> Vec<(usize, Option<usize>)> {
-    let mut order: Vec<(usize, Option<usize>)> = place
+fn in_order(placement: &LongestOrder) -> Vec<(usize, Option<usize>)> {
+    let mut order: Vec<(usize, Option<usize>)> = placement
         .order
         .iter()
         .enumerate()
         .map(|(at, taken)| (taken.operation, Some(at + 1)))
         .collect();
-    order.insert(place.before.min(order.len()), (place.stuck, None));
+    order.insert(placement.before.min(order.len()), (placement.stuck, None));
     order
 }
 

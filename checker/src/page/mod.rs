@@ -115,7 +115,7 @@ pub fn section_with_nodes(explanation: &Explanation, nodes: &BTreeMap<u64, Strin
             @if !explanation.operations.is_empty() {
                 (figure(&captions::lanes_title(explanation), |title, width| lanes::draw(explanation, nodes, title, width)))
             }
-            @if let Some(place) = &explanation.place { (captions::order(explanation, nodes, place)) }
+            @if let Some(placement) = &explanation.place { (captions::order(explanation, nodes, placement)) }
             ul.evidence {
                 @for line in captions::evidence(explanation) { li { (line) } }
             }

@@ -241,7 +241,8 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
                 ..next
             };
             let with_probe = [&operations[..count], &[probe]].concat();
-            let (mut places, are_all) = checker(model).placements(&with_probe, &probe, 2, limits);
-            Some((count, places.pop().filter(|_| are_all)?.state))
+            let (mut placements, are_all) =
+                checker(model).placements(&with_probe, &probe, 2, limits);
+            Some((count, placements.pop().filter(|_| are_all)?.state))
         })
 }

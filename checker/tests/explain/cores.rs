@@ -111,8 +111,8 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
             continue;
         }
         invalid += 1;
-        let judge = |history: &History| checker.decide(history, Budget::default());
-        let shrunk = shrink(&history, &Hints::default(), &judge, TIME)
+        let check = |history: &History| checker.decide(history, Budget::default());
+        let shrunk = shrink(&history, &Hints::default(), &check, TIME)
             .unwrap()
             .unwrap_or_else(|| panic!("seed {seed}: not shrunk"));
         assert!(shrunk.minimal && shrunk.stopped.is_none(), "seed {seed}");
@@ -126,7 +126,7 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
         for index in &shrunk.operations {
             let less = shrunk.without(&history, *index).unwrap();
             assert_ne!(
-                judge(&less),
+                check(&less),
                 Validity::Invalid,
                 "seed {seed} without {index}"
             );
@@ -240,11 +240,11 @@ fn explanations_of_random_histories_are_consistent() {
             explanation.core.operations
         );
         // The order is legal without the offending operation.
-        let place = explanation
+        let placement = explanation
             .place
             .as_ref()
             .unwrap_or_else(|| panic!("{seed}"));
-        let culprit = &explanation.operations[place.stuck];
+        let culprit = &explanation.operations[placement.stuck];
         assert!(culprit.stuck);
         let operations = history.operations().unwrap();
         let find = |index: u64| {
@@ -255,7 +255,7 @@ fn explanations_of_random_histories_are_consistent() {
         };
         let mut state = Register::default();
         let mut latest = 0;
-        for taken in &place.order {
+        for taken in &placement.order {
             let shown = &explanation.operations[taken.operation];
             let operation = find(shown.index);
             let ended = shown
@@ -276,16 +276,16 @@ fn explanations_of_random_histories_are_consistent() {
             let required =
                 shown.fate == DrawnOutcome::Happened && shown.completed_at < culprit.completed_at;
             let position = explanation.operations.iter().position(|one| one == shown);
-            let there = place
+            let there = placement
                 .order
                 .iter()
                 .any(|taken| Some(taken.operation) == position);
             assert!(there || !required, "{seed}: {shown:?} is missing");
         }
-        assert!(place.complete, "{seed}");
+        assert!(placement.complete, "{seed}");
         let culprit = find(culprit.index);
         // None of the reported states allows the offending operation's result.
-        for found in &place.states {
+        for found in &placement.states {
             let value = match found.as_str() {
                 "nil" => Value::Nil,
                 number => Value::Int(number.parse().unwrap()),
@@ -349,8 +349,11 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
         (explanation.core.operations, explanation.core.of),
         (3, 8_001)
     );
-    let place = explanation.place.unwrap();
-    assert_eq!((place.before, place.states), (2, vec!["3993".to_owned()]));
+    let placement = explanation.place.unwrap();
+    assert_eq!(
+        (placement.before, placement.states),
+        (2, vec!["3993".to_owned()])
+    );
     assert_eq!(explanation.faults[0].name, "partition n1");
     assert!(!verdicts["stats"].details.contains_key(DETAIL));
 }
@@ -516,15 +519,15 @@ fn the_prefix_of_a_long_order_is_replaced_by_its_resulting_state() {
     let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
     assert_eq!((explanation.core.operations, explanation.core.of), (32, 32));
     assert!(explanation.witness.confirmed);
-    let place = explanation.place.unwrap();
-    assert_eq!(place.hidden + place.order.len(), 31);
+    let placement = explanation.place.unwrap();
+    assert_eq!(placement.hidden + placement.order.len(), 31);
     assert!(
-        (1..10).contains(&place.order.len()),
+        (1..10).contains(&placement.order.len()),
         "{}",
-        place.order.len()
+        placement.order.len()
     );
-    assert_eq!(place.initial, (place.hidden - 1).to_string());
-    assert_eq!(place.states, ["30"]);
-    assert_eq!(explanation.operations.len(), place.order.len() + 1);
+    assert_eq!(placement.initial, (placement.hidden - 1).to_string());
+    assert_eq!(placement.states, ["30"]);
+    assert_eq!(explanation.operations.len(), placement.order.len() + 1);
     assert!(explanation.core.remarks[0].contains("starts from the resulting state"));
 }

@@ -39,8 +39,8 @@ fn faults(rng: &mut Pcg64) -> Vec<FaultWindow> {
 }
 
 /// Reference implementation that tries every pair of attempts as the endpoints of an outage.
-fn oracle(judge: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> Validity {
-    let recovery = judge.recovery.as_nanos() as u64;
+fn oracle(checker: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> Validity {
+    let recovery = checker.recovery.as_nanos() as u64;
     let excused = |at: u64| {
         faults
             .iter()
@@ -53,9 +53,9 @@ fn oracle(judge: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> 
             .filter(|at| (from..=to).contains(at))
             .collect();
         begun.sort_unstable();
-        let silence = judge.silence.as_nanos() as u64;
+        let silence = checker.silence.as_nanos() as u64;
         let served = attempts.iter().filter_map(|attempt| attempt.served);
-        to >= from + judge.outage.as_nanos() as u64
+        to >= from + checker.outage.as_nanos() as u64
             && begun.windows(2).all(|pair| pair[1] - pair[0] <= silence)
             && !begun.iter().any(|at| excused(*at))
             && !served.into_iter().any(|at| from < at && at <= to)
@@ -76,7 +76,7 @@ fn oracle(judge: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> 
 
 #[test]
 fn random_outages_are_checked_by_comparing_all_attempts() {
-    let judge = Availability {
+    let checker = Availability {
         recovery: std::time::Duration::from_secs(6),
         ..Availability::default()
     };
@@ -84,8 +84,8 @@ fn random_outages_are_checked_by_comparing_all_attempts() {
     for seed in 0..RUNS {
         let mut rng = Pcg64::seed_from_u64(seed);
         let (attempts, faults) = (attempts(&mut rng), faults(&mut rng));
-        let expected = oracle(judge, &attempts, &faults);
-        let verdict = judge.check(&attempts, &faults);
+        let expected = oracle(checker, &attempts, &faults);
+        let verdict = checker.check(&attempts, &faults);
         assert_eq!(
             verdict.valid, expected,
             "seed {seed}: {}\n{attempts:?}\n{faults:?}",

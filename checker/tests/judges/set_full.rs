@@ -88,7 +88,7 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
     if reads.is_empty() {
         return Validity::Unknown;
     }
-    let asked = |read: &checker::history::Operation<'_>, value: i64| {
+    let requested = |read: &checker::history::Operation<'_>, value: i64| {
         adds.iter().any(|(add, v)| {
             *v == value && add.failure().is_none() && Some(add.invoked_at) < read.completed_at
         })
@@ -96,7 +96,7 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
     let mut anything_seen = false;
     for (read, items) in &reads {
         for (i, value) in items.iter().enumerate() {
-            if items[..i].contains(value) || !asked(read, *value) {
+            if items[..i].contains(value) || !requested(read, *value) {
                 return Validity::Invalid;
             }
             anything_seen = true;

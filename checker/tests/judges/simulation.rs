@@ -50,13 +50,13 @@ pub fn simulate(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> 
     let mut builder = HistoryBuilder::default();
     let mut processes: Vec<u64> = (0..CLIENTS).collect();
     let mut early: BTreeMap<u64, Ret> = BTreeMap::new();
-    let mut asked = 0;
-    while asked < operations || !builder.open.is_empty() {
+    let mut requested = 0;
+    while requested < operations || !builder.open.is_empty() {
         let at = rng.random_range(0..processes.len());
         let process = processes[at];
         let Some(op) = builder.open.get(&process).cloned() else {
-            if asked < operations {
-                asked += 1;
+            if requested < operations {
+                requested += 1;
                 let op = object.next_op(rng);
                 if rng.random_bool(0.5) {
                     early.insert(process, object.apply(&op, rng));

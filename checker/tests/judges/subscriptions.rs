@@ -78,7 +78,7 @@ fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) ->
     let of = |event: i64| claims.iter().filter(move |claim| claim.event == event);
     let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || of(*event).count() > 0;
     !left.iter().any(is_due)
-        || left.iter().enumerate().any(|(place, (event, write))| {
+        || left.iter().enumerate().any(|(position, (event, write))| {
             let is_too_early = left.iter().any(|(other, by)| {
                 (by.is_ok() && before(by, write))
                     || of(*other).any(|claim| before(&claim.watch, write))
@@ -92,7 +92,7 @@ fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) ->
                     }
                 })
             };
-            let rest = [&left[..place], &left[place + 1..]].concat();
+            let rest = [&left[..position], &left[position + 1..]].concat();
             !is_too_early
                 && (last + 1..20 * GAP)
                     .find(fits)

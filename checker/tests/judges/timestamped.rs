@@ -107,10 +107,10 @@ fn random_transactions_are_checked_by_comparing_all_timestamps() {
             let history = simulate(&mut Pcg64::seed_from_u64(seed), 8, &mut Store::default());
             let verdict = check(&level, &history);
             let expected = validity(holds(level, &history), true);
-            let may_doubt = expected == Validity::Invalid
+            let may_be_unknown = expected == Validity::Invalid
                 && operations(&history).iter().any(Operation::is_unknown);
             let agrees =
-                verdict.valid == expected || (may_doubt && verdict.valid == Validity::Unknown);
+                verdict.valid == expected || (may_be_unknown && verdict.valid == Validity::Unknown);
             assert!(
                 agrees,
                 "seed {seed}, {level:?}: {verdict:?}\n{}",

@@ -9,13 +9,13 @@ use std::str::FromStr;
 pub struct Part {
     /// Number of this part, starting at 1.
     number: usize,
-    of: usize,
+    count: usize,
 }
 
 impl Part {
     /// Returns whether the item at this zero-based index belongs to this part. Each index belongs to exactly one part.
     pub fn has(self, index: usize) -> bool {
-        index % self.of == self.number - 1
+        index % self.count == self.number - 1
     }
 }
 
@@ -23,11 +23,11 @@ impl FromStr for Part {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let numbers = text
-            .split_once('/')
-            .and_then(|(number, of)| Some((number.trim().parse().ok()?, of.trim().parse().ok()?)));
+        let numbers = text.split_once('/').and_then(|(number, count)| {
+            Some((number.trim().parse().ok()?, count.trim().parse().ok()?))
+        });
         match numbers {
-            Some((number, of)) if (1..=of).contains(&number) => Ok(Self { number, of }),
+            Some((number, count)) if (1..=count).contains(&number) => Ok(Self { number, count }),
             _ => Err(format!(
                 "{text:?}: expected a part and the number of parts, such as 2/8"
             )),
@@ -37,7 +37,7 @@ impl FromStr for Part {
 
 impl fmt::Display for Part {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.number, self.of)
+        write!(f, "{}/{}", self.number, self.count)
     }
 }
 

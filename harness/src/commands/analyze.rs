@@ -23,13 +23,13 @@ pub struct Analyze {
 }
 
 pub fn run(args: &Analyze) -> Result<u8> {
-    let folder = super::open_run(&args.run, &args.store.runs)?;
-    let stored = StoredSpec::read(&folder)?;
+    let directory = super::open_run(&args.run, &args.store.runs)?;
+    let stored = StoredSpec::read(&directory)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);
     let progress = Progress::new(args.output.quiet);
-    let judged = judge::check_run(folder, &spec, &progress)?;
+    let judged = judge::check_run(directory, &spec, &progress)?;
     progress.finish();
     super::print_run_result(&judged, args.output, &args.pages)?;
     Ok(code_of(judged.results.valid))

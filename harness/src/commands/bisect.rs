@@ -139,12 +139,12 @@ fn test(args: &Bisect) -> Result<(Option<PathBuf>, BTreeSet<String>)> {
     let Some(run) = args.test.as_ref().filter(|path| path.is_dir()) else {
         return Ok((args.test.clone(), BTreeSet::new()));
     };
-    let folder = RunDir::open(run).map_err(Failure::usage)?;
-    let checks = invalid_checks(&folder.read_results().map_err(Failure::usage)?);
+    let directory = RunDir::open(run).map_err(Failure::usage)?;
+    let checks = invalid_checks(&directory.read_results().map_err(Failure::usage)?);
     if checks.is_empty() {
         Err("no check proved a violation, so there is nothing to look for").usage_at(run)
     } else {
-        Ok((Some(folder.spec()), checks))
+        Ok((Some(directory.spec()), checks))
     }
 }
 

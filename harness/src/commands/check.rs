@@ -3,7 +3,7 @@
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, code_of};
 use crate::flags::{CheckLimits, Input, Output, heading};
-use crate::run::{judge, watched};
+use crate::run::{run_checkers, watched};
 use crate::spec::Size;
 use checker::explain::headline;
 use checker::formats::{self, FileVerdicts, ParsedHistory};
@@ -240,7 +240,7 @@ impl CheckJob {
         let memory = memory.max(limit / MEMORY_SHARE).max(MEMORY_MIN);
         let names = self.checkers.iter().map(|checker| checker.name());
         let names: Vec<&str> = names.filter(|name| *name != "stats").collect();
-        let time = judge::total_time_limit(&self.checkers, self.budget);
+        let time = run_checkers::total_time_limit(&self.checkers, self.budget);
         let budget = Budget {
             time: self.budget.time,
             memory: memory as usize,
@@ -250,7 +250,9 @@ impl CheckJob {
             time: time + time / 20 + Duration::from_millis(50),
             memory: held + memory,
         };
-        let judged = watched::within(bounds, move |results| self.judge(budget, time, results));
+        let judged = watched::within(bounds, move |results| {
+            self.run_checkers(budget, time, results)
+        });
         let (verdicts, end) = judged.map_err(Failure::harness)?;
         let why = match end {
             watched::WatchdogStop::ByItself => "the checker itself failed".to_owned(),
@@ -266,14 +268,14 @@ impl CheckJob {
     }
 
     /// Sends the verdicts at once, again with their headlines, and again after they have been explained.
-    fn judge(
+    fn run_checkers(
         self,
         budget: Budget,
         time: Duration,
         results: &std::sync::mpsc::Sender<BTreeMap<String, Verdict>>,
     ) {
         let began = Instant::now();
-        let mut verdicts = judge::verdicts(&self.history, &self.checkers, budget);
+        let mut verdicts = run_checkers::verdicts(&self.history, &self.checkers, budget);
         // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
@@ -288,7 +290,7 @@ impl CheckJob {
                 time: time.saturating_sub(began.elapsed()),
                 ..budget
             };
-            judge::explain(&self.history, &self.checkers, &mut verdicts, left);
+            run_checkers::explain(&self.history, &self.checkers, &mut verdicts, left);
             let _ = results.send(verdicts);
         }
     }

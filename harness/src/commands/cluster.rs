@@ -222,8 +222,8 @@ fn running(dir: &Path) -> Result<ClusterFile> {
     read(dir)?.ok_or(none).usage_at(dir)
 }
 
-fn status(place: &ClusterRef) -> Result<u8> {
-    let cluster = running(&place.dir)?;
+fn status(cluster_ref: &ClusterRef) -> Result<u8> {
+    let cluster = running(&cluster_ref.dir)?;
     let requests = join_all(cluster.nodes.iter().map(|node| fetch_status(&node.client)));
     let lines = Vec::from_iter(
         cluster
@@ -240,7 +240,7 @@ fn status(place: &ClusterRef) -> Result<u8> {
             };
             serde_json::json!({"name": name, "client": client, field: summary})
         });
-    place.output.print(&Vec::from_iter(list), || {
+    cluster_ref.output.print(&Vec::from_iter(list), || {
         for (NodeAddress { name, client }, response) in &lines {
             let summary = match response {
                 Ok(status) => format!(

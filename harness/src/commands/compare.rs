@@ -144,18 +144,18 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
             budget_s: args.time.map(|time| time.0.as_secs_f64()),
         };
         let time = campaigns::stamp(jiff::Timestamp::now());
-        let folder = args
+        let directory = args
             .store
             .runs
             .join(format!("compare-{time}-{}", rounds.seed));
-        std::fs::create_dir_all(&folder).usage_at(&folder)?;
+        std::fs::create_dir_all(&directory).usage_at(&directory)?;
         session.progress().note(&rounds.estimate());
-        run_alternately(args, session, &rounds, &Store::at(&folder)).await
+        run_alternately(args, session, &rounds, &Store::at(&directory)).await
     })
 }
 
-fn resume(args: &Compare, folder: &Path) -> Result<u8> {
-    let store = Store::at(folder);
+fn resume(args: &Compare, directory: &Path) -> Result<u8> {
+    let store = Store::at(directory);
     let mut rounds = store.header().map_err(Failure::usage)?;
     if let Some(more) = args.time {
         let spent: f64 = store.lines()?.iter().map(|round| round.seconds).sum();
@@ -195,10 +195,10 @@ async fn run_alternately(
     Ok(code)
 }
 
-/// Prints the comparison and writes its reports. `folder` is the directory of an A/B comparison, where the reports go
+/// Prints the comparison and writes its reports. `directory` is the directory of an A/B comparison, where the reports go
 /// by default.
-fn finish(args: &Compare, comparison: &Comparison, folder: Option<&Path>) -> Result<u8> {
-    let in_directory = |name: &str| folder.map(|folder| folder.join(name));
+fn finish(args: &Compare, comparison: &Comparison, directory: Option<&Path>) -> Result<u8> {
+    let in_directory = |name: &str| directory.map(|directory| directory.join(name));
     let ReportFiles { html, markdown } = args.pages.clone();
     let pages = ReportFiles {
         html: html.or_else(|| in_directory("compare.html")),

@@ -23,20 +23,20 @@ pub struct Merge {
 }
 
 pub fn run(args: &Merge) -> Result<u8> {
-    let (contents, folders) = merge::newest_parts(&args.parts)?;
+    let (contents, directories) = merge::newest_parts(&args.parts)?;
     match contents {
         PartKind::Night => {
-            let (night, summary, document) = merge::suite(&folders, &args.store.runs)?;
+            let (suite_run, summary, document) = merge::suite(&directories, &args.store.runs)?;
             super::print_result(
                 &document,
                 &summary,
                 (args.output, &args.pages),
-                Some(&night.report()),
+                Some(&suite_run.report()),
             )?;
             Ok(super::suite::code_of(summary.outcome))
         }
         PartKind::Exploration => {
-            let store = merge::exploration(&folders, &args.store.runs)?;
+            let store = merge::exploration(&directories, &args.store.runs)?;
             let summary = store.summary()?;
             super::print_result(
                 &explore::publish(&store, &summary)?,
@@ -47,7 +47,7 @@ pub fn run(args: &Merge) -> Result<u8> {
             Ok(code_of(summary.valid))
         }
         PartKind::Sweep => {
-            let store = merge::sweep(&folders, &args.store.runs)?;
+            let store = merge::sweep(&directories, &args.store.runs)?;
             super::sweep::report(
                 Target::default(),
                 (args.output, &args.pages),

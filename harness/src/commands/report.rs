@@ -21,20 +21,21 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
-    let (document, report) =
-        if let Some(path) = args.run.as_ref().filter(|path| Store::exists_at(path)) {
-            let store = Store::at(path);
-            let summary = store.summary().map_err(Failure::usage)?;
-            (explore::publish(&store, &summary)?, store.report())
-        } else {
-            let folder = super::open_run(&args.run, &args.store.runs)?;
-            let results = folder.read_results()?;
-            let recorded = folder.recorded(&results, judge::read_history(&folder.history())?)?;
-            (
-                judge::write_reports(&folder, &recorded, &results)?,
-                folder.report(),
-            )
-        };
+    let (document, report) = if let Some(path) =
+        args.run.as_ref().filter(|path| Store::exists_at(path))
+    {
+        let store = Store::at(path);
+        let summary = store.summary().map_err(Failure::usage)?;
+        (explore::publish(&store, &summary)?, store.report())
+    } else {
+        let directory = super::open_run(&args.run, &args.store.runs)?;
+        let results = directory.read_results()?;
+        let recorded = directory.recorded(&results, judge::read_history(&directory.history())?)?;
+        (
+            judge::write_reports(&directory, &recorded, &results)?,
+            directory.report(),
+        )
+    };
     args.pages.write(&document)?;
     let page = serde_json::json!({ "report": report });
     args.output.print_line(&page, || {

@@ -50,17 +50,17 @@ pub fn run(args: &Shrink) -> Result<u8> {
             rule.least, rule.repeats
         )));
     }
-    let folder = RunDir::open(&args.run).map_err(Failure::usage)?;
-    let results = folder.read_results().map_err(Failure::usage)?;
+    let directory = RunDir::open(&args.run).map_err(Failure::usage)?;
+    let results = directory.read_results().map_err(Failure::usage)?;
     let checks = invalid_checks(&results);
     if checks.is_empty() {
         let why = "no check proved a violation, so there is nothing to shrink";
-        return Err(format!("{why} ({})", results.reason)).usage_at(folder.path());
+        return Err(format!("{why} ({})", results.reason)).usage_at(directory.path());
     }
-    let checked = kept::base(&folder, args.binary.clone())?;
+    let checked = kept::base(&directory, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
-        checked.print_differences(&folder.spec());
-        let mut attempts = kept::attempts(folder.path())?;
+        checked.print_differences(&directory.spec());
+        let mut attempts = kept::attempts(directory.path())?;
         let search = Search {
             base: checked.spec.clone(),
             checks,
@@ -73,7 +73,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
         };
         let shrunk = search.run(session, &mut attempts).await?;
         session.progress().finish();
-        let smallest = kept::save(folder.path(), &search, &shrunk)?;
+        let smallest = kept::save(directory.path(), &search, &shrunk)?;
         if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
             kept::write(path, &shrunk.smallest)?;
         }

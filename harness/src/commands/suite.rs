@@ -141,20 +141,21 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             .iter()
             .all(|test| test.release.is_none() && test.known.is_none());
         let program = checked.program()?.filter(|_| is_shared);
-        let (night, plan) = resume_or_start(args, &suite, &suite_dir, &history, &corpus, program)?;
+        let (suite_run, plan) =
+            resume_or_start(args, &suite, &suite_dir, &history, &corpus, program)?;
         let mut remarks = orphaned_seed_remarks(&corpus.failing, &suite, args);
         remarks.extend(suite.left_out.iter().cloned());
         session.progress().note(&format!(
             "suite {}, seed {}, directory {}; to resume after an interruption: {}",
             suite.name,
             plan.seed,
-            night.path().display(),
+            suite_run.path().display(),
             plan.resume
         ));
         let runner = Runner {
             suite: &suite,
             plan: &plan,
-            night: &night,
+            night: &suite_run,
             history,
             corpus,
             budget: args.time.map(|time| time.0),
@@ -168,7 +169,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             history,
         } = runner.run(session).await?;
         session.progress().finish();
-        let report_document = suite::conclude(&night, &mut summary, &history)?;
+        let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
         if let Some(path) = &args.junit {
             std::fs::write(path, junit::render(&summary)).usage_at(path)?;
         }
@@ -177,7 +178,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             &report_document,
             &summary,
             (args.output, &args.pages),
-            Some(&night.report()),
+            Some(&suite_run.report()),
         )?;
         Ok(code_of(summary.outcome))
     })
@@ -193,19 +194,19 @@ fn resume_or_start(
     program: Option<Program>,
 ) -> Result<(SuiteRunDir, Plan)> {
     if args.resume
-        && let Some((night, plan)) = suite_dir.unfinished().map_err(read_failure)?
+        && let Some((suite_run, plan)) = suite_dir.unfinished().map_err(read_failure)?
     {
         let remedy = "omit --resume to start a new suite run";
-        same_program(night.path(), &plan.program, &program, remedy)?;
-        check_unchanged(suite, args, &plan, &night)?;
-        return Ok((night, plan));
+        same_program(suite_run.path(), &plan.program, &program, remedy)?;
+        check_unchanged(suite, args, &plan, &suite_run)?;
+        return Ok((suite_run, plan));
     }
     let seed = args.seed.or(suite.seed);
     let seed = seed.unwrap_or_else(prepare::fresh_seed);
     let now = jiff::Timestamp::now();
-    let night = suite_dir.begin(&stamp(now))?;
+    let suite_run = suite_dir.begin(&stamp(now))?;
     let plan = Plan {
-        night: night.name(),
+        night: suite_run.name(),
         started: now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         machine: machine::facts(),
         budget_s: args.time.map(|time| time.0.as_secs()),
@@ -214,8 +215,8 @@ fn resume_or_start(
         ..runner::plan(suite, seed, &corpus.failing, &history.runs)?
     };
     // Write the plan before any test runs, so that the suite run can be resumed.
-    night.write_header(&plan)?;
-    Ok((night, plan))
+    suite_run.write_header(&plan)?;
+    Ok((suite_run, plan))
 }
 
 /// Returns a remark if failing seeds belong to tests that were removed from the suite, so that they are not silently
@@ -249,7 +250,7 @@ fn check_unchanged(
     suite: &Suite,
     args: &SuiteArgs,
     begun: &Plan,
-    night: &SuiteRunDir,
+    suite_run: &SuiteRunDir,
 ) -> Result<()> {
     let now = runner::plan(suite, begun.seed, &[], &[])?;
     let tests = |plan: &Plan| {
@@ -265,7 +266,7 @@ fn check_unchanged(
     };
     Err(Failure::usage(format!(
         "--resume: {differs} has changed since {} started; omit --resume to start a new suite run",
-        night.path().display()
+        suite_run.path().display()
     )))
 }
 

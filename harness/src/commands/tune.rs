@@ -299,21 +299,21 @@ fn can_restart(args: &TuneArgs, checked: &ValidatedSpec) -> Result<bool> {
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedSpec, folder: &Path) -> Result<Design> {
+fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Result<Design> {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
     let can_restart = can_restart(args, checked)?;
     let mut conditions = system.versions();
     conditions.push(("nodes".into(), spec.nodes.to_string()));
-    let upkeep = Vec::from_iter(
+    let maintenance = Vec::from_iter(
         system
             .upkeep()
             .iter()
             .map(|(task, every)| format!("{task} every {}", Span(*every))),
     );
-    if spec.upkeep == Some(true) && !upkeep.is_empty() {
+    if spec.upkeep == Some(true) && !maintenance.is_empty() {
         conditions.push((
             "upkeep".into(),
-            format!("after the prefill, then {}", upkeep.join(", ")),
+            format!("after the prefill, then {}", maintenance.join(", ")),
         ));
     }
     let flags = [
@@ -335,7 +335,7 @@ fn design(args: &TuneArgs, checked: &ValidatedSpec, folder: &Path) -> Result<Des
     let flags = flags
         .iter()
         .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
-    let file = Store::spec(folder).display().to_string();
+    let file = Store::spec(directory).display().to_string();
     Ok(Design {
         method: if can_restart {
             Method::Restarts
@@ -370,9 +370,9 @@ fn begin(
 ) -> Result<Store> {
     let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
     if time < MIN_TIME {
-        let [given, least] = [time, MIN_TIME].map(humantime::format_duration);
+        let [given, min] = [time, MIN_TIME].map(humantime::format_duration);
         return Err(Failure::usage(format!(
-            "--for {given}: at least {least} are needed for a few runs"
+            "--for {given}: at least {min} are needed for a few runs"
         )));
     }
     let seed = args.seed.unwrap_or_else(prepare::fresh_seed);

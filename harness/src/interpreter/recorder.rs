@@ -34,7 +34,7 @@ pub struct Recorder {
     next_index: u64,
     /// When the buffered events must be flushed, or `None` if there are none.
     due: Option<Instant>,
-    judged_by: Option<Subscriber>,
+    subscriber: Option<Subscriber>,
 }
 
 impl Recorder {
@@ -65,7 +65,7 @@ impl Recorder {
             last_time: 0,
             next_index: 0,
             due: None,
-            judged_by: None,
+            subscriber: None,
         };
         recorder.flush()?;
         Ok(recorder)
@@ -73,7 +73,7 @@ impl Recorder {
 
     /// Passes every further client event to `take`, until it returns false.
     pub fn subscribe(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
-        self.judged_by = Some(Box::new(take));
+        self.subscriber = Some(Box::new(take));
     }
 
     /// Appends a client's event. Times never decrease: if the event's time is earlier than that of the previous event,
@@ -90,7 +90,7 @@ impl Recorder {
         let written = self.writer.append(&event);
         written.or_else(|error| self.failed(error))?;
         // The online checker unsubscribes when it has reached a verdict or given up.
-        self.judged_by.take_if(|take| !take(&event));
+        self.subscriber.take_if(|take| !take(&event));
         self.history.events.push(event.clone());
         self.flush_if_due()?;
         Ok(event)

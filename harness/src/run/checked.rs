@@ -66,15 +66,15 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Va
             checked.spec.system
         )));
     }
-    let mut surroundings = surroundings(&checked.spec, requested_environment(&checked.spec)?);
+    let mut capabilities = capabilities(&checked.spec, requested_environment(&checked.spec)?);
     let environment = super::session::choose(&checked)?;
     if environment.name == "loopback" {
-        surroundings.no_disks.get_or_insert(format!(
+        capabilities.no_disks.get_or_insert(format!(
             "the environment is loopback ({}), and {NO_DISKS}",
             environment.why
         ));
     }
-    match surroundings.no_disks {
+    match capabilities.no_disks {
         Some(why) => Err(Failure::usage(format!(
             "an exploration needs faulty disks, but {why}. `shakedown doctor` explains how to enable them"
         ))),
@@ -166,12 +166,12 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             "nemesis: clock: programs in a container image can't load this machine's libfaketime; use ssh or vagrant",
         ));
     }
-    let surroundings = surroundings(&spec, wanted);
+    let capabilities = capabilities(&spec, wanted);
     let uses_default_faults =
         described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
     let mut missing = Vec::new();
     if uses_default_faults {
-        (kinds, missing) = nemesis::available(&kinds, &surroundings, system.as_ref());
+        (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
         let has_indexes = system
             .monitor()
             .is_some_and(|monitor| monitor.tells_log_start());
@@ -183,7 +183,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             ));
         }
     }
-    nemesis::check_at(&kinds, &surroundings, system.as_ref())
+    nemesis::check_at(&kinds, &capabilities, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
     if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
         backups.check_installed().map_err(Failure::usage)?;
@@ -192,7 +192,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     nemesis::check_schedule(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
     filesystem::check(&spec, system.as_ref())?;
-    crash_points::check(&spec, &surroundings)?;
+    crash_points::check(&spec, &capabilities)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {
         machines::check(wanted, &spec)?;
@@ -249,7 +249,7 @@ fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
 }
 
 /// Returns the environment's support for faults, as far as it is known before the environment is created.
-fn surroundings(spec: &Spec, wanted: EnvironmentKind) -> Capabilities {
+fn capabilities(spec: &Spec, wanted: EnvironmentKind) -> Capabilities {
     Capabilities {
         name: spec.env.clone(),
         nodes: spec.nodes,
@@ -296,22 +296,22 @@ impl ValidatedSpec {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(why);
         }
-        let surroundings = Capabilities {
+        let capabilities = Capabilities {
             name: environment.to_owned(),
             ..surroundings(&self.spec, requested_environment(&self.spec)?)
         };
-        let (supported, more) = nemesis::available(&kinds, &surroundings, self.system.as_ref());
+        let (supported, more) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
         missing.extend(more);
         Ok((supported, missing))
     }
 
     /// Returns those of these kinds of fault that are possible in this environment.
     pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
-        let surroundings = Capabilities {
+        let capabilities = Capabilities {
             name: environment.to_owned(),
             ..surroundings(&self.spec, requested_environment(&self.spec)?)
         };
-        Ok(nemesis::available(kinds, &surroundings, self.system.as_ref()).0)
+        Ok(nemesis::available(kinds, &capabilities, self.system.as_ref()).0)
     }
 
     /// Returns all settings that are passed to the servers: those of the spec, and defaults for the rest.

@@ -26,8 +26,8 @@ pub fn are_scheduled(spec: &Spec) -> bool {
 }
 
 /// Rejects crash points in an environment without faulty disks.
-pub fn check(spec: &Spec, surroundings: &Capabilities) -> Result<()> {
-    match &surroundings.no_disks {
+pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
+    match &capabilities.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
             "schedule: `when.file` needs faulty disks: {why}"
         ))),
@@ -36,7 +36,7 @@ pub fn check(spec: &Spec, surroundings: &Capabilities) -> Result<()> {
 }
 
 /// Writes the points of a run on faulty disks to its directory. The verdict does not depend on them, so errors are only logged.
-pub async fn save(prepared: &Prepared, folder: &RunDir) {
+pub async fn save(prepared: &Prepared, directory: &RunDir) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let Some(disk) = node.disk() else { continue };
@@ -51,17 +51,20 @@ pub async fn save(prepared: &Prepared, folder: &RunDir) {
         }
     }
     if !points.is_empty()
-        && let Err(error) = write(points, folder)
+        && let Err(error) = write(points, directory)
     {
         tracing::warn!(%error, "cannot write {FILE}");
     }
 }
 
-fn write(points: BTreeMap<Point, BTreeMap<NodeId, u64>>, folder: &RunDir) -> std::io::Result<()> {
+fn write(
+    points: BTreeMap<Point, BTreeMap<NodeId, u64>>,
+    directory: &RunDir,
+) -> std::io::Result<()> {
     let mut text = Vec::new();
     for (point, counts) in points {
         serde_json::to_writer(&mut text, &Line { point, counts })?;
         text.push(b'\n');
     }
-    std::fs::write(folder.path().join(FILE), text)
+    std::fs::write(directory.path().join(FILE), text)
 }

@@ -74,7 +74,7 @@ const BASELINE_WINDOW: u64 = 1_000_000_000;
 /// Follows the plan until it is complete or `stop` becomes true. Does nothing if the system has no environment.
 pub async fn run(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     context: Option<nemesis::Context>,
     listeners: Listeners,
     stop: watch::Receiver<bool>,
@@ -82,7 +82,7 @@ pub async fn run(
     let Some(context) = context else {
         return Ok(nemesis::Summary::default());
     };
-    let journal = nemesis::FaultJournal::create(folder.path())?;
+    let journal = nemesis::FaultJournal::create(directory.path())?;
     let changing = prepared.plan.faults.iter();
     let changing = changing.filter(|fault| !fault.settings.is_empty());
     let recovery = listeners.recovery.clone();
@@ -122,7 +122,7 @@ const REPLAY: &str = "replay.yaml";
 pub fn write_replay(
     stored: &StoredSpec,
     summary: &nemesis::Summary,
-    folder: &RunDir,
+    directory: &RunDir,
 ) -> Result<()> {
     if summary.effective == 0 {
         return Ok(());
@@ -144,7 +144,7 @@ pub fn write_replay(
         .time
         .0
         .max(std::time::Duration::from_millis(last_ms + 1));
-    Ok(std::fs::write(folder.path().join(REPLAY), replay.yaml()?).context(REPLAY)?)
+    Ok(std::fs::write(directory.path().join(REPLAY), replay.yaml()?).context(REPLAY)?)
 }
 
 /// Makes the faults that an exploration has chosen the schedule of its round, which can then be repeated and shrunk like any run.
@@ -163,8 +163,8 @@ pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
 }
 
 /// Makes the run's repeat command use `replay.yaml`, if that file was written.
-pub fn repeat_with_replay(run: &mut results::Run, folder: &RunDir) {
-    if folder.path().join(REPLAY).exists() {
+pub fn repeat_with_replay(run: &mut results::Run, directory: &RunDir) {
+    if directory.path().join(REPLAY).exists() {
         run.repeat = run.repeat.replacen("/spec.yaml", &format!("/{REPLAY}"), 1);
     }
 }

@@ -31,15 +31,15 @@ pub struct CheckedRun {
 
 /// Checks and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`. All input
 /// is read from the run directory.
-pub fn check_run(folder: RunDir, spec: &Spec, progress: &Progress) -> Result<CheckedRun> {
-    let stored = StoredSpec::read(&folder)?;
-    let history = read_history(&folder.history())?;
+pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<CheckedRun> {
+    let stored = StoredSpec::read(&directory)?;
+    let history = read_history(&directory.history())?;
     progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
     let budget = spec.check_budget();
     let began = Instant::now();
-    let faults = folder.read_faults()?.items;
-    let samples = folder.read_status()?.items;
+    let faults = directory.read_faults()?.items;
+    let samples = directory.read_status()?.items;
     let spans = taken_back::spans(&faults, &samples);
     // The checkers treat writes that a restore may have undone as indeterminate. The metrics use the original history,
     // where they count as lost.
@@ -71,8 +71,15 @@ pub fn check_run(folder: RunDir, spec: &Spec, progress: &Progress) -> Result<Che
             Verdict::unknown("the history ends in the middle of a line: the run was cut short");
         verdicts.insert("history".into(), cut);
     }
-    let probes = folder.read_probes()?.items;
-    let verdicts = server_checks::judge(verdicts, &folder, &stored.run, &history, &faults, &probes);
+    let probes = directory.read_probes()?.items;
+    let verdicts = server_checks::judge(
+        verdicts,
+        &directory,
+        &stored.run,
+        &history,
+        &faults,
+        &probes,
+    );
     let ledgers = super::workload::ledgers(&stored.spec.workloads, &history);
     let mut recorded = Recorded {
         run: stored.run,
@@ -102,15 +109,15 @@ pub fn check_run(folder: RunDir, spec: &Spec, progress: &Progress) -> Result<Che
         ));
     }
     if any_invalid(&recorded.verdicts) {
-        super::faults::repeat_with_replay(&mut recorded.run, &folder);
+        super::faults::repeat_with_replay(&mut recorded.run, &directory);
     }
     progress.phase("measure", "outages, recovery times, latency");
     let results = results::measure(&recorded);
-    folder.write_results(&results)?;
-    let said = write_reports(&folder, &recorded, &results)?;
+    directory.write_results(&results)?;
+    let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {
-        said,
-        folder,
+        said: summary,
+        folder: directory,
         recorded,
         results,
     })
@@ -118,19 +125,19 @@ pub fn check_run(folder: RunDir, spec: &Spec, progress: &Progress) -> Result<Che
 
 /// Returns the records and results of one interval of a run, as if it were a run of its own.
 pub fn measure_interval(
-    stretch: &RunInterval,
+    interval: &RunInterval,
     whole: &Recorded,
     results: &Results,
 ) -> (Recorded, Results) {
-    let mut part = stretch.extract(whole);
+    let mut part = interval.extract(whole);
     part.ledgers = ledgers(&part);
-    let measured = stretch.measure(&part, results);
+    let measured = interval.measure(&part, results);
     (part, measured)
 }
 
 /// Returns the loss metrics of the ledger writes that were invoked in an interval.
-pub fn ledgers_of(stretch: &RunInterval, whole: &Recorded) -> Vec<LedgerMetrics> {
-    ledgers(&stretch.extract(whole))
+pub fn ledgers_of(interval: &RunInterval, whole: &Recorded) -> Vec<LedgerMetrics> {
+    ledgers(&interval.extract(whole))
 }
 
 fn ledgers(part: &Recorded) -> Vec<LedgerMetrics> {
@@ -138,13 +145,17 @@ fn ledgers(part: &Recorded) -> Vec<LedgerMetrics> {
 }
 
 /// Writes the plots, the HTML report and the JUnit file, and returns the report.
-pub fn write_reports(folder: &RunDir, recorded: &Recorded, results: &Results) -> Result<Document> {
+pub fn write_reports(
+    directory: &RunDir,
+    recorded: &Recorded,
+    results: &Results,
+) -> Result<Document> {
     let plots = results::plots::draw(recorded, results);
-    folder.write_plots(&plots)?;
-    let said = results::report::run::document(results, &plots, &folder.read_spec()?);
-    folder.write_report(&said.html())?;
-    folder.write_junit(&results::junit::render(results))?;
-    Ok(said)
+    directory.write_plots(&plots)?;
+    let summary = results::report::run::document(results, &plots, &directory.read_spec()?);
+    directory.write_report(&summary.html())?;
+    directory.write_junit(&results::junit::render(results))?;
+    Ok(summary)
 }
 
 /// Runs each checker. The verdict of a checker that panics is unknown.
@@ -158,8 +169,8 @@ pub fn verdicts(
 
 /// Returns the total time limit of the checkers, each of which gets the whole budget.
 pub fn total_time_limit(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
-    let judges = checkers.iter().filter(|checker| checker.name() != "stats");
-    budget.time.saturating_mul(judges.count().max(1) as u32)
+    let online = checkers.iter().filter(|checker| checker.name() != "stats");
+    budget.time.saturating_mul(online.count().max(1) as u32)
 }
 
 /// Explains the invalid verdicts within the remaining budget.

@@ -39,13 +39,13 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// disk when this returns. Returns remarks on deviations from the plan.
 pub async fn run(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     processes: Arc<nemesis::ProcessJournal>,
     stored: &mut StoredSpec,
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
-    let upkeep = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
+    let maintenance = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
@@ -56,17 +56,21 @@ pub async fn run(
             }
         }
         super::warm_up::run(prepared).await;
-        upkeep.once().await;
+        maintenance.once().await;
         Ok::<_, Failure>(())
     };
     tokio::select! {
         done = before => done?,
         () = interrupt.wait() => {}
     }
-    let mut run = RunState::begin(prepared, folder, processes, stored, progress, interrupt).await?;
+    let mut run =
+        RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
     let began = Instant::now();
-    let (clock, load) = (run.clock, upkeep.beside(|| began.elapsed(), run.load()));
-    let summary = super::backups::beside(prepared, folder, clock, progress, load).await??;
+    let (clock, load) = (
+        run.clock,
+        maintenance.beside(|| began.elapsed(), run.load()),
+    );
+    let summary = super::backups::beside(prepared, directory, clock, progress, load).await??;
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
@@ -103,7 +107,7 @@ struct RunState<'a> {
 impl<'a> RunState<'a> {
     async fn begin(
         prepared: &'a Prepared,
-        folder: &'a RunDir,
+        directory: &'a RunDir,
         processes: Arc<nemesis::ProcessJournal>,
         stored: &'a mut StoredSpec,
         progress: &'a Progress,
@@ -118,7 +122,7 @@ impl<'a> RunState<'a> {
             workload: prepared.workload.name().to_owned(),
             model: prepared.workload.model().to_owned(),
         };
-        let mut recorder = Recorder::create(&folder.history(), header)?;
+        let mut recorder = Recorder::create(&directory.history(), header)?;
         let (violated, violation) = watch::channel(false);
         let online = online(prepared, progress, violated.clone())?;
         if let Some(online) = &online {
@@ -126,13 +130,20 @@ impl<'a> RunState<'a> {
             recorder.subscribe(move |event| events.send(event));
         }
         let (watchers, written) = (
-            Watchers::start(prepared, folder, clock)?,
+            Watchers::start(prepared, directory, clock)?,
             Written::default(),
         );
         let nemesis = prepared.nemesis(clock, processes);
         let recovery = nemesis.clone().map(|ctx| {
             let observed = (watchers.recent.clone(), written.clone());
-            RecoveryMonitor::start(prepared, ctx, folder, observed, progress.clone(), violated)
+            RecoveryMonitor::start(
+                prepared,
+                ctx,
+                directory,
+                observed,
+                progress.clone(),
+                violated,
+            )
         });
         let recovery = recovery.transpose()?;
         Ok(Self {
@@ -144,7 +155,7 @@ impl<'a> RunState<'a> {
             nemesis,
             recovery,
             prepared,
-            folder,
+            folder: directory,
             stored,
             progress,
             interrupt,
@@ -367,16 +378,16 @@ impl<'a> RunState<'a> {
             self.stored.run.final_readers_from = Some(self.interpreter.add(more, spec.deadline.0));
         }
         let threads = spec.clients.max(nodes.len()) as u64;
-        let mut finale = EveryServer::new(
+        let mut final_reads = EveryServer::new(
             prepared.workload.finale(prepared.seed),
             nodes.len(),
             threads,
         );
         self.interpreter
-            .run(&mut finale, &mut self.recorder, &mut stopped)
+            .run(&mut final_reads, &mut self.recorder, &mut stopped)
             .await?;
         bound.abort();
-        let unheard: Vec<&str> = finale
+        let unheard: Vec<&str> = final_reads
             .incomplete_servers()
             .map(|at| nodes[at].as_str())
             .collect();

@@ -91,13 +91,13 @@ pub async fn open_for(
             spec.nodes
         ),
     );
-    let told = progress.clone();
+    let reporter = progress.clone();
     let plan = testbed::ssh::SshRun {
         run: run.to_string_lossy().into_owned(),
         agent: agent()?,
         programs: binary.map(Path::to_owned).into_iter().collect(),
         name: if name == "vagrant" { "vagrant" } else { "ssh" },
-        told: Arc::new(move |line| told.note(line)),
+        told: Arc::new(move |line| reporter.note(line)),
     };
     std::fs::create_dir_all(dir)?;
     let clients = dir.canonicalize()?;

@@ -64,12 +64,12 @@ const MAX_REMOTE_LOG_BYTES: u64 = 64 << 20;
 /// any failure.
 pub async fn test(
     prepared: Prepared,
-    folder: RunDir,
+    directory: RunDir,
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<CheckedRun> {
     let spec = prepared.spec.clone();
-    let (mut stored, processes) = match begin(&prepared, &folder, progress).await {
+    let (mut stored, processes) = match begin(&prepared, &directory, progress).await {
         Ok(begun) => begun,
         Err(failure) => {
             // Release the machines. The original error is the one that is returned.
@@ -85,17 +85,18 @@ pub async fn test(
             upgrade::rehearse(&prepared, &processes, progress, interrupt).await?;
             deploy(&prepared, &processes, progress).await?;
         }
-        let (prepared, folder) = (&prepared, &folder);
+        let (prepared, directory) = (&prepared, &directory);
         let mut remarks = load::run(
             prepared,
-            folder,
+            directory,
             processes.clone(),
             &mut stored,
             progress,
             interrupt,
         )
         .await?;
-        remarks.extend(server_checks::record_late_exits(prepared, folder, stored.marks.end).await?);
+        remarks
+            .extend(server_checks::record_late_exits(prepared, directory, stored.marks.end).await?);
         Ok::<_, Failure>(remarks)
     };
     let recorded = recording.await;
@@ -103,15 +104,15 @@ pub async fn test(
         tracing::error!(%failure, "the run failed");
     }
     progress.phase("collect", "logs");
-    let missing = collect(&prepared, &folder).await;
-    crash_points::save(&prepared, &folder).await;
+    let missing = collect(&prepared, &directory).await;
+    crash_points::save(&prepared, &directory).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
     stored.run.misunderstood = prepared.system.misunderstood();
     stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
     // This destroys the cluster, so it comes after all other inspections.
     let recorded = match recorded {
-        Ok(remarks) => backups::verify(&prepared, &folder, processes, progress, interrupt)
+        Ok(remarks) => backups::verify(&prepared, &directory, processes, progress, interrupt)
             .await
             .map(|()| remarks),
         failed => failed,
@@ -128,13 +129,13 @@ pub async fn test(
             torn_down = Ok(());
         }
     }
-    stored.save(&folder).await?;
+    stored.save(&directory).await?;
     recorded?;
     torn_down?;
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    tokio::task::spawn_blocking(move || judge::check_run(folder, &spec, &progress))
+    tokio::task::spawn_blocking(move || judge::check_run(directory, &spec, &progress))
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }
@@ -142,18 +143,18 @@ pub async fn test(
 /// Stores the spec and the system's description before anything is started.
 async fn begin(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     progress: &Progress,
 ) -> Result<(StoredSpec, Arc<nemesis::ProcessJournal>)> {
-    let mut stored = prepared.stored(folder)?;
+    let mut stored = prepared.stored(directory)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
         // The description is part of what was tested.
-        let copy = folder.path().join("system.yaml");
+        let copy = directory.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
-        stored.files = files::save(description, &prepared.spec, folder.path())?;
+        stored.files = files::save(description, &prepared.spec, directory.path())?;
     }
-    folder.write_spec(&stored.yaml()?)?;
+    directory.write_spec(&stored.yaml()?)?;
     progress.phase(
         "deploy",
         &format!(
@@ -163,7 +164,7 @@ async fn begin(
             prepared.environment_name()
         ),
     );
-    let journal = nemesis::ProcessJournal::create(folder.path(), prepared.remote_environment())?;
+    let journal = nemesis::ProcessJournal::create(directory.path(), prepared.remote_environment())?;
     Ok((stored, Arc::new(journal)))
 }
 
@@ -213,13 +214,13 @@ async fn deploy(
 
 /// Copies the servers' logs into the run directory, unless they were written there. A missing log does not fail the
 /// run; one message is returned for each.
-async fn collect(prepared: &Prepared, folder: &RunDir) -> Vec<String> {
+async fn collect(prepared: &Prepared, directory: &RunDir) -> Vec<String> {
     let mut missing = Vec::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let servers = prepared.system.servers();
         let logs = servers.map(|servers| servers.processes().logs(node.id()));
         for file in logs.into_iter().flatten() {
-            if let Err(error) = download_log(node.as_ref(), &file, folder).await {
+            if let Err(error) = download_log(node.as_ref(), &file, directory).await {
                 let log = format!("{}: {}: {error:#}", node.id(), file.display());
                 tracing::warn!("cannot collect a log: {log}");
                 missing.push(log);
@@ -229,9 +230,9 @@ async fn collect(prepared: &Prepared, folder: &RunDir) -> Vec<String> {
     missing
 }
 
-async fn download_log(node: &dyn Node, file: &Path, folder: &RunDir) -> anyhow::Result<()> {
+async fn download_log(node: &dyn Node, file: &Path, directory: &RunDir) -> anyhow::Result<()> {
     let name = file.file_name().context("the path has no file name")?;
-    let kept = folder.node(node.id().as_str())?.join(name);
+    let kept = directory.node(node.id().as_str())?.join(name);
     // Do not copy a local log onto itself.
     let is_same_file = |kept: PathBuf| file.canonicalize().is_ok_and(|file| file == kept);
     if kept.canonicalize().is_ok_and(is_same_file) {

@@ -61,7 +61,7 @@ impl OnlineCheckers {
         };
         let thread = std::thread::Builder::new()
             .name("online".into())
-            .spawn(move || judge(watches, &receiver, &waiting, &progress, &violated))?;
+            .spawn(move || run_checkers(watches, &receiver, &waiting, &progress, &violated))?;
         Ok(Some(Self { events, thread }))
     }
 
@@ -78,7 +78,7 @@ impl OnlineCheckers {
     }
 }
 
-fn judge(
+fn run_checkers(
     mut watches: Vec<Box<dyn OnlineChecker>>,
     events: &Receiver<Event>,
     waiting: &AtomicUsize,
@@ -137,7 +137,7 @@ mod tests {
         .collect()
     }
 
-    fn judged(read: i64) -> (Vec<Verdict>, bool) {
+    fn verdicts_after_read(read: i64) -> (Vec<Verdict>, bool) {
         let checkers = checker::checkers_for("cas-register").unwrap();
         let (violated, violation) = watch::channel(false);
         let progress = Progress::new(true);
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn only_online_checkers_receive_the_events() {
-        let (verdicts, _) = judged(1);
+        let (verdicts, _) = verdicts_after_read(1);
         // The `stats` checker does not run online.
         assert_eq!(verdicts.len(), 1);
         assert_eq!(verdicts[0].valid, Validity::Valid);
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_violation_is_found() {
-        let (verdicts, _) = judged(2);
+        let (verdicts, _) = verdicts_after_read(2);
         assert_eq!(verdicts[0].valid, Validity::Invalid);
     }
 }

@@ -55,12 +55,12 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
         plan.normalize();
         return Ok(plan);
     }
-    let stretch = spec.stretch.unwrap_or(1).max(1);
-    let schedule = Schedule::new(spec.nodes, spec.time.0 / stretch, kinds);
-    let mut plan = schedule.plan(seed).map_err(|error| match stretch {
+    let scale = spec.stretch.unwrap_or(1).max(1);
+    let schedule = Schedule::new(spec.nodes, spec.time.0 / scale, kinds);
+    let mut plan = schedule.plan(seed).map_err(|error| match scale {
         1 => Failure::usage(format!("nemesis: {error}")),
         _ => Failure::usage(format!(
-            "nemesis: with the time divided by `fault_time_scale` ({stretch}), {error}"
+            "nemesis: with the time divided by `fault_time_scale` ({scale}), {error}"
         )),
     })?;
     plan.duration_ms = spec.time.millis();
@@ -70,7 +70,7 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
             &mut fault.duration_ms,
             &mut fault.pause_ms,
         ] {
-            *ms *= u64::from(stretch);
+            *ms *= u64::from(scale);
         }
     }
     if spec.upgrade_once {

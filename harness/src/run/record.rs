@@ -15,7 +15,7 @@ use testbed::NodeId;
 
 impl Prepared {
     /// Returns the contents of `spec.yaml`.
-    pub fn stored(&self, folder: &RunDir) -> Result<StoredSpec> {
+    pub fn stored(&self, directory: &RunDir) -> Result<StoredSpec> {
         let spec = Spec {
             seed: Some(self.seed),
             ..self.spec.clone()
@@ -40,7 +40,7 @@ impl Prepared {
             let sources = self.binary.path().and_then(program::sources);
             host.extend(sources.map(|sources| (SOURCES.to_owned(), sources)));
         }
-        let file = absolute_argument(&folder.spec());
+        let file = absolute_argument(&directory.spec());
         let mut repeat = format!("shakedown test {file} --seed {}", self.seed);
         if let Binary::Named(path) = &self.binary {
             repeat += &format!(" --binary {}", absolute_argument(path));

@@ -42,14 +42,14 @@ const HELPERS: &str = "helpers";
 /// exits. Returns a remark for each server that could not be inspected.
 pub async fn record_late_exits(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     time: u64,
 ) -> Result<Vec<String>> {
     let mut remarks = Vec::new();
     let Some(environment) = &prepared.environment else {
         return Ok(remarks);
     };
-    let known = folder.read_faults()?.items;
+    let known = directory.read_faults()?.items;
     let mut fault = known.iter().map(|record| record.fault).max().unwrap_or(0);
     for node in environment.nodes() {
         let Some(process) = super::servers::process(prepared.system.as_ref(), node.id()) else {
@@ -78,7 +78,7 @@ pub async fn record_late_exits(
         tracing::error!(error, "a server exited unexpectedly");
         let record =
             FaultRecord::from_exit(fault, time, node.id().to_string(), host.is_some(), error);
-        let journal = nemesis::FaultJournal::create(folder.path())?;
+        let journal = nemesis::FaultJournal::create(directory.path())?;
         journal.append(&record).await?;
     }
     Ok(remarks)
@@ -88,7 +88,7 @@ pub async fn record_late_exits(
 /// history's `verdicts` are passed in so that the first faulty node can be determined across all checks.
 pub fn judge(
     mut verdicts: BTreeMap<String, Verdict>,
-    folder: &RunDir,
+    directory: &RunDir,
     run: &Run,
     history: &History,
     faults: &[FaultRecord],
@@ -97,21 +97,22 @@ pub fn judge(
     let windows = FaultWindow::from_records(faults);
     let last_probe = probes.last().map(|probe| probe.done);
     let end = last_probe.max(history.events.last().map(|event| event.time));
-    let logs = ServerLogs::new(folder, end.unwrap_or(0));
+    let logs = ServerLogs::new(directory, end.unwrap_or(0));
     let stops = run
         .nodes
         .iter()
         .map(|node| (node.as_str(), DiskStops::new(node, &windows, &logs)));
     let stops = BTreeMap::from_iter(stops);
-    let (events, unreadable) = match events::read(folder) {
+    let (events, unreadable) = match events::read(directory) {
         Ok(events) => (events, None),
         Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
     };
     let (injected, exits) = (Fault::all(faults), exits(faults));
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
     let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
-    let doubt =
-        |doubts: &[String]| (!doubts.is_empty()).then(|| Verdict::unknown(doubts.join("; ")));
+    let uncertainty = |uncertainties: &[String]| {
+        (!uncertainties.is_empty()).then(|| Verdict::unknown(uncertainties.join("; ")))
+    };
     let recovery =
         || unreadable.unwrap_or_else(|| recovery::verdict::recovery(&events, &injected, &logs));
     let has_crashes = expected(CRASHES) || !exits.is_empty();
@@ -125,20 +126,23 @@ pub fn judge(
             recovery::STATUS_CHECK,
             recovery::verdict::status(&events, &injected),
         ),
-        (replicas::CHECK, replicas::judge(folder, history, &events)),
+        (
+            replicas::CHECK,
+            replicas::judge(directory, history, &events),
+        ),
         (
             backups::CHECK,
-            expected(backups::CHECK).then(|| backups::check(folder, faults)),
+            expected(backups::CHECK).then(|| backups::check(directory, faults)),
         ),
-        (CLIENTS, doubt(&run.misunderstood)),
-        (HELPERS, doubt(&helpers)),
+        (CLIENTS, uncertainty(&run.misunderstood)),
+        (HELPERS, uncertainty(&helpers)),
         (
             CRASHES,
             has_crashes.then(|| check_crashes(run, exits, &windows, &stops, &events)),
         ),
         (
             LOG_PATTERNS,
-            expected(LOG_PATTERNS).then(|| search_logs(folder, run, &logs, &stops)),
+            expected(LOG_PATTERNS).then(|| search_logs(directory, run, &logs, &stops)),
         ),
         (AVAILABILITY, expected(AVAILABILITY).then(availability)),
     ];
@@ -152,7 +156,7 @@ pub fn judge(
         stats.details.insert(ClientError::DETAIL.into(), errors);
     }
     let evidence = Evidence {
-        folder,
+        folder: directory,
         run,
         events: &events,
         records: faults,
@@ -189,12 +193,12 @@ fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) 
     let usual = Availability::default();
     let answers = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
     let late = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
-    let judge = Availability {
+    let checker = Availability {
         recovery: usual.recovery.max(answers),
         outage: usual.outage.max(late * 4),
         silence: usual.silence.max(late * 2),
     };
-    let verdict = judge.check(attempts, windows);
+    let verdict = checker.check(attempts, windows);
     match run.failed_helpers.values().next() {
         // The store is not to blame for an outage if one of its helper processes never ran.
         Some(helper) if verdict.valid == Validity::Invalid => {
@@ -267,8 +271,8 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
 }
 
 /// Returns the built-in patterns, changed by the rules of the description that was kept with the run.
-fn log_patterns(folder: &RunDir) -> systems::Result<LogPatterns> {
-    let Ok(description) = fs::read_to_string(folder.path().join("system.yaml")) else {
+fn log_patterns(directory: &RunDir) -> systems::Result<LogPatterns> {
+    let Ok(description) = fs::read_to_string(directory.path().join("system.yaml")) else {
         return Ok(LogPatterns::standard());
     };
     let rules = Extensions::parse(&description, "system.yaml")?.logs;
@@ -285,7 +289,7 @@ fn log_patterns(folder: &RunDir) -> systems::Result<LogPatterns> {
 }
 
 fn search_logs(
-    folder: &RunDir,
+    directory: &RunDir,
     run: &Run,
     logs: &ServerLogs,
     stops: &BTreeMap<&str, DiskStops>,
@@ -295,7 +299,7 @@ fn search_logs(
         !run.failed_helpers
             .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
     };
-    let patterns = match log_patterns(folder) {
+    let patterns = match log_patterns(directory) {
         Ok(patterns) => patterns,
         Err(error) => return Verdict::unknown(error.to_string()),
     };
@@ -357,13 +361,13 @@ mod tests {
     }
 
     fn run_checks(
-        folder: &RunDir,
+        directory: &RunDir,
         faults: &[FaultRecord],
         probes: &[Probe],
     ) -> BTreeMap<String, Verdict> {
         judge(
             BTreeMap::new(),
-            folder,
+            directory,
             &run(&CHECKS),
             &History::default(),
             faults,
@@ -374,24 +378,28 @@ mod tests {
     #[test]
     fn a_panic_is_found_in_any_log_but_not_in_data_files() {
         let root = tempfile::tempdir().unwrap();
-        let folder = folder(root.path());
-        fs::write(folder.node("n1").unwrap().join("strata.log"), "started\n").unwrap();
+        let directory = folder(root.path());
         fs::write(
-            folder.node("n1").unwrap().join("state.bin"),
+            directory.node("n1").unwrap().join("strata.log"),
+            "started\n",
+        )
+        .unwrap();
+        fs::write(
+            directory.node("n1").unwrap().join("state.bin"),
             "panicked at\n",
         )
         .unwrap();
         assert_eq!(
-            run_checks(&folder, &[], &[])[LOG_PATTERNS].valid,
+            run_checks(&directory, &[], &[])[LOG_PATTERNS].valid,
             Validity::Valid
         );
         fs::write(
-            folder.node("n2").unwrap().join("strata.log"),
+            directory.node("n2").unwrap().join("strata.log"),
             "started\nthread 'raft' panicked at term.rs:3:1:\n",
         )
         .unwrap();
         assert_eq!(
-            run_checks(&folder, &[], &[])[LOG_PATTERNS].reason,
+            run_checks(&directory, &[], &[])[LOG_PATTERNS].reason,
             "n2 logged a panic (nodes/n2/strata.log:2): thread 'raft' panicked at term.rs:3:1:"
         );
     }
@@ -425,8 +433,11 @@ mod tests {
             ),
         ] {
             let root = tempfile::tempdir().unwrap();
-            let folder = folder(root.path());
-            crate::run::server_logs::tests::write_log(&folder, &[(0, "started"), (second, line)]);
+            let directory = folder(root.path());
+            crate::run::server_logs::tests::write_log(
+                &directory,
+                &[(0, "started"), (second, line)],
+            );
             let step = |step: &str, second: u64| {
                 let record = serde_json::json!({"fault": 1, "step": step, "time": second * recovery::SECOND, "kind": kind, "targets": [target]});
                 serde_json::from_value::<FaultRecord>(record).unwrap()
@@ -439,7 +450,7 @@ mod tests {
                 line.into(),
             );
             let verdicts = run_checks(
-                &folder,
+                &directory,
                 &[
                     step("intend", 10),
                     step("effective", 10),
@@ -461,13 +472,13 @@ mod tests {
     #[test]
     fn a_description_forbids_lines_of_its_own_and_allows_built_in_ones() {
         let root = tempfile::tempdir().unwrap();
-        let folder = folder(root.path());
+        let directory = folder(root.path());
         let rules = "system: a\nlogs: {forbid: [is malformed], allow: ['panic: recovered']}";
-        fs::write(folder.path().join("system.yaml"), rules).unwrap();
+        fs::write(directory.path().join("system.yaml"), rules).unwrap();
         let log = "panic: recovered in a handler\ndatabase disk image is malformed\n";
-        fs::write(folder.node("n1").unwrap().join("a.log"), log).unwrap();
+        fs::write(directory.node("n1").unwrap().join("a.log"), log).unwrap();
         assert_eq!(
-            run_checks(&folder, &[], &[])[LOG_PATTERNS].reason,
+            run_checks(&directory, &[], &[])[LOG_PATTERNS].reason,
             "n1 logged a forbidden message (nodes/n1/a.log:2): database disk image is malformed"
         );
     }
@@ -475,7 +486,7 @@ mod tests {
     #[test]
     fn an_unexpected_exit_is_a_violation_in_any_run() {
         let root = tempfile::tempdir().unwrap();
-        let folder = folder(root.path());
+        let directory = folder(root.path());
         let exit = FaultRecord {
             fault: 7,
             step: Step::Failed,
@@ -493,7 +504,7 @@ mod tests {
         let faults = [exit];
         let verdicts = judge(
             BTreeMap::new(),
-            &folder,
+            &directory,
             &run(&[]),
             &History::default(),
             &faults,
@@ -513,7 +524,7 @@ mod tests {
         );
         let verdicts = judge(
             BTreeMap::new(),
-            &folder,
+            &directory,
             &run(&[]),
             &History::default(),
             &[],
@@ -544,9 +555,9 @@ mod tests {
     #[test]
     fn failed_probes_are_an_outage() {
         let root = tempfile::tempdir().unwrap();
-        let folder = folder(root.path());
+        let directory = folder(root.path());
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 200, n < 10)).collect();
-        let verdict = &run_checks(&folder, &[], &probes)[AVAILABILITY];
+        let verdict = &run_checks(&directory, &[], &probes)[AVAILABILITY];
         assert_eq!(verdict.valid, Validity::Invalid);
         assert!(
             verdict
@@ -560,7 +571,7 @@ mod tests {
     #[test]
     fn a_slow_restart_within_the_declared_time_is_not_an_outage() {
         let root = tempfile::tempdir().unwrap();
-        let folder = folder(root.path());
+        let directory = folder(root.path());
         let step = |step: &str, ms: u64| {
             let record = serde_json::json!({"fault": 1, "step": step, "time": ms * 1_000_000, "kind": "kill",
                 "targets": ["n1"]});
@@ -580,7 +591,7 @@ mod tests {
             };
             judge(
                 BTreeMap::new(),
-                &folder,
+                &directory,
                 &run,
                 &History::default(),
                 &faults,

@@ -40,8 +40,8 @@ pub struct Offset {
 }
 
 /// Opens the file of offsets for appending.
-pub fn create_offsets(folder: &RunDir) -> Result<Lines<Offset>, results::Error> {
-    Lines::open(folder.path().join(OFFSETS_FILE))
+pub fn create_offsets(directory: &RunDir) -> Result<Lines<Offset>, results::Error> {
+    Lines::open(directory.path().join(OFFSETS_FILE))
 }
 
 /// Records the growth of one node's logs until `stop`.
@@ -99,8 +99,8 @@ pub struct LogLine {
 }
 
 impl ServerLogs {
-    pub fn new(folder: &RunDir, end: u64) -> Self {
-        let recorded = read_lines::<Offset>(&folder.path().join(OFFSETS_FILE));
+    pub fn new(directory: &RunDir, end: u64) -> Self {
+        let recorded = read_lines::<Offset>(&directory.path().join(OFFSETS_FILE));
         let mut offsets: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for offset in recorded.map(|read| read.items).unwrap_or_default() {
             let sizes = offsets.entry((offset.node, offset.file)).or_default();
@@ -111,7 +111,7 @@ impl ServerLogs {
             sizes.push((offset.time, offset.bytes));
         }
         Self {
-            root: folder.path().to_owned(),
+            root: directory.path().to_owned(),
             offsets,
             end,
         }
@@ -281,8 +281,8 @@ pub(super) mod tests {
     use super::*;
 
     /// Writes the log of n1, each line at its time in seconds.
-    pub fn write_log(folder: &RunDir, lines: &[(u64, &str)]) -> ServerLogs {
-        let (offsets, mut log) = (create_offsets(folder).unwrap(), String::new());
+    pub fn write_log(directory: &RunDir, lines: &[(u64, &str)]) -> ServerLogs {
+        let (offsets, mut log) = (create_offsets(directory).unwrap(), String::new());
         for (second, line) in lines {
             log += &format!("{line}\n");
             let offset = Offset {
@@ -293,14 +293,14 @@ pub(super) mod tests {
             };
             offsets.append(&offset).unwrap();
         }
-        fs::write(folder.node("n1").unwrap().join("server.log"), log).unwrap();
-        ServerLogs::new(folder, 100 * SECOND)
+        fs::write(directory.node("n1").unwrap().join("server.log"), log).unwrap();
+        ServerLogs::new(directory, 100 * SECOND)
     }
 
     #[test]
     fn the_first_error_is_the_first_occurrence_of_the_one_that_persists() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "logs", 1).unwrap();
+        let directory = RunDir::create(root.path(), "logs", 1).unwrap();
         let lines = [
             (1, "ERROR append 1 failed"),
             (6, "ERROR cannot reach n2"),
@@ -314,7 +314,7 @@ pub(super) mod tests {
             ..Finding::default()
         };
         assert_eq!(
-            write_log(&folder, &lines)
+            write_log(&directory, &lines)
                 .first_error(&finding, 40 * SECOND)
                 .unwrap(),
             "ERROR append 57 failed (nodes/n1/server.log:3)"

@@ -144,10 +144,10 @@ impl Session {
             None => prepare::check(spec, binary)?,
         };
         checked.explorer = explorer;
-        let folder = RunDir::create(runs, &checked.spec.name, seed)?;
+        let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.
-        let _hold = DirLock::take(folder.path())?;
-        let log = folder.log();
+        let _hold = DirLock::take(directory.path())?;
+        let log = directory.log();
         crate::log::redirect_to(&log).harness_at(&log)?;
         tracing::info!(
             seed,
@@ -155,11 +155,11 @@ impl Session {
             why = self.choice.why,
             "run begins"
         );
-        progress.note(&format!("seed {seed}, run {}", folder.path().display()));
-        let nodes = folder.path().join("nodes");
+        progress.note(&format!("seed {seed}, run {}", directory.path().display()));
+        let nodes = directory.path().join("nodes");
         let prepared = checked
             .prepare(seed, self.choice.clone(), &nodes, progress)
             .await?;
-        super::test(prepared, folder, progress, &self.interrupt).await
+        super::test(prepared, directory, progress, &self.interrupt).await
     }
 }

@@ -33,14 +33,14 @@ done";
 static HALT_PROCESS: Mutex<Option<Child>> = Mutex::new(None);
 
 /// Returns the directory of the Vagrantfile, and checks that the file exists.
-pub fn directory(folder: Option<&Path>) -> Result<&Path> {
-    let folder = folder.unwrap_or(Path::new(DEFAULT_DIRECTORY));
-    if folder.join("Vagrantfile").is_file() {
-        Ok(folder)
+pub fn directory(directory: Option<&Path>) -> Result<&Path> {
+    let directory = directory.unwrap_or(Path::new(DEFAULT_DIRECTORY));
+    if directory.join("Vagrantfile").is_file() {
+        Ok(directory)
     } else {
         Err(Failure::usage(format!(
             "--env vagrant: {} has no Vagrantfile; specify its directory with --inventory",
-            folder.display()
+            directory.display()
         )))
     }
 }
@@ -48,22 +48,22 @@ pub fn directory(folder: Option<&Path>) -> Result<&Path> {
 /// Returns the logins of a Vagrantfile's machines. Machines that are not running are started, and are halted again
 /// however this process exits.
 pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
-    let folder = directory(path)?;
+    let dir = directory(path)?;
     let mut halt_process = HALT_PROCESS.lock();
     if halt_process.is_none() {
-        let lock = lock(folder, note)?;
-        let status = run_vagrant(folder, &["status", "--machine-readable"], QUERY_TIMEOUT)?;
+        let lock = lock(dir, note)?;
+        let status = run_vagrant(dir, &["status", "--machine-readable"], QUERY_TIMEOUT)?;
         let stopped = stopped(&status);
         if let Some(first) = stopped.first() {
             note(&format!(
                 "vagrant up: {first} is not running; the first start takes a few minutes, and it will be halted afterwards"
             ));
-            *halt_process = Some(spawn_halt_process(folder, &stopped, lock)?);
-            run_vagrant(folder, &["up"], UP_TIMEOUT)?;
+            *halt_process = Some(spawn_halt_process(dir, &stopped, lock)?);
+            run_vagrant(dir, &["up"], UP_TIMEOUT)?;
         }
     }
     drop(halt_process);
-    let config = run_vagrant(folder, &["ssh-config"], QUERY_TIMEOUT)?;
+    let config = run_vagrant(dir, &["ssh-config"], QUERY_TIMEOUT)?;
     let mut logins = inventory::parse_ssh_config(&config, "vagrant ssh-config", &Home::here())
         .map_err(Failure::usage)?;
     // The ssh address may be a forwarded local port. Nodes reach each other at the addresses that the Vagrantfile
@@ -92,8 +92,8 @@ pub fn halt_started_machines() {
 }
 
 /// Locks the Vagrantfile. The process that will halt the machines holds the lock by keeping the file open.
-fn lock(folder: &Path, note: &dyn Fn(&str)) -> Result<File> {
-    let file = File::open(folder.join("Vagrantfile"))?;
+fn lock(directory: &Path, note: &dyn Fn(&str)) -> Result<File> {
+    let file = File::open(directory.join("Vagrantfile"))?;
     match file.try_lock() {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
@@ -109,11 +109,11 @@ fn lock(folder: &Path, note: &dyn Fn(&str)) -> Result<File> {
 }
 
 /// Starts the process that will halt the machines. It holds the lock until then.
-fn spawn_halt_process(folder: &Path, machines: &[&str], lock: File) -> Result<Child> {
+fn spawn_halt_process(directory: &Path, machines: &[&str], lock: File) -> Result<Child> {
     let child = Command::new("sh")
         .args(["-c", HALT_SCRIPT, "sh"])
         .args(machines)
-        .current_dir(folder)
+        .current_dir(directory)
         .env("VAGRANT_CHECKPOINT_DISABLE", "1")
         .stdin(Stdio::piped())
         .stdout(lock)
@@ -125,11 +125,11 @@ fn spawn_halt_process(folder: &Path, machines: &[&str], lock: File) -> Result<Ch
 }
 
 /// Runs vagrant in a directory and returns its standard output.
-fn run_vagrant(folder: &Path, args: &[&str], limit: Duration) -> Result<String> {
+fn run_vagrant(directory: &Path, args: &[&str], limit: Duration) -> Result<String> {
     let what = format!("vagrant {}", args.join(" "));
     let mut child = Command::new("vagrant")
         .args(args)
-        .current_dir(folder)
+        .current_dir(directory)
         .env("VAGRANT_CHECKPOINT_DISABLE", "1")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
@@ -153,7 +153,7 @@ fn run_vagrant(folder: &Path, args: &[&str], limit: Duration) -> Result<String> 
     } else {
         Err(Failure::harness(format!(
             "{what} in {}: {status}",
-            folder.display()
+            directory.display()
         )))
     }
 }

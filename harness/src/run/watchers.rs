@@ -21,7 +21,7 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    pub fn start(prepared: &Prepared, folder: &RunDir, clock: Clock) -> Result<Self> {
+    pub fn start(prepared: &Prepared, directory: &RunDir, clock: Clock) -> Result<Self> {
         let (stop, stopped) = watch::channel(false);
         let (observations, received) = mpsc::unbounded_channel();
         let mut tasks = tokio::task::JoinSet::new();
@@ -38,7 +38,7 @@ impl Watchers {
             tasks.spawn(prober.run(stopped.clone()));
         }
         if let Some(environment) = &prepared.environment {
-            let offsets = Arc::new(server_logs::create_offsets(folder)?);
+            let offsets = Arc::new(server_logs::create_offsets(directory)?);
             for node in environment.nodes() {
                 let (system, node, offsets) = (system.clone(), node.clone(), offsets.clone());
                 tasks.spawn(server_logs::record_offsets(
@@ -60,7 +60,7 @@ impl Watchers {
             ));
         }
         let recent = Recent::late_after(prepared.system.late_after());
-        let (probes, status) = (folder.append_probes()?, folder.append_status()?);
+        let (probes, status) = (directory.append_probes()?, directory.append_status()?);
         let writer = tokio::spawn(write(received, recent.clone(), probes, status));
         Ok(Self {
             stop,

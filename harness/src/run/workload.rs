@@ -73,15 +73,15 @@ pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerMetric
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
     // Other workloads also append to lists, but their own checkers cover those.
     let own = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
-    let figures = ledger.only(own).analyze(history).figures;
+    let metrics = ledger.only(own).analyze(history).figures;
     vec![results::LedgerMetrics {
         name: "ledger".into(),
-        acknowledged: figures.acknowledged,
-        lost: figures.lost,
-        lost_seconds: figures.lost_seconds,
-        lost_span_seconds: figures.lost_span_seconds,
-        unacknowledged: figures.unacknowledged,
-        unacknowledged_survived: figures.unacknowledged_survived,
+        acknowledged: metrics.acknowledged,
+        lost: metrics.lost,
+        lost_seconds: metrics.lost_seconds,
+        lost_span_seconds: metrics.lost_span_seconds,
+        unacknowledged: metrics.unacknowledged,
+        unacknowledged_survived: metrics.unacknowledged_survived,
     }]
 }
 
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn the_default_workloads_are_those_that_the_system_supports() {
         let described = |operations: &str| {
-            let folder = tempfile::tempdir().unwrap();
-            let file = folder.path().join("a.yaml");
+            let directory = tempfile::tempdir().unwrap();
+            let file = directory.path().join("a.yaml");
             let text = format!(
                 "system: a\nport: 80\nserver: {{start: [sh]}}\nclient: {{program: [sh], operations: [{operations}]}}"
             );

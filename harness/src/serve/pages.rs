@@ -294,21 +294,21 @@ fn trend_page(site: &Shared, Query(fields): Fields) -> PageResult {
 fn nights(site: &Shared, Query(fields): Fields) -> PageResult {
     let found = site.scan()?;
     let read = |id: &Id| site.suite_runs.one(&site.store, id);
-    let mut folders: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
+    let mut directories: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
     for id in found.collections.iter().rev() {
-        folders.entry(id.split().0).or_default().push(id);
+        directories.entry(id.split().0).or_default().push(id);
     }
-    let lasts = folders
+    let lasts = directories
         .iter()
         .filter_map(|(suite, ids)| Some((*suite, ids.iter().copied().find_map(read)?)));
     let mut suites: Vec<_> = lasts.collect();
     suites.sort_by(|(_, a), (_, b)| b.night.cmp(&a.night));
     let suite = match field(&fields, "suite") {
         "" => suites.first().map_or("", |(suite, _)| suite),
-        suite if folders.contains_key(suite) => suite,
+        suite if directories.contains_key(suite) => suite,
         _ => return Err(missing("There is no such suite. It may have been removed.")),
     };
-    let all = folders.get(suite).into_iter().flatten().copied();
+    let all = directories.get(suite).into_iter().flatten().copied();
     let all: Vec<_> = all.filter_map(read).take(RECENT_SUITE_RUNS).collect();
     html_response(web::nights::render(&suites, suite, &all))
 }
@@ -343,7 +343,10 @@ fn entry(site: &Shared, id: &Id, collection: Collection) -> Entry {
 
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     let store = &site.store;
-    let kind = match store.folder(id).map(|folder| Contents::detect(&folder)) {
+    let kind = match store
+        .folder(id)
+        .map(|directory| Contents::detect(&directory))
+    {
         Some(Contents::Sweep) => Kind::Sweep,
         Some(Contents::Tuning) => Kind::Tuning,
         Some(Contents::Night) => Kind::Suite,

@@ -89,8 +89,11 @@ impl Name {
     pub fn split(path: &str) -> Option<(Id, Self)> {
         let parts: Vec<&str> = path.split('/').collect();
         (1..=3.min(parts.len().saturating_sub(1))).find_map(|tail| {
-            let (folder, file) = parts.split_at(parts.len() - tail);
-            Some((Id::parse(&folder.join("/"))?, Self::parse(&file.join("/"))?))
+            let (directory, file) = parts.split_at(parts.len() - tail);
+            Some((
+                Id::parse(&directory.join("/"))?,
+                Self::parse(&file.join("/"))?,
+            ))
         })
     }
 }
@@ -129,8 +132,8 @@ pub struct Listing {
 
 impl Listing {
     /// Returns the runs below a directory.
-    pub fn below(&self, folder: &Id) -> impl Iterator<Item = &Id> {
-        let below = format!("{folder}/");
+    pub fn below(&self, directory: &Id) -> impl Iterator<Item = &Id> {
+        let below = format!("{directory}/");
         self.runs
             .iter()
             .filter(move |run| run.0.starts_with(&below))
@@ -197,13 +200,13 @@ impl Store {
     /// Lists the files of a directory that may be served, with their sizes.
     pub fn files(&self, id: &Id) -> Vec<results::web::run::File> {
         let mut names: Vec<String> = SERVED_FILES.iter().map(|name| (*name).to_owned()).collect();
-        let Some(folder) = self.folder(id) else {
+        let Some(directory) = self.folder(id) else {
             return Vec::new();
         };
-        names.extend(entries(&folder.join("plots")).map(|file| format!("plots/{file}")));
+        names.extend(entries(&directory.join("plots")).map(|file| format!("plots/{file}")));
         names.push("shrink/smallest.yaml".into());
-        for node in entries(&folder.join("nodes")) {
-            let logs = entries(&folder.join("nodes").join(&node));
+        for node in entries(&directory.join("nodes")) {
+            let logs = entries(&directory.join("nodes").join(&node));
             names.extend(logs.map(|file| format!("nodes/{node}/{file}")));
         }
         let present = names.into_iter().filter_map(|name| {
@@ -243,8 +246,8 @@ impl Store {
 }
 
 /// Returns the sorted plain names in a directory, or nothing if it cannot be read.
-fn entries(folder: &Path) -> impl Iterator<Item = String> + use<> {
-    let read = fs::read_dir(folder).into_iter().flatten().flatten();
+fn entries(directory: &Path) -> impl Iterator<Item = String> + use<> {
+    let read = fs::read_dir(directory).into_iter().flatten().flatten();
     let names = read.filter_map(|entry| entry.file_name().into_string().ok());
     names.filter(|name| plain(name)).sorted()
 }

@@ -52,13 +52,13 @@ impl SuiteRuns {
     /// Adds what the enclosing suite run has recorded about a run.
     pub fn complete(&self, store: &Store, mut row: Row) -> Row {
         if let Some(id) = row.id.rsplitn(3, '/').nth(2).and_then(Id::parse)
-            && let Some(night) = self.read(store, &id)
+            && let Some(suite_run) = self.read(store, &id)
         {
-            let folder = id.to_string();
-            if let Some(run) = night
+            let directory = id.to_string();
+            if let Some(run) = suite_run
                 .runs
                 .iter()
-                .find(|run| run.run == row.id[folder.len() + 1..])
+                .find(|run| run.run == row.id[directory.len() + 1..])
             {
                 row.is_rerun = run.because == RunReason::Rerun;
                 let adds_information = match row.state {
@@ -69,7 +69,7 @@ impl SuiteRuns {
                 let describe = |blame: Blame| format!("[{blame}] {}", run.failure_reasons());
                 row.missed = run.blamed().filter(|_| adds_information).map(describe);
             }
-            row.night = Some(folder);
+            row.night = Some(directory);
         }
         row
     }

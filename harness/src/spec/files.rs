@@ -46,17 +46,17 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
     );
     let (installed, beside): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
-    let folder = description.folder.canonicalize().unwrap_or_default();
-    let mut own: Vec<PathBuf> = beside.iter().map(|path| join(&folder, path)).collect();
+    let directory = description.folder.canonicalize().unwrap_or_default();
+    let mut own: Vec<PathBuf> = beside.iter().map(|path| join(&directory, path)).collect();
     add_imports(&mut own);
     let name = systems::registry::file(&spec.system).and_then(Path::file_name);
-    own.splice(0..0, name.map(|name| folder.join(name)));
+    own.splice(0..0, name.map(|name| directory.join(name)));
     let source = description.source();
     let image = source
         .as_ref()
         .and_then(|source| source.path()?.strip_prefix(&description.folder).ok());
-    let image = image.map(|path| join(&folder, path));
-    let root = folder
+    let image = image.map(|path| join(&directory, path));
+    let root = directory
         .ancestors()
         .find(|root| own.iter().chain(&image).all(|path| path.starts_with(root)));
     let mut used: Vec<UsedFile> = Vec::new();

@@ -41,8 +41,11 @@ impl StoredSpec {
         text::yaml::parse(text, origin).map_err(Failure::usage)
     }
 
-    pub fn read(folder: &RunDir) -> Result<Self> {
-        Self::parse(&folder.read_spec()?, &folder.spec().display().to_string())
+    pub fn read(directory: &RunDir) -> Result<Self> {
+        Self::parse(
+            &directory.read_spec()?,
+            &directory.spec().display().to_string(),
+        )
     }
 
     pub fn yaml(&self) -> Result<String> {
@@ -51,9 +54,9 @@ impl StoredSpec {
 
     /// Writes the current state to the run directory. The write runs on a blocking thread, so clients and probes are
     /// not delayed.
-    pub async fn save(&self, folder: &RunDir) -> Result<()> {
-        let (folder, text) = (folder.clone(), self.yaml()?);
-        let written = tokio::task::spawn_blocking(move || folder.write_spec(&text)).await;
+    pub async fn save(&self, directory: &RunDir) -> Result<()> {
+        let (directory, text) = (directory.clone(), self.yaml()?);
+        let written = tokio::task::spawn_blocking(move || directory.write_spec(&text)).await;
         Ok(written.map_err(|error| Failure::harness(format!("spec.yaml: {error}")))??)
     }
 }

@@ -1,10 +1,10 @@
 //! Backups of described stores: their restores, their verification, and sweeps over their interval.
 
 use crate::blame::run_expecting;
-use crate::runs::turn;
-use crate::shipper::{run, workplace};
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
+use crate::shipper::{run, sandbox};
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::Value;
 
 const LOSS: &str = "{kind: lose-everything, target: all, start_ms: 3600, duration_ms: 100}";
@@ -35,43 +35,43 @@ fn assert_losses_are_explained(results: &Value) {
 
 #[test]
 fn a_restore_loses_what_came_after_the_backup_and_every_increment_restores() {
-    let Some(place) = workplace("") else { return };
-    let _turn = turn();
-    let results = run(&place, LOSS, "--set backup.seconds=1", 0);
+    let Some(sandbox) = sandbox("") else { return };
+    let _permit = cluster_permit();
+    let results = run(&sandbox, LOSS, "--set backup.seconds=1", 0);
     assert_losses_are_explained(&results);
     assert!(results["checks"]["backups"]["backups"]["incremental"].as_u64() > Some(0));
     assert!(
-        !place
+        !sandbox
             .dir
             .path()
             .join("runs/latest/nodes/n1/backups")
             .exists()
     );
-    run_expecting(&place, "analyze -q", 0);
+    run_expecting(&sandbox, "analyze -q", 0);
     assert_eq!(
-        place.results()["checks"]["backups"],
+        sandbox.results()["checks"]["backups"],
         results["checks"]["backups"]
     );
 }
 
 #[test]
 fn backups_that_report_success_and_are_torn_or_half_written_are_invalid() {
-    let Some(place) = workplace("") else { return };
-    let _turn = turn();
+    let Some(sandbox) = sandbox("") else { return };
+    let _permit = cluster_permit();
     for (flaw, schedule, reason) in [
         ("torn", "", "is not a consistent cut"),
         ("half-the-lines", "", "acknowledged before it began"),
         ("half-the-bytes", LOSS, "does not restore"),
     ] {
         let flags = format!("--set flaw={flaw} --set backup.seconds=1 --set backup.full-every=1");
-        let results = run(&place, schedule, &flags, 1);
+        let results = run(&sandbox, schedule, &flags, 1);
         let headline = results["reason"].as_str().unwrap();
         assert!(
             headline.starts_with("Backup ") && headline.contains(reason),
             "{flaw}: {headline}"
         );
         assert!(
-            place
+            sandbox
                 .dir
                 .path()
                 .join("runs/latest/nodes/n1/backups")
@@ -82,23 +82,23 @@ fn backups_that_report_success_and_are_torn_or_half_written_are_invalid() {
 
 #[test]
 fn a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_rpo() {
-    let Some(place) = workplace("") else { return };
-    let _turn = turn();
+    let Some(sandbox) = sandbox("") else { return };
+    let _permit = cluster_permit();
     let base = "{system: shipper.yaml, nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, \
                 settings: {backup.verify: last}}";
     let rest = "scenarios: [lose-everything], recoveries: 1, controls: 1, control_time: 2s, warmup: 1s, seed: 1";
-    place.write(
+    sandbox.write(
         "sweep.yaml",
         &format!("{{base: {base}, vary: {{backup.seconds: [1, 7]}}, {rest}}}"),
     );
     let (code, report, progress) =
-        place.run(&["sweep", "sweep.yaml", "--rpo", "7s", "--html", "page.html"]);
+        sandbox.run(&["sweep", "sweep.yaml", "--rpo", "7s", "--html", "page.html"]);
     assert_eq!(code, 0, "{report}{progress}");
     assert!(
         report.contains("meets RPO 7.00 s: backup.seconds=1."),
         "{report}"
     );
-    let page = std::fs::read_to_string(place.dir.path().join("page.html")).unwrap();
+    let page = std::fs::read_to_string(sandbox.dir.path().join("page.html")).unwrap();
     for plot in [
         "RPO against the backup interval",
         "RTO against the backup interval",
@@ -114,11 +114,11 @@ fn slow_etcd_loses_what_its_last_snapshot_lacks() {
     if !has(&["etcd", "etcdctl"]) {
         return;
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     run_expecting(
-        &place,
+        &sandbox,
         "test --system etcd --nodes 3 --rate 100 --min-ops 20 --prefill 64KiB --nemesis lose-everything --time 12s -q",
         0,
     );
-    assert_losses_are_explained(&place.results());
+    assert_losses_are_explained(&sandbox.results());
 }

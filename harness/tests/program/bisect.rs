@@ -1,14 +1,14 @@
 //! `shakedown bisect` with real servers.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 /// Writes a wrapper script that runs the shell command `line` and then strata.
-fn program(place: &Workplace, name: &str, line: &str) {
+fn program(sandbox: &Sandbox, name: &str, line: &str) {
     let strata = text::shell::quoted(env!("CARGO_BIN_EXE_shakedown"));
-    let path = place.write(
+    let path = sandbox.write(
         name,
         &format!("#!/bin/bash\n{line}\nexec {strata} strata \"$@\"\n"),
     );
@@ -17,14 +17,14 @@ fn program(place: &Workplace, name: &str, line: &str) {
 
 #[test]
 fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let git = |args: &[&str]| {
         let mut git = Command::new("git");
         git.args(["-c", "user.name=test", "-c", "user.email=test@localhost"])
             .env("GIT_CONFIG_GLOBAL", "/dev/null");
         let output = git
             .args(args)
-            .current_dir(place.dir.path())
+            .current_dir(sandbox.dir.path())
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
@@ -32,15 +32,15 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
     git(&["init"]);
     let bad = "echo \"thread 'main' panicked at log.rs\" >&2";
     for (n, line) in ["", "", "# no build", "", bad].into_iter().enumerate() {
-        program(&place, "store", &format!("{line} # {n}"));
+        program(&sandbox, "store", &format!("{line} # {n}"));
         git(&["add", "store"]);
         git(&["commit", "-m", &format!("change {n}")]);
     }
-    let mine = place.write("store", "not committed");
-    place.write("t.yaml", "{nodes: 1, nemesis: [], workloads: [ledger], time: 1s, quiet: 0s, rate: 100, clients: 2, min_ops: 1, prefill: 0B}");
+    let mine = sandbox.write("store", "not committed");
+    sandbox.write("t.yaml", "{nodes: 1, nemesis: [], workloads: [ledger], time: 1s, quiet: 0s, rate: 100, clients: 2, min_ops: 1, prefill: 0B}");
     let build = "! grep 'no build' store && cp store \"$SHAKEDOWN_PROGRAM\"";
     let bisect = |good, bad| {
-        place.run(&[
+        sandbox.run(&[
             "bisect",
             good,
             bad,
@@ -79,14 +79,14 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
 #[test]
 #[ignore = "about sixty runs"]
 fn stale_reads_in_one_run_of_five_are_traced_to_the_first_of_eight_programs_that_has_them() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     // The choice depends on the run directory, so all servers of a run make the same one.
     let bad = r#"(( $(cksum <<< "${5%/nodes/*}" | cut -d ' ' -f 1) % 5 )) || set -- "${@/#linearizable/local}""#;
     let names = ["0", "1", "2", "3", "4", "5", "6", "7"];
     for name in names {
-        program(&place, name, if name < "5" { "" } else { bad });
+        program(&sandbox, name, if name < "5" { "" } else { bad });
     }
-    place.write("t.yaml", "{nodes: 3, nemesis: [], workloads: [register], time: 2s, quiet: 0s, rate: 400, min_ops: 10, prefill: 0B, settings: {reads: linearizable}}");
+    sandbox.write("t.yaml", "{nodes: 3, nemesis: [], workloads: [register], time: 2s, quiet: 0s, rate: 400, min_ops: 10, prefill: 0B, settings: {reads: linearizable}}");
     let args = [
         "bisect",
         "--test",
@@ -95,7 +95,7 @@ fn stale_reads_in_one_run_of_five_are_traced_to_the_first_of_eight_programs_that
         "99.9%",
         "--json",
     ];
-    let (code, stdout, stderr) = place.run(&[&args[..], &names].concat());
+    let (code, stdout, stderr) = sandbox.run(&[&args[..], &names].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(
         serde_json::from_str::<Value>(&stdout).unwrap()["first_bad"],

@@ -1,22 +1,22 @@
 //! Tests the table of known bugs (`suite --known-bugs`), their evidence archives, and watches on real stores.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::is_installed;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use serde_json::Value;
 use std::process::Command;
 
 const HERE: &str = env!("CARGO_MANIFEST_DIR");
 
-fn run(place: &Workplace, command: &str, expected: i32) -> String {
-    let (code, stdout, stderr) = place.run(&Vec::from_iter(command.split(' ')));
+fn run(sandbox: &Sandbox, command: &str, expected: i32) -> String {
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
     assert_eq!(code, expected, "{command}: {stdout}{stderr}");
     stdout + &stderr
 }
 
-fn json(place: &Workplace, command: &str) -> Value {
-    serde_json::from_str(&run(place, &format!("{command} --json -q"), 0)).unwrap()
+fn json(sandbox: &Sandbox, command: &str) -> Value {
+    serde_json::from_str(&run(sandbox, &format!("{command} --json -q"), 0)).unwrap()
 }
 
 #[test]
@@ -24,8 +24,8 @@ fn a_known_bug_is_counted_and_its_evidence_shows_it_without_the_harness() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let suite = format!(
         "name: known
 defaults: {{nodes: 2, time: 3s, quiet: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 10, nemesis: [], probe_every: 500ms}}
@@ -39,37 +39,43 @@ tests:
     control: {{settings: {{reads: --fresh}}}}
 "
     );
-    place.write("s.yaml", &suite);
-    let suite_run = json(&place, "suite s.yaml --only stale");
-    let row = &json(&place, "suite s.yaml --known-bugs")["rows"][0];
+    sandbox.write("s.yaml", &suite);
+    let suite_run = json(&sandbox, "suite s.yaml --only stale");
+    let row = &json(&sandbox, "suite s.yaml --known-bugs")["rows"][0];
     assert!(
         row["found"]["passed"] == 1 && row["control"]["passed"] == 1,
         "{row}"
     );
     assert_eq!(row["changed"][0], "reads=--fresh");
-    place.write("s.yaml", &suite.replace("rate: 100", "rate: 99"));
+    sandbox.write("s.yaml", &suite.replace("rate: 100", "rate: 99"));
     assert_eq!(
-        json(&place, "suite s.yaml --known-bugs")["rows"][0]["found"]["runs"],
+        json(&sandbox, "suite s.yaml --known-bugs")["rows"][0]["found"]["runs"],
         0
     );
-    place.write("s.yaml", &(suite + "    release: 1.2.3\n"));
-    assert!(run(&place, "suite s.yaml", 254).contains("no `kv.py` below releases/kv-1.2.3"));
+    sandbox.write("s.yaml", &(suite + "    release: 1.2.3\n"));
+    assert!(run(&sandbox, "suite s.yaml", 254).contains("no `kv.py` below releases/kv-1.2.3"));
 
-    let folder = |at: usize| {
+    let directory = |at: usize| {
         format!(
             "runs/suites/known/{}/{}",
             suite_run["night"].as_str().unwrap(),
             suite_run["runs"][at]["run"].as_str().unwrap()
         )
     };
-    assert!(run(&place, &format!("evidence {}", folder(1)), 254).contains("nothing to report"));
+    assert!(
+        run(&sandbox, &format!("evidence {}", directory(1)), 254).contains("nothing to report")
+    );
     let crash = format!("panic: the cause\n{}", "\tframe\n".repeat(99));
-    place.write(&format!("{}/nodes/n1/more.log", folder(0)), &crash);
-    run(&place, &format!("evidence {} --out e.tgz", folder(0)), 0);
+    sandbox.write(&format!("{}/nodes/n1/more.log", directory(0)), &crash);
+    run(
+        &sandbox,
+        &format!("evidence {} --out e.tgz", directory(0)),
+        0,
+    );
     let shell = |script: &str| {
         let output = Command::new("sh")
             .args(["-c", script])
-            .current_dir(place.dir.path())
+            .current_dir(sandbox.dir.path())
             .output()
             .unwrap();
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -95,8 +101,8 @@ tests:
 
 #[test]
 fn the_page_of_famous_bugs_has_every_row_with_its_source() {
-    let place = Workplace::new();
-    let (_, stdout, stderr) = place.run(&[
+    let sandbox = Sandbox::new();
+    let (_, stdout, stderr) = sandbox.run(&[
         "suite",
         &format!("{HERE}/../suites/famous-bugs.yaml"),
         "--known-bugs",
@@ -125,10 +131,10 @@ fn watchers_of_etcd_and_redis_get_every_event() {
             skip(&format!("{program} is not installed"));
             continue;
         }
-        let _turn = turn();
-        let place = Workplace::new();
-        place.write("t.yaml", "{nodes: 1, time: 2s, quiet: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 5, nemesis: []}");
-        run(&place, &format!("test t.yaml --system {test}"), 0);
-        assert!(place.results()["checks"]["watch"]["events"].as_u64() > Some(2));
+        let _permit = cluster_permit();
+        let sandbox = Sandbox::new();
+        sandbox.write("t.yaml", "{nodes: 1, time: 2s, quiet: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 5, nemesis: []}");
+        run(&sandbox, &format!("test t.yaml --system {test}"), 0);
+        assert!(sandbox.results()["checks"]["watch"]["events"].as_u64() > Some(2));
     }
 }

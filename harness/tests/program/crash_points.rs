@@ -1,11 +1,11 @@
 //! Tests faults at crash points, in a toy store with and without planted bugs, and in strata.
 
 use crate::disk::{INVALID, UNKNOWN, VALID, spec};
-use crate::faults::can_have;
-use crate::runs::turn;
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::{Value, json};
 
 pub const BEFORE_RENAME: &str = "before rename tmp*.new -> state.json";
@@ -21,22 +21,22 @@ pub fn at(kind: &str, target: &str, start_ms: u64, point: &str) -> String {
 
 /// A finished run.
 pub struct Run {
-    place: Workplace,
+    sandbox: Sandbox,
     output: String,
 }
 
 impl Run {
     /// Runs a spec and checks the exit code. Returns `None` if faulty disks are unavailable.
     fn new(spec: &str, args: &[&str], verdict: i32) -> Option<Self> {
-        if !has(&["python3"]) || !can_have("power-loss") {
+        if !has(&["python3"]) || !can_inject("power-loss") {
             return None;
         }
-        let (_turn, place) = (turn(), Workplace::new());
-        place.write("spec.yaml", spec);
-        let (code, stdout, stderr) = place.run(&[&["test", "spec.yaml"], args].concat());
+        let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+        sandbox.write("spec.yaml", spec);
+        let (code, stdout, stderr) = sandbox.run(&[&["test", "spec.yaml"], args].concat());
         let output = Vec::from_iter((stdout + &stderr).split_whitespace()).join(" ");
         assert_eq!(code, verdict, "{output}");
-        Some(Self { place, output })
+        Some(Self { sandbox, output })
     }
 
     /// Like [`Self::new`], for the toy store `stores/rewrite.yaml`.
@@ -54,7 +54,7 @@ impl Run {
     }
 
     pub fn read(&self, file: &str) -> String {
-        std::fs::read_to_string(self.place.dir.path().join("runs/latest").join(file)).unwrap()
+        std::fs::read_to_string(self.sandbox.dir.path().join("runs/latest").join(file)).unwrap()
     }
 
     fn lines(&self, file: &str) -> Vec<Value> {

@@ -1,10 +1,10 @@
 //! The verdicts that the simulated disk gives a toy store with and without mistakes.
 
-use crate::faults::can_have;
-use crate::runs::turn;
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::has;
-use crate::workplace::Workplace;
 
 pub const VALID: i32 = 0;
 pub const INVALID: i32 = 1;
@@ -32,13 +32,13 @@ pub fn spec(settings: &str, faults: &[&str]) -> String {
 
 /// Runs the store and checks the exit code, and that the output contains `expected`.
 fn assert_verdict(settings: &str, faults: &[&str], verdict: i32, expected: &str) {
-    if !has(&["python3"]) || !can_have("power-loss") {
+    if !has(&["python3"]) || !can_inject("power-loss") {
         return;
     }
-    let (_turn, place) = (turn(), Workplace::new());
-    place.write("spec.yaml", &spec(settings, faults));
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    sandbox.write("spec.yaml", &spec(settings, faults));
     let (code, stdout, stderr) =
-        place.run(&["test", "spec.yaml", "--system", &store("journal.yaml")]);
+        sandbox.run(&["test", "spec.yaml", "--system", &store("journal.yaml")]);
     let output = Vec::from_iter((stdout + &stderr).split_whitespace()).join(" ");
     assert_eq!(code, verdict, "{output}");
     assert!(output.contains(expected), "{output}");

@@ -1,8 +1,8 @@
 //! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
 //! were wrong.
 
-use crate::kept::{self, CUT_SHORT, NIGHT, OTHER_RUN, RUN, SUITE, SWEEP, third};
-use crate::workplace::Workplace;
+use crate::kept::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, third};
+use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -10,14 +10,19 @@ use std::net::TcpStream;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-fn place() -> Workplace {
-    let place = Workplace::new();
-    kept::copy_to(&place.dir.path().join("runs"));
-    place
+fn sandbox() -> Sandbox {
+    let sandbox = Sandbox::new();
+    kept::copy_to(&sandbox.dir.path().join("runs"));
+    sandbox
 }
 
-fn results(place: &Workplace, run: &str) -> Value {
-    let path = place.dir.path().join("runs").join(run).join("results.json");
+fn results(sandbox: &Sandbox, run: &str) -> Value {
+    let path = sandbox
+        .dir
+        .path()
+        .join("runs")
+        .join(run)
+        .join("results.json");
     // The old wording was wrong for faults that no client noticed.
     let text = fs::read_to_string(path).unwrap().replace(
         "stopped the service",
@@ -28,12 +33,12 @@ fn results(place: &Workplace, run: &str) -> Value {
 
 #[test]
 fn an_old_run_is_checked_again_with_the_same_results() {
-    let place = place();
-    let before = results(&place, RUN);
+    let sandbox = sandbox();
+    let before = results(&sandbox, RUN);
     let run = format!("runs/{RUN}");
-    let (code, stdout, stderr) = place.run(&["analyze", &run, "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["analyze", &run, "-q"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let after = results(&place, RUN);
+    let after = results(&sandbox, RUN);
     for part in ["valid", "reason", "seed", "ops", "gates", "marks", "method"] {
         assert_eq!(after[part], before[part], "{part}");
     }
@@ -55,20 +60,20 @@ fn an_old_run_is_checked_again_with_the_same_results() {
         (&600.0.into(), &Value::Null)
     );
 
-    let (code, page, stderr) = place.run(&["report", &run]);
+    let (code, page, stderr) = sandbox.run(&["report", &run]);
     assert_eq!(code, 0, "{stderr}");
-    let page = fs::read_to_string(place.dir.path().join(page.trim())).unwrap();
+    let page = fs::read_to_string(sandbox.dir.path().join(page.trim())).unwrap();
     assert!(page.contains("VALID"));
 }
 
 #[test]
 fn a_killed_run_without_phase_times_is_measured_up_to_its_last_record() {
-    let place = place();
+    let sandbox = sandbox();
     let run = format!("runs/{CUT_SHORT}");
-    let (code, stdout, stderr) = place.run(&["analyze", &run, "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["analyze", &run, "-q"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
-    let results = results(&place, CUT_SHORT);
-    let probes = fs::read_to_string(place.dir.path().join(&run).join("probes.jsonl")).unwrap();
+    let results = results(&sandbox, CUT_SHORT);
+    let probes = fs::read_to_string(sandbox.dir.path().join(&run).join("probes.jsonl")).unwrap();
     let service = &results["availability"]["service"];
     assert_eq!(service["probes"], probes.lines().count());
     assert_eq!(service["ratio"], 1.0);
@@ -78,11 +83,11 @@ fn a_killed_run_without_phase_times_is_measured_up_to_its_last_record() {
 
 #[test]
 fn old_runs_suites_and_sweeps_are_compared() {
-    let place = place();
+    let sandbox = sandbox();
     for (base, new, expected) in [
         (RUN, OTHER_RUN, "1 and 1 runs"),
         (SUITE, SUITE, "name a"),
-        (NIGHT, SUITE, "name b"),
+        (SUITE_RUN, SUITE, "name b"),
         (
             SWEEP,
             SWEEP,
@@ -96,25 +101,25 @@ fn old_runs_suites_and_sweeps_are_compared() {
         ("suites", "suites", "name a"),
     ] {
         let (base, new) = (format!("runs/{base}"), format!("runs/{new}"));
-        let (code, stdout, stderr) = place.run(&["compare", &base, &new, "--html", "page.html"]);
+        let (code, stdout, stderr) = sandbox.run(&["compare", &base, &new, "--html", "page.html"]);
         assert_eq!(code, 0, "{base} {new}: {stderr}");
         assert!(stdout.contains(expected), "{base} {new}: {stdout}");
         assert!(!stdout.contains("only in"), "{base} {new}: {stdout}");
-        assert!(place.dir.path().join("page.html").exists());
+        assert!(sandbox.dir.path().join("page.html").exists());
     }
 }
 
 #[test]
 fn a_suite_extends_its_old_history() {
-    let place = place();
-    let suite = place.write(
+    let sandbox = sandbox();
+    let suite = sandbox.write(
         "kept.yaml",
         "{name: kept, seed: 4, defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 40, min_ops: 10, \
          prefill: 0B}, tests: [{name: b}]}",
     );
-    let (code, stdout, stderr) = place.run(&["suite", suite.to_str().unwrap(), "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["suite", suite.to_str().unwrap(), "-q"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let history = place
+    let history = sandbox
         .dir
         .path()
         .join("runs")
@@ -122,58 +127,61 @@ fn a_suite_extends_its_old_history() {
         .join("history.jsonl");
     let history = fs::read_to_string(history).unwrap();
     assert_eq!(history.lines().count(), 4);
-    let night = place
+    let suite_run = sandbox
         .dir
         .path()
         .join("runs")
-        .join(NIGHT)
+        .join(SUITE_RUN)
         .join("results.json");
-    assert!(fs::read_to_string(night).unwrap().contains("\"valid\""));
+    assert!(fs::read_to_string(suite_run).unwrap().contains("\"valid\""));
 }
 
 #[test]
 fn the_report_of_an_old_sweep_is_regenerated() {
-    let place = place();
+    let sandbox = sandbox();
     let sweep = format!("runs/{SWEEP}");
     let report = ["sweep", &sweep, "--report", "--rto", "2s"];
-    let (code, stdout, stderr) = place.run(&report);
+    let (code, stdout, stderr) = sandbox.run(&report);
     assert_eq!(code, 0, "{stdout}{stderr}");
     for file in ["report.html", "report.md", "results.json"] {
-        assert!(place.dir.path().join(&sweep).join(file).is_file(), "{file}");
+        assert!(
+            sandbox.dir.path().join(&sweep).join(file).is_file(),
+            "{file}"
+        );
     }
 }
 
 #[test]
 fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
-    let place = Workplace::new();
-    kept::copy_second_to(&place.dir.path().join("runs"));
+    let sandbox = Sandbox::new();
+    kept::copy_second_to(&sandbox.dir.path().join("runs"));
     let run = "run/20261222T121828Z-5";
-    let before = results(&place, run);
+    let before = results(&sandbox, run);
     // The run has too few operations, so its verdict is unknown.
-    let (code, stdout, stderr) = place.run(&["analyze", &format!("runs/{run}"), "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["analyze", &format!("runs/{run}"), "-q"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
-    let after = results(&place, run);
+    let after = results(&sandbox, run);
     for part in ["valid", "reason", "ops", "gates", "rto", "rpo", "faults"] {
         assert_eq!(after[part], before[part], "{part}");
     }
 
-    let suite = place.write(
+    let suite = sandbox.write(
         "small.yaml",
         "{name: small, seed: 5, defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 40, min_ops: 10, \
          prefill: 0B}, tests: [{name: calm}]}",
     );
-    let (code, stdout, stderr) = place.run(&["suite", suite.to_str().unwrap(), "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["suite", suite.to_str().unwrap(), "-q"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let history = place.dir.path().join("runs/suites/small/history.jsonl");
-    let nights = |text: String| text.lines().filter(|line| line.contains("calm")).count();
-    assert_eq!(nights(fs::read_to_string(history).unwrap()), 3);
+    let history = sandbox.dir.path().join("runs/suites/small/history.jsonl");
+    let suite_runs = |text: String| text.lines().filter(|line| line.contains("calm")).count();
+    assert_eq!(suite_runs(fs::read_to_string(history).unwrap()), 3);
 
     let sides = ["a", "b"].map(|side| format!("runs/compare-20261222T121902Z-9/{side}"));
-    let (code, stdout, stderr) = place.run(&["compare", &sides[0], &sides[1]]);
+    let (code, stdout, stderr) = sandbox.run(&["compare", &sides[0], &sides[1]]);
     assert_eq!(code, 0, "{stdout}{stderr}");
 
     let sweep = "runs/sweep/small/20261222T121838Z-6";
-    let (code, stdout, stderr) = place.run(&["sweep", sweep, "--report", "--rto", "5s"]);
+    let (code, stdout, stderr) = sandbox.run(&["sweep", sweep, "--report", "--rto", "5s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
         stdout.contains("Cheapest setting that meets RTO 5.00 s"),
@@ -182,21 +190,21 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
 
     // No new run fits into this time, so the result comes from the stored runs.
     let tuning = "runs/tune/strata/20261222T121928Z-8";
-    let (code, stdout, stderr) = place.run(&["tune", tuning, "--for", "1s"]);
+    let (code, stdout, stderr) = sandbox.run(&["tune", tuning, "--for", "1s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     let answer = "checkpoint.every=2300 meets RTO 2.00 s and RPO 0.";
     assert!(stdout.contains(answer), "{stdout}");
 }
 
-fn third_place() -> Workplace {
-    let place = Workplace::new();
-    kept::copy_third_to(&place.dir.path().join("runs"));
-    place
+fn third_sandbox() -> Sandbox {
+    let sandbox = Sandbox::new();
+    kept::copy_third_to(&sandbox.dir.path().join("runs"));
+    sandbox
 }
 
 /// Runs a command that must exit with 0, and returns its standard output.
-fn succeed(place: &Workplace, args: &[&str]) -> String {
-    let (code, stdout, stderr) = place.run(args);
+fn succeed(sandbox: &Sandbox, args: &[&str]) -> String {
+    let (code, stdout, stderr) = sandbox.run(args);
     assert_eq!(code, 0, "{args:?}: {stdout}{stderr}");
     stdout
 }
@@ -233,22 +241,22 @@ fn assert_preserved(before: &Value, after: &Value, path: &str) {
 
 #[test]
 fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
-    let place = third_place();
+    let sandbox = third_sandbox();
     for (run, old_verdict, log_patterns_excused) in
         [(third::RUN, "valid", 0), (third::DISK_FULL, "invalid", 1)]
     {
-        let (before, directory) = (results(&place, run), format!("runs/{run}"));
+        let (before, directory) = (results(&sandbox, run), format!("runs/{run}"));
         assert_eq!(before["valid"], old_verdict);
         assert_eq!(before["checks"]["log-patterns"]["valid"], old_verdict);
 
         // The described store needs Python to run, but not to be analysed.
-        let output = place
+        let output = sandbox
             .command(&["analyze", &directory, "-q"])
             .env("PATH", "")
             .output()
             .unwrap();
         assert_eq!(output.status.code(), Some(0), "{output:?}");
-        let after = results(&place, run);
+        let after = results(&sandbox, run);
         assert_eq!(after["valid"], "valid");
         for part in [
             "seed",
@@ -278,22 +286,22 @@ fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
         let excused = after["checks"]["log-patterns"]["excused"].as_u64();
         assert_eq!(excused.unwrap_or(0), log_patterns_excused, "{run}");
 
-        let page = succeed(&place, &["report", &directory]);
-        let page = fs::read_to_string(place.dir.path().join(page.trim())).unwrap();
+        let page = succeed(&sandbox, &["report", &directory]);
+        let page = fs::read_to_string(sandbox.dir.path().join(page.trim())).unwrap();
         assert!(page.contains("VALID") && !page.contains("INVALID"), "{run}");
     }
 }
 
 #[test]
 fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
-    let place = third_place();
+    let sandbox = third_sandbox();
     let (sweep, tuning) = (
-        results(&place, third::SWEEP),
-        results(&place, third::TUNING),
+        results(&sandbox, third::SWEEP),
+        results(&sandbox, third::TUNING),
     );
     for directory in [third::SWEEP, third::TUNING] {
         fs::remove_file(
-            place
+            sandbox
                 .dir
                 .path()
                 .join("runs")
@@ -304,8 +312,8 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
     }
 
     let directory = format!("runs/{}", third::SWEEP);
-    succeed(&place, &["sweep", &directory, "--report"]);
-    let regenerated = results(&place, third::SWEEP);
+    succeed(&sandbox, &["sweep", &directory, "--report"]);
+    let regenerated = results(&sandbox, third::SWEEP);
     assert_preserved(&sweep, &regenerated, "sweep");
     // The remarks were reworded, but they must still be about the same things.
     let remarks = regenerated["findings"]["remarks"].to_string();
@@ -317,23 +325,23 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
         assert!(remarks.contains(subject), "{subject}: {remarks}");
     }
     // A sweep refuses to resume with another version of strata, so forget which one started it. It has no runs left.
-    let header = place.dir.path().join(&directory).join("sweep.json");
-    let mut begun: Value = serde_json::from_slice(&fs::read(&header).unwrap()).unwrap();
-    begun["program"] = Value::Null;
-    fs::write(header, begun.to_string()).unwrap();
-    succeed(&place, &["sweep", &directory, "-q"]);
+    let header = sandbox.dir.path().join(&directory).join("sweep.json");
+    let mut sweep_header: Value = serde_json::from_slice(&fs::read(&header).unwrap()).unwrap();
+    sweep_header["program"] = Value::Null;
+    fs::write(header, sweep_header.to_string()).unwrap();
+    succeed(&sandbox, &["sweep", &directory, "-q"]);
     assert_preserved(
         &sweep["findings"],
-        &results(&place, third::SWEEP)["findings"],
+        &results(&sandbox, third::SWEEP)["findings"],
         "findings",
     );
 
     // No trial fits into this time.
     succeed(
-        &place,
+        &sandbox,
         &["tune", &format!("runs/{}", third::TUNING), "--for", "1s"],
     );
-    let after = results(&place, third::TUNING);
+    let after = results(&sandbox, third::TUNING);
     for part in ["outcome", "sentence", "answer", "effects", "trials"] {
         assert_preserved(&tuning[part], &after[part], part);
     }
@@ -341,9 +349,9 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
 
 #[test]
 fn a_suite_and_a_comparison_of_7a924fa_are_resumed() {
-    let place = third_place();
+    let sandbox = third_sandbox();
     let read = |directory: &str, file: &str| {
-        fs::read_to_string(place.dir.path().join("runs").join(directory).join(file)).unwrap()
+        fs::read_to_string(sandbox.dir.path().join("runs").join(directory).join(file)).unwrap()
     };
     let journals = [
         (third::KILLED_SUITE, "suite.jsonl"),
@@ -351,20 +359,20 @@ fn a_suite_and_a_comparison_of_7a924fa_are_resumed() {
     ];
     let before = journals.map(|(directory, file)| read(directory, file));
 
-    place.write(
+    sandbox.write(
         "small.yaml",
         "{name: small, seed: 5, defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 40, min_ops: 10, \
          prefill: 0B}, tests: [{name: calm}, {name: other}]}",
     );
-    succeed(&place, &["suite", "small.yaml", "--resume", "-q"]);
+    succeed(&sandbox, &["suite", "small.yaml", "--resume", "-q"]);
     assert_eq!(
-        results(&place, third::KILLED_SUITE)["outcome"],
-        results(&place, third::FINISHED_SUITE)["outcome"]
+        results(&sandbox, third::KILLED_SUITE)["outcome"],
+        results(&sandbox, third::FINISHED_SUITE)["outcome"]
     );
     assert_eq!(read("suites/small", "history.jsonl").lines().count(), 4);
 
     let stdout = succeed(
-        &place,
+        &sandbox,
         &["compare", &format!("runs/{}", third::KILLED_COMPARISON)],
     );
     assert!(stdout.contains("2 and 2 runs"), "{stdout}");
@@ -392,8 +400,8 @@ impl Drop for KillOnDrop {
 
 #[test]
 fn directories_of_7a924fa_are_served_with_their_stored_verdicts() {
-    let place = third_place();
-    let mut serve = place.command(&["serve", "--listen", "127.0.0.1:0", "--json"]);
+    let sandbox = third_sandbox();
+    let mut serve = sandbox.command(&["serve", "--listen", "127.0.0.1:0", "--json"]);
     let mut server = KillOnDrop(serve.stdout(Stdio::piped()).spawn().unwrap());
     let line = BufReader::new(server.0.stdout.as_mut().unwrap())
         .lines()

@@ -1,7 +1,7 @@
 //! Tests that outages, panics and crashes are detected when no fault was injected.
 
-use crate::runs::turn;
-use crate::workplace::Workplace;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::Write;
@@ -12,8 +12,8 @@ const STOPPED: Duration = Duration::from_secs(9);
 
 #[test]
 fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let args = [
         "test",
         "--env",
@@ -28,9 +28,9 @@ fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
         "8",
         "-q",
     ];
-    let mut child = place.command(&args).spawn().unwrap();
-    place.await_history(20_000);
-    let run = place.dir.path().join("runs/latest");
+    let mut child = sandbox.command(&args).spawn().unwrap();
+    sandbox.await_history(20_000);
+    let run = sandbox.dir.path().join("runs/latest");
     let servers = servers(&std::fs::read_to_string(run.join("processes.jsonl")).unwrap());
     assert_eq!(servers.len(), 5);
 
@@ -51,7 +51,7 @@ fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
     kill(servers[4], Signal::SIGABRT).unwrap();
 
     assert_eq!(child.wait().unwrap().code(), Some(1));
-    let checks = &place.results()["checks"];
+    let checks = &sandbox.results()["checks"];
     let reason = |check: &str| {
         assert_eq!(checks[check]["valid"], "invalid", "{check}: {checks}");
         checks[check]["reason"].as_str().unwrap().to_owned()
@@ -70,10 +70,10 @@ fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
     assert_eq!(checks["linearizable"]["valid"], "valid", "{checks}");
 
     let before = checks.clone();
-    let (code, stdout, stderr) = place.run(&["analyze", "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["analyze", "-q"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
     for check in ["availability", "crashes", "log-patterns"] {
-        assert_eq!(place.results()["checks"][check], before[check]);
+        assert_eq!(sandbox.results()["checks"][check], before[check]);
     }
 }
 

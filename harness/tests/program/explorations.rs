@@ -1,11 +1,11 @@
 //! Explorations in the other commands: `report`, `serve`, `gc`, `merge`, `suite` and `evidence`.
 
-use crate::faults::can_have;
-use crate::runs::turn;
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::serve::site::Site;
 use crate::systems::store;
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -35,8 +35,8 @@ fn newest(directory: &Path) -> PathBuf {
 
 /// Runs the program, checks its exit code, and returns what it printed.
 #[track_caller]
-fn run(place: &Workplace, args: &[&str], expected: i32) -> String {
-    let (code, stdout, stderr) = place.run(args);
+fn run(sandbox: &Sandbox, args: &[&str], expected: i32) -> String {
+    let (code, stdout, stderr) = sandbox.run(args);
     assert_eq!(code, expected, "{stdout}{stderr}");
     stdout + &stderr
 }
@@ -93,10 +93,10 @@ fn kills_at_point(summary: &Value) -> &Value {
 
 #[test]
 fn report_writes_the_documents_of_a_killed_exploration() {
-    let place = Workplace::new();
-    let directory = place.dir.path().join("x");
+    let sandbox = Sandbox::new();
+    let directory = sandbox.dir.path().join("x");
     record(&directory, true, json!({"finished": false}));
-    assert_has(&run(&place, &["report", "x"], 0), &["x/report.html"]);
+    assert_has(&run(&sandbox, &["report", "x"], 0), &["x/report.html"]);
     let repeat = format!("shakedown test x/{ROUND}/finding.yaml");
     let page = read(&directory.join("report.html"));
     assert_has(&page, &[&repeat, "shakedown explore x"]);
@@ -122,8 +122,8 @@ fn serve_shows_an_exploration_that_has_written_no_report() {
 
 #[test]
 fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
-    let place = Workplace::new();
-    let runs = place.dir.path().join("runs");
+    let sandbox = Sandbox::new();
+    let runs = sandbox.dir.path().join("runs");
     let directories = ["explore/a/1", "explore/b/1", "suites/s/1/t/1"].map(|name| runs.join(name));
     for (directory, has_finding) in directories.iter().zip([false, true, false]) {
         record(directory, has_finding, json!({}));
@@ -131,7 +131,7 @@ fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
     write(&runs.join("suites/s/1/suite.json"), "{}");
     let left_after = |also: &[&str]| {
         let args = [&["gc", "--keep-days", "1", "--delete"], also].concat();
-        run(&place, &args, 0);
+        run(&sandbox, &args, 0);
         directories.each_ref().map(|path| path.join(ROUND).exists())
     };
     assert_eq!(left_after(&[]), [true, true, true]);
@@ -142,20 +142,27 @@ fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
 
 #[test]
 fn merge_adds_up_the_parts_and_counts_their_common_past_once() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let kills = json!({"kill": {"tried": 5, "survived": 5, "failed": 0}});
     let earlier = json!([{"phase": "steady", "role": "server", "point": POINT, "actions": kills}]);
     for (name, part, has_finding) in [("a", "1/2", false), ("b", "2/2", true), ("c", "2/2", true)] {
         let header = json!({"part": part, "earlier": earlier});
-        record(&place.dir.path().join(name).join("x"), has_finding, header);
+        record(
+            &sandbox.dir.path().join(name).join("x"),
+            has_finding,
+            header,
+        );
     }
-    record(&place.dir.path().join("d"), false, json!({"nodes": 3}));
-    assert_has(&run(&place, &["merge", "b", "c"], 254), &["the same part"]);
-    assert_has(&run(&place, &["merge", "a", "d"], 254), &["differ"]);
-    assert_has(&run(&place, &["evidence", "d"], 254), &["no finding"]);
+    record(&sandbox.dir.path().join("d"), false, json!({"nodes": 3}));
+    assert_has(
+        &run(&sandbox, &["merge", "b", "c"], 254),
+        &["the same part"],
+    );
+    assert_has(&run(&sandbox, &["merge", "a", "d"], 254), &["differ"]);
+    assert_has(&run(&sandbox, &["evidence", "d"], 254), &["no finding"]);
 
-    run(&place, &["merge", "a", "b"], 1);
-    let merged = newest(&place.dir.path().join("runs/explore/toy"));
+    run(&sandbox, &["merge", "a", "b"], 1);
+    let merged = newest(&sandbox.dir.path().join("runs/explore/toy"));
     let summary = read_json(&merged.join("results.json"));
     assert_eq!(summary["injections"], 2);
     assert_eq!(kills_at_point(&summary), 7);
@@ -166,53 +173,53 @@ fn merge_adds_up_the_parts_and_counts_their_common_past_once() {
 }
 
 /// Writes `suite.yaml` with one exploration of the toy store. Returns `None` where that cannot run.
-fn with_suite(mistake: &str) -> Option<Workplace> {
-    if !has(&["python3"]) || !can_have("power-loss") {
+fn with_suite(mistake: &str) -> Option<Sandbox> {
+    if !has(&["python3"]) || !can_inject("power-loss") {
         return None;
     }
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let test = json!({
         "name": "toy", "explore": "8s", "system": store("checkpointer.yaml"), "settings": {"mistake": mistake},
     });
     let suite =
         json!({"name": "s", "seeds": [1], "expect": {"rto.steady_p95": "< 1ms"}, "tests": [test]});
-    place.write("suite.yaml", &suite.to_string());
-    Some(place)
+    sandbox.write("suite.yaml", &suite.to_string());
+    Some(sandbox)
 }
 
 #[test]
 fn a_suite_run_continues_the_coverage_of_the_previous_one() {
-    let Some(place) = with_suite("none") else {
+    let Some(sandbox) = with_suite("none") else {
         return;
     };
-    let (_turn, nights) = (turn(), place.dir.path().join("runs/suites/s"));
-    let before = nights.join("20250101T000000Z");
+    let (_permit, suite_runs) = (cluster_permit(), sandbox.dir.path().join("runs/suites/s"));
+    let before = suite_runs.join("20250101T000000Z");
     write(&before.join("suite.json"), "{}");
     let header = json!({"settings": {"mistake": "none"}});
     record(&before.join("toy/1"), false, header);
 
-    let output = run(&place, &["suite", "suite.yaml"], 0);
+    let output = run(&sandbox, &["suite", "suite.yaml"], 0);
     assert_has(&output, &["Exploration toy: no violation in"]);
-    let night = newest(&nights);
-    let summary = read_json(&newest(&night.join("toy")).join("results.json"));
+    let suite_run = newest(&suite_runs);
+    let summary = read_json(&newest(&suite_run.join("toy")).join("results.json"));
     assert_eq!(kills_at_point(&summary), 1);
-    assert_has(&read(&night.join("report.html")), &["href=\"toy/"]);
+    assert_has(&read(&suite_run.join("report.html")), &["href=\"toy/"]);
 }
 
 #[test]
 fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
-    let Some(place) = with_suite("index-apart") else {
+    let Some(sandbox) = with_suite("index-apart") else {
         return;
     };
-    let (_turn, root) = (turn(), place.dir.path());
+    let (_permit, root) = (cluster_permit(), sandbox.dir.path());
     let system = store("checkpointer.yaml");
     let flags = "--set mistake=index-apart --seed 1 --for 3m --fail-fast --no-reduce";
     let mut args = vec!["explore", "--system", &system];
     args.extend(flags.split(' '));
-    run(&place, &args, 1);
+    run(&sandbox, &args, 1);
     let directory = newest(&root.join("runs/explore/explore"));
 
-    run(&place, &["evidence", directory.to_str().unwrap()], 0);
+    run(&sandbox, &["evidence", directory.to_str().unwrap()], 0);
     let archive = fs::File::open(root.join("evidence-explore-1.tar.gz")).unwrap();
     let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(archive));
     archive.unpack(root).unwrap();
@@ -228,44 +235,44 @@ fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
     );
 
     // Make it the exploration of a suite run that was killed just before its end.
-    let night = root.join("runs/suites/s/20250101T000000Z");
-    let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
-    write(&night.join("suite.json"), plan);
+    let suite_run = root.join("runs/suites/s/20250101T000000Z");
+    let (_, plan, _) = sandbox.run(&["suite", "suite.yaml", "--plan", "--json"]);
+    write(&suite_run.join("suite.json"), plan);
     let mut header = read_json(&directory.join("explore.json"));
     header["finished"] = false.into();
     write(&directory.join("explore.json"), header);
-    fs::create_dir(night.join("toy")).unwrap();
-    fs::rename(&directory, night.join("toy/1")).unwrap();
+    fs::create_dir(suite_run.join("toy")).unwrap();
+    fs::rename(&directory, suite_run.join("toy/1")).unwrap();
 
-    run(&place, &["suite", "suite.yaml", "--resume"], 1);
+    run(&sandbox, &["suite", "suite.yaml", "--resume"], 1);
     assert_has(
-        &read(&night.join("junit.xml")),
+        &read(&suite_run.join("junit.xml")),
         &[
             "failures=\"1\" errors=\"0\"",
             "/toy/1/runs/round/",
             "finding.yaml",
         ],
     );
-    assert_eq!(read(&night.join("suite.jsonl")).lines().count(), 1);
-    let (_, plan, _) = place.run(&["suite", "suite.yaml", "--plan", "--json"]);
+    assert_eq!(read(&suite_run.join("suite.jsonl")).lines().count(), 1);
+    let (_, plan, _) = sandbox.run(&["suite", "suite.yaml", "--plan", "--json"]);
     assert!(!plan.contains("\"corpus\""), "{plan}");
 }
 
 #[test]
 fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
-    let Some(place) = with_suite("none") else {
+    let Some(sandbox) = with_suite("none") else {
         return;
     };
-    let _turn = turn();
+    let _permit = cluster_permit();
     let test = json!({
         "name": "toy", "bug": "the index is stored apart", "explore": "3m", "finds": "ledger",
         "system": store("checkpointer.yaml"), "settings": {"mistake": "index-apart"},
     });
     let suite = json!({"name": "s", "seeds": [1], "tests": [test]});
-    place.write("suite.yaml", &suite.to_string());
-    let output = run(&place, &["suite", "suite.yaml"], 0);
+    sandbox.write("suite.yaml", &suite.to_string());
+    let output = run(&sandbox, &["suite", "suite.yaml"], 0);
     assert_has(&output, &["found the expected violation: ledger"]);
-    let (_, board, _) = place.run(&["suite", "suite.yaml", "--known-bugs", "--json"]);
+    let (_, board, _) = sandbox.run(&["suite", "suite.yaml", "--known-bugs", "--json"]);
     let found = &serde_json::from_str::<Value>(&board).unwrap()["rows"][0]["found"];
     assert_eq!([&found["runs"], &found["passed"]], [1, 1]);
 }
@@ -289,23 +296,23 @@ fn slow_the_script_of_the_evidence_crashes_a_server_at_its_point_without_shakedo
         ),
     ];
     for (mistake, kind, point, reported) in cases {
-        let Some(place) = with_suite(mistake) else {
+        let Some(sandbox) = with_suite(mistake) else {
             return;
         };
-        let _turn = turn();
+        let _permit = cluster_permit();
         let fault = |second: u64| json!({"kind": kind, "target": "one", "start_ms": 1000 * second, "duration_ms": 0, "pause_ms": 300, "when": {"file": point}});
         let spec = json!({
             "system": store("checkpointer.yaml"), "settings": {"mistake": mistake, "snapshot.every": 100}, "nodes": 1,
             "workloads": ["ledger"], "rate": 200, "prefill": "0B", "min_ops": 10, "time": "6s", "quiet": "1s", "fail_fast": true,
             "schedule": Vec::from_iter((1..=5).map(fault)),
         });
-        place.write("spec.yaml", &spec.to_string());
-        run(&place, &["test", "spec.yaml"], 1);
-        run(&place, &["evidence", "runs/latest", "--out", "e.tgz"], 0);
+        sandbox.write("spec.yaml", &spec.to_string());
+        run(&sandbox, &["test", "spec.yaml"], 1);
+        run(&sandbox, &["evidence", "runs/latest", "--out", "e.tgz"], 0);
         let replay = |preparation: &str| {
             let script = format!("{preparation} && python3 replay.py --tries 1");
             let mut shell = std::process::Command::new("sh");
-            let output = shell.args(["-c", &script]).current_dir(place.dir.path());
+            let output = shell.args(["-c", &script]).current_dir(sandbox.dir.path());
             let output = output.output().unwrap();
             String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
         };

@@ -1,11 +1,11 @@
 //! Tests `shakedown explore` on toy stores with and without planted bugs, and on strata.
 
 use crate::disk::{INVALID, UNKNOWN, VALID};
-use crate::faults::can_have;
-use crate::runs::turn;
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -14,30 +14,30 @@ const USAGE: i32 = 254;
 
 /// A finished exploration.
 struct Explored {
-    place: Workplace,
+    sandbox: Sandbox,
     summary: Value,
 }
 
 impl Explored {
     /// Explores a toy store, or else strata, and checks the exit code. Returns `None` if faulty disks are unavailable.
     fn new(toy: Option<&str>, flags: &str, verdict: i32) -> Option<Self> {
-        if toy.is_some() && !has(&["python3"]) || !can_have("power-loss") {
+        if toy.is_some() && !has(&["python3"]) || !can_inject("power-loss") {
             return None;
         }
-        let (_turn, place) = (turn(), Workplace::new());
+        let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
         let system = toy.map_or("strata".into(), |toy| store(&format!("{toy}.yaml")));
         let args = ["explore", "--json", "--seed", "1", "--system", &system];
         let summary = run(
-            &place,
+            &sandbox,
             &Vec::from_iter(args.into_iter().chain(flags.split(' '))),
             verdict,
         );
-        Some(Self { place, summary })
+        Some(Self { sandbox, summary })
     }
 
     fn directory(&self) -> PathBuf {
         let mut explorations =
-            std::fs::read_dir(self.place.dir.path().join("runs/explore/explore")).unwrap();
+            std::fs::read_dir(self.sandbox.dir.path().join("runs/explore/explore")).unwrap();
         explorations.next().unwrap().unwrap().path()
     }
 
@@ -47,8 +47,8 @@ impl Explored {
     }
 }
 
-fn run(place: &Workplace, args: &[&str], verdict: i32) -> Value {
-    let (code, stdout, stderr) = place.run(args);
+fn run(sandbox: &Sandbox, args: &[&str], verdict: i32) -> Value {
+    let (code, stdout, stderr) = sandbox.run(args);
     assert_eq!(code, verdict, "{stdout}{stderr}");
     serde_json::from_str(&stdout).unwrap()
 }
@@ -62,7 +62,7 @@ fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
     assert!(explored.has_site("steady", "after rename MANIFEST.tmp -> MANIFEST"));
     assert!(explored.has_site("recovery", "before sync-dir wal"));
 
-    let (_turn, directory) = (turn(), explored.directory());
+    let (_permit, directory) = (cluster_permit(), explored.directory());
     let longer = format!(
         "{}s",
         explored.summary["seconds"].as_f64().unwrap() as u64 + 8
@@ -74,7 +74,7 @@ fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
         "--for",
         &longer,
     ];
-    let resumed = run(&explored.place, &args, VALID);
+    let resumed = run(&explored.sandbox, &args, VALID);
     assert_eq!(resumed["rounds"][0], explored.summary["rounds"][0]);
     assert!(resumed["injections"].as_u64() > explored.summary["injections"].as_u64());
 }
@@ -109,8 +109,8 @@ fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
 
 #[test]
 fn unsupported_explorations_are_rejected_with_the_reason() {
-    let place = Workplace::new();
-    place.write(
+    let sandbox = Sandbox::new();
+    sandbox.write(
         "spec.yaml",
         "schedule: [{kind: kill, target: one, start_ms: 0, duration_ms: 1}]",
     );
@@ -125,10 +125,10 @@ fn unsupported_explorations_are_rejected_with_the_reason() {
             "also listed under nemesis",
         ),
     ] {
-        let (code, _, stderr) = place.run(&Vec::from_iter(args.split(' ')));
+        let (code, _, stderr) = sandbox.run(&Vec::from_iter(args.split(' ')));
         assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
     }
-    assert!(!place.dir.path().join("runs").exists());
+    assert!(!sandbox.dir.path().join("runs").exists());
 }
 
 #[test]
@@ -153,12 +153,12 @@ fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_ag
         "{finding}"
     );
 
-    let (_turn, spec) = (
-        turn(),
+    let (_permit, spec) = (
+        cluster_permit(),
         explored.directory().join(finding["spec"].as_str().unwrap()),
     );
     run(
-        &explored.place,
+        &explored.sandbox,
         &["test", spec.to_str().unwrap(), "--json"],
         INVALID,
     );

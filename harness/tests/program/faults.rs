@@ -1,9 +1,9 @@
 //! Tests overlapping and fine-grained faults on real processes, links and disks.
 
-use crate::runs::{servers_of, turn};
+use crate::runs::{cluster_permit, servers_of};
+use crate::sandbox::Sandbox;
 use crate::systems::is_installed;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -19,11 +19,11 @@ pub fn three_at_once(kinds: [&str; 3]) -> String {
     format!("{LIGHT}\nschedule:\n{}", String::from_iter(faults))
 }
 
-/// Waits until `count` faults of the newest run under `folder` have taken effect.
-pub fn await_faults(run: &mut Child, folder: &Path, count: usize) {
+/// Waits until `count` faults of the newest run under `directory` have taken effect.
+pub fn await_faults(run: &mut Child, directory: &Path, count: usize) {
     let end = Instant::now() + Duration::from_secs(90);
     let journal =
-        || std::fs::read_to_string(folder.join("runs/latest/faults.jsonl")).unwrap_or_default();
+        || std::fs::read_to_string(directory.join("runs/latest/faults.jsonl")).unwrap_or_default();
     while journal().matches("\"effective\"").count() < count {
         assert!(run.try_wait().unwrap().is_none(), "the run exited early");
         assert!(Instant::now() < end, "{}", journal());
@@ -32,9 +32,9 @@ pub fn await_faults(run: &mut Child, folder: &Path, count: usize) {
 }
 
 /// Returns whether this machine supports these faults in network namespaces.
-pub fn can_have(kinds: &str) -> bool {
+pub fn can_inject(kinds: &str) -> bool {
     let (code, _, why_not) =
-        Workplace::new().run(&["test", "--env", "netns", "--nemesis", kinds, "--plan"]);
+        Sandbox::new().run(&["test", "--env", "netns", "--nemesis", kinds, "--plan"]);
     if code != 0 {
         skip(&why_not);
     }
@@ -43,25 +43,25 @@ pub fn can_have(kinds: &str) -> bool {
 
 #[test]
 fn a_run_that_is_killed_amid_three_faults_leaves_nothing() {
-    let _turn = turn();
+    let _permit = cluster_permit();
     for (env, kinds) in [
         ("loopback", ["pause", "partition", "kill"]),
         ("netns", ["pause", "hold", "disk-hang"]),
     ] {
-        if env == "netns" && !can_have("disk-hang") {
+        if env == "netns" && !can_inject("disk-hang") {
             continue;
         }
-        let place = Workplace::new();
-        place.write("s.yaml", &three_at_once(kinds));
-        let mut run = place
+        let sandbox = Sandbox::new();
+        sandbox.write("s.yaml", &three_at_once(kinds));
+        let mut run = sandbox
             .command(&["test", "s.yaml", "--env", env, "-q"])
             .spawn()
             .unwrap();
-        await_faults(&mut run, place.dir.path(), 3);
+        await_faults(&mut run, sandbox.dir.path(), 3);
         run.kill().unwrap();
         run.wait().unwrap();
-        assert_eq!(servers_of(&place), [""; 0], "{env}");
-        let (code, healed, stderr) = place.run(&["heal"]);
+        assert_eq!(servers_of(&sandbox), [""; 0], "{env}");
+        let (code, healed, stderr) = sandbox.run(&["heal"]);
         assert_eq!(code, 0, "{healed}{stderr}");
         assert!(healed.contains(" 0 processes terminated"), "{healed}");
     }
@@ -69,21 +69,21 @@ fn a_run_that_is_killed_amid_three_faults_leaves_nothing() {
 
 #[test]
 fn strata_survives_overlapping_fine_grained_faults() {
-    if !can_have("power-loss,clock") {
+    if !can_inject("power-loss,clock") {
         return;
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let schedule = "
 - {kind: clock, target: follower, start_ms: 500, duration_ms: 1000}
 - {kind: hold, target: leader, start_ms: 600, duration_ms: 500}
 - {kind: power-loss, variant: torn, target: matched, start_ms: 700, duration_ms: 100, when: {election: true}}";
-    place.write("s.yaml", &format!("{LIGHT}\ntime: 4s\nschedule:{schedule}"));
-    let (code, stdout, stderr) = place.run(&["test", "s.yaml", "-q"]);
+    sandbox.write("s.yaml", &format!("{LIGHT}\ntime: 4s\nschedule:{schedule}"));
+    let (code, stdout, stderr) = sandbox.run(&["test", "s.yaml", "-q"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let faults = &place.results()["faults"];
+    let faults = &sandbox.results()["faults"];
     assert_eq!(faults[2]["together"], serde_json::json!([1, 2]));
     assert!(faults[1]["healed_proof"]["packets_held"].as_u64() > Some(4));
-    let (_, plan, stderr) = place.run(&["test", "runs/latest/replay.yaml", "--plan"]);
+    let (_, plan, stderr) = sandbox.run(&["test", "runs/latest/replay.yaml", "--plan"]);
     assert!(
         plan.contains("led_by n") && plan.contains("during 2"),
         "{plan}{stderr}"
@@ -95,7 +95,7 @@ fn client_clock_skew_loses_writes_in_a_last_write_wins_store() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let store = "
 import json, sys
 held = {}
@@ -106,25 +106,25 @@ for request in map(json.loads, sys.stdin):
         held[request['key']] = request['time_us'], request['value'][1] if request['f'] == 'cas' else request['value']
     print(json.dumps({'id': request['id'], 'type': 'fail' if refused else 'ok', 'value': value}), flush=True)
 ";
-    place.write("store.py", store);
+    sandbox.write("store.py", store);
     let description = "
 system: a
 port: 8080
 server: {start: [python3, -m, http.server, '8080', --bind, '{addr}']}
 client: {program: [python3, store.py], operations: [read, write, cas], parallel: 200, stamps: true}";
-    place.write("a.yaml", description);
+    sandbox.write("a.yaml", description);
     // The store tolerates 30 s of clock skew.
     for (jump, expected) in [("half-second-behind", 0), ("minute-behind", 1)] {
         let fault = format!(
             "kind: client-clock, variant: {jump}, target: n1, start_ms: 0, duration_ms: 3000"
         );
-        place.write(
+        sandbox.write(
             "s.yaml",
             &format!(
                 "{LIGHT}\nsystem: a.yaml\nworkloads: [register]\ntime: 3s\nschedule: [{{{fault}}}]"
             ),
         );
-        let (code, stdout, stderr) = place.run(&["test", "s.yaml", "--rate", "400", "-q"]);
+        let (code, stdout, stderr) = sandbox.run(&["test", "s.yaml", "--rate", "400", "-q"]);
         assert_eq!(code, expected, "{stdout}{stderr}");
     }
 }

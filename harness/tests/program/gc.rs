@@ -1,26 +1,27 @@
 //! `shakedown gc` on a store of real runs.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use serde_json::Value;
 
 #[test]
 fn only_unprotected_runs_are_removed_and_only_with_delete() {
-    let place = Workplace::new();
-    let spec = place.write(
+    let sandbox = Sandbox::new();
+    let spec = sandbox.write(
         "quick.yaml",
         "{name: quick, system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}",
     );
-    let (code, _, stderr) = place.run(&["test", spec.to_str().unwrap(), "--count", "3", "--quiet"]);
+    let (code, _, stderr) =
+        sandbox.run(&["test", spec.to_str().unwrap(), "--count", "3", "--quiet"]);
     assert_eq!(code, 0, "{stderr}");
-    place.write("runs/quick/notes.txt", "mine");
+    sandbox.write("runs/quick/notes.txt", "mine");
     let runs = || {
-        let folder = std::fs::read_dir(place.dir.path().join("runs/quick")).unwrap();
-        folder
+        let directory = std::fs::read_dir(sandbox.dir.path().join("runs/quick")).unwrap();
+        directory
             .filter(|entry| entry.as_ref().unwrap().path().is_dir())
             .count()
     };
 
-    let (code, stdout, stderr) = place.run(&["gc", "--keep-last", "2"]);
+    let (code, stdout, stderr) = sandbox.run(&["gc", "--keep-last", "2"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(
         stdout.contains("would remove 1 run,") && stdout.contains("nothing was deleted"),
@@ -28,7 +29,7 @@ fn only_unprotected_runs_are_removed_and_only_with_delete() {
     );
     assert_eq!(runs(), 3);
 
-    let (code, stdout, stderr) = place.run(&["gc", "--keep-last", "2", "--delete", "--json"]);
+    let (code, stdout, stderr) = sandbox.run(&["gc", "--keep-last", "2", "--delete", "--json"]);
     assert_eq!(code, 0, "{stderr}");
     let printed: Value = serde_json::from_str(&stdout).unwrap();
     let goes = |run: &&Value| run["goes"] == true;
@@ -42,6 +43,6 @@ fn only_unprotected_runs_are_removed_and_only_with_delete() {
         1
     );
     assert_eq!(runs(), 2);
-    assert!(place.dir.path().join("runs/quick/notes.txt").exists());
-    assert!(place.dir.path().join("runs/latest/spec.yaml").exists());
+    assert!(sandbox.dir.path().join("runs/quick/notes.txt").exists());
+    assert!(sandbox.dir.path().join("runs/latest/spec.yaml").exists());
 }

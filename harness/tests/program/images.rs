@@ -1,31 +1,31 @@
 //! Tests stores in container images, as third-party tools build and serve them.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::{has, skip};
-use crate::workplace::Workplace;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use std::fs;
 use std::process::Command;
 
-fn sh(place: &Workplace, script: &str) -> String {
+fn sh(sandbox: &Sandbox, script: &str) -> String {
     let output = Command::new("sh")
         .args(["-ec", script])
-        .current_dir(place.dir.path())
+        .current_dir(sandbox.dir.path())
         .output()
         .unwrap();
     assert!(output.status.success(), "{script}: {output:?}");
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Returns a workplace with `db.yaml`, translated from a Compose file for an etcd image, and a helper that reads the
+/// Returns a sandbox with `db.yaml`, translated from a Compose file for an etcd image, and a helper that reads the
 /// server's files.
-pub fn with_etcd() -> Option<Workplace> {
-    let place = has(&["etcd", "umoci"]).then(Workplace::new)?;
-    sh(&place, &text::shell::quoted(&store("etcd-image.sh")));
-    let (code, _, errors) = place.run(&["system", "new", "db.yaml", "--compose", "compose.yaml"]);
+pub fn with_etcd() -> Option<Sandbox> {
+    let sandbox = has(&["etcd", "umoci"]).then(Sandbox::new)?;
+    sh(&sandbox, &text::shell::quoted(&store("etcd-image.sh")));
+    let (code, _, errors) = sandbox.run(&["system", "new", "db.yaml", "--compose", "compose.yaml"]);
     assert_eq!(code, 0, "{errors}");
     let more = "defaults: {prefill: 16KiB, status_every: 500ms, probe_every: 200ms}
 server:
@@ -34,30 +34,30 @@ server:
   version: [server, --version]
   helpers: {look: [cat, /starts]}
 ";
-    place.write(
+    sandbox.write(
         "db.yaml",
-        &sh(&place, "cat db.yaml").replace("server:\n", more),
+        &sh(&sandbox, "cat db.yaml").replace("server:\n", more),
     );
-    Some(place)
+    Some(sandbox)
 }
 
 /// Runs a test of [`with_etcd`]'s store with additional arguments. Every server starts at least twice.
-pub fn test_etcd(place: &Workplace, more: &[&str]) {
+pub fn test_etcd(sandbox: &Sandbox, more: &[&str]) {
     let line = "test --system db.yaml --nodes 3 --time 10s --rate 50 --clients 6 --min-ops 20 --seed 1 --nemesis power-loss";
-    let (code, output, errors) = place.run(&[&Vec::from_iter(line.split(' ')), more].concat());
+    let (code, output, errors) = sandbox.run(&[&Vec::from_iter(line.split(' ')), more].concat());
     assert_eq!(code, 0, "{output}{errors}");
-    let logged = sh(place, "grep '^as ' runs/latest/nodes/n2/etcd.log");
+    let logged = sh(sandbox, "grep '^as ' runs/latest/nodes/n2/etcd.log");
     let expected = "as 999:998 in /opt/db with seed mounted n2\nas 999:998 in /opt/db with seed changed n2 n2\n";
     assert!(logged.starts_with(expected), "{logged}");
     assert_eq!(
         sh(
-            place,
+            sandbox,
             "tail -n 1 runs/latest/nodes/n2/look.log; cat db.conf"
         ),
         "n2\nmounted\n"
     );
-    let digest = sh(place, "grep -o 'sha256:[0-9a-f]*' etcd/index.json");
-    let results = place.results().to_string();
+    let digest = sh(sandbox, "grep -o 'sha256:[0-9a-f]*' etcd/index.json");
+    let results = sandbox.results().to_string();
     assert!(
         results.contains(digest.trim()) && results.contains("etcd Version"),
         "{results}"
@@ -69,11 +69,11 @@ fn the_cluster_of_a_compose_file_runs_with_its_image_configuration() {
     if let Some(why) = testbed::disk::unavailable() {
         return skip(&why);
     }
-    let _turn = turn();
-    let Some(place) = with_etcd() else { return };
-    test_etcd(&place, &[]);
+    let _permit = cluster_permit();
+    let Some(sandbox) = with_etcd() else { return };
+    test_etcd(&sandbox, &[]);
     sh(
-        &place,
+        &sandbox,
         "test -d runs/latest/nodes/n1/data/volume-var-db/member; test ! -e cache/shakedown/images/*/root/starts",
     );
 }
@@ -83,29 +83,29 @@ fn services_that_differ_keep_their_names_commands_and_shared_volume() {
     if let Some(why) = testbed::disk::unavailable() {
         return skip(&why);
     }
-    let _turn = turn();
-    let Some(place) = with_etcd() else { return };
+    let _permit = cluster_permit();
+    let Some(sandbox) = with_etcd() else { return };
     // The second server starts only under its own host name, and after the third has written to the shared volume.
     let second = "  db-b:
     hostname: second
     entrypoint: [sh, -c, 'until test -e /opt/mark; do sleep 1; done; test $$HOSTNAME = second && exec server']
 ";
     let third = "  db-c:\n    entrypoint: [sh, -c, ': > /opt/mark; exec server']\n";
-    let compose = sh(&place, "cat compose.yaml")
+    let compose = sh(&sandbox, "cat compose.yaml")
         .replace("  db-b:\n", second)
         .replace("  db-c:\n", third)
         .replace("volumes: [", "volumes: ['all:/opt', ");
-    place.write("compose.yaml", &compose);
+    sandbox.write("compose.yaml", &compose);
     let (code, _, errors) =
-        place.run(&["system", "new", "fixed.yaml", "--compose", "compose.yaml"]);
+        sandbox.run(&["system", "new", "fixed.yaml", "--compose", "compose.yaml"]);
     assert_eq!(code, 0, "{errors}");
     sh(
-        &place,
+        &sandbox,
         "sed -i 's/^server:/&\\n  answers-within: 60s/' fixed.yaml",
     );
-    let (code, output, errors) = place.run(&["system", "try", "fixed.yaml"]);
+    let (code, output, errors) = sandbox.run(&["system", "try", "fixed.yaml"]);
     assert_eq!(code, 0, "{output}{errors}");
-    let (code, output, errors) = place.run(&["system", "try", "fixed.yaml", "--nodes", "2"]);
+    let (code, output, errors) = sandbox.run(&["system", "try", "fixed.yaml", "--nodes", "2"]);
     assert!(
         code != 0 && format!("{output}{errors}").contains("use --nodes 3"),
         "{output}{errors}"
@@ -113,11 +113,14 @@ fn services_that_differ_keep_their_names_commands_and_shared_volume() {
 }
 
 /// Serves the OCI layout `db` with token authentication, as public registries do.
-fn registry(place: &Workplace, runtime: &tokio::runtime::Runtime) -> String {
+fn registry(sandbox: &Sandbox, runtime: &tokio::runtime::Runtime) -> String {
     let listener = runtime
         .block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))
         .unwrap();
-    let (address, layout) = (listener.local_addr().unwrap(), place.dir.path().join("db"));
+    let (address, layout) = (
+        listener.local_addr().unwrap(),
+        sandbox.dir.path().join("db"),
+    );
     let respond = move |request: Request| async move {
         let last = request.uri().path().rsplit('/').next().unwrap();
         if last == "token" {
@@ -147,9 +150,9 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
     if !has(&["umoci", "skopeo"]) {
         return;
     }
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     sh(
-        &place,
+        &sandbox,
         "mkdir -p files/bin; echo the-program > files/bin/db
         umoci init --layout db; umoci new --image db:1; umoci insert --rootless --image db:1 files /
         skopeo copy oci:db:1 docker-archive:db.tar:db:1; gzip -k db.tar
@@ -158,11 +161,11 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
         sed s/the-program/the-pr0gram/ db.tar > damaged.tar; head -c 700 db.tar > cut.tar",
     );
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let registry = registry(&place, &runtime);
+    let registry = registry(&sandbox, &runtime);
     let plan = |source: &str, program: &str| {
         let operations = "{read: {get: /}, write: {put: /}, cas: {post: /}}";
-        place.write("db.yaml", &format!("system: db\n{source}\nport: 1\nserver: {{start: [{program}]}}\noperations: {operations}"));
-        place.run(&["test", "--system", "db.yaml", "--plan"])
+        sandbox.write("db.yaml", &format!("system: db\n{source}\nport: 1\nserver: {{start: [{program}]}}\noperations: {operations}"));
+        sandbox.run(&["test", "--system", "db.yaml", "--plan"])
     };
     for (image, program, cause) in [
         ("./none.tar", "db", "No such file"),
@@ -181,18 +184,18 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
     let cached = |source: &str| {
         let (code, _, errors) = plan(source, "db");
         assert_eq!(code, 0, "{source}: {errors}");
-        sh(&place, "cat cache/shakedown/images/*/root/bin/db")
+        sh(&sandbox, "cat cache/shakedown/images/*/root/bin/db")
     };
     let pulled = format!("{registry}/db");
     for image in ["db", "db.tar", "./db.tar.gz", "oci.tar", "./two:1", &pulled] {
-        sh(&place, "rm -r cache");
+        sh(&sandbox, "rm -r cache");
         assert_eq!(cached(&format!("image: {image}")), "the-program\n");
     }
     drop(runtime);
     assert_eq!(cached(&format!("image: {pulled}")), "the-program\n");
-    sh(&place, "rm -r cache");
+    sh(&sandbox, "rm -r cache");
     for build in ["first\n", "second\n"] {
-        place.write("files/bin/db", build);
+        sandbox.write("files/bin/db", build);
         assert_eq!(cached("root: files"), build);
     }
 }

@@ -1,20 +1,20 @@
 //! Servers of described stores that lag, are removed, lose their disks or join late.
 
 use crate::blame::run_expecting;
-use crate::runs::turn;
-use crate::shipper::{run, workplace};
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
+use crate::shipper::{run, sandbox};
 use crate::tools::has;
-use crate::workplace::Workplace;
 
 const LAG: &str = "{kind: lag, target: follower, start_ms: 500, duration_ms: 0}";
 
 #[test]
 fn the_switch_and_a_log_line_prove_a_snapshot_transfer_without_any_counter() {
-    let Some(place) = workplace("snapshots: {installed: [installed a snapshot]}") else {
+    let Some(sandbox) = sandbox("snapshots: {installed: [installed a snapshot]}") else {
         return;
     };
-    let _turn = turn();
-    let results = run(&place, LAG, "", 0);
+    let _permit = cluster_permit();
+    let results = run(&sandbox, LAG, "", 0);
     let proof = &results["faults"][0]["healed_proof"];
     assert_eq!(proof["proved_by"], "log line, switch", "{proof}");
     assert!(proof["received_bytes"].as_u64() < proof["missed_bytes"].as_u64());
@@ -23,9 +23,9 @@ fn the_switch_and_a_log_line_prove_a_snapshot_transfer_without_any_counter() {
 #[test]
 #[ignore = "slow: the fault tries again and again for a minute and a half"]
 fn slow_a_follower_that_catches_up_from_the_log_proves_nothing() {
-    let Some(place) = workplace("") else { return };
-    let _turn = turn();
-    let results = run(&place, LAG, "--set retained=100000000", 2);
+    let Some(sandbox) = sandbox("") else { return };
+    let _permit = cluster_permit();
+    let results = run(&sandbox, LAG, "--set retained=100000000", 2);
     let proof = &results["faults"][0]["healed_proof"];
     assert_eq!(results["gates"]["lag-installs-snapshot"]["passed"], false);
     assert!(proof["proved_by"].is_null(), "{proof}");
@@ -33,12 +33,12 @@ fn slow_a_follower_that_catches_up_from_the_log_proves_nothing() {
 
 #[test]
 fn servers_join_late_are_removed_and_are_wiped_with_proof() {
-    let Some(place) = workplace("") else { return };
-    let _turn = turn();
+    let Some(sandbox) = sandbox("") else { return };
+    let _permit = cluster_permit();
     let schedule = "{kind: join, target: n3, start_ms: 0, duration_ms: 1000}, \
                     {kind: members, variant: remove-add, target: n2, start_ms: 2000, duration_ms: 200}, \
                     {kind: wipe, target: n3, start_ms: 3000, duration_ms: 200}";
-    let results = run(&place, schedule, "--time 15s", 0);
+    let results = run(&sandbox, schedule, "--time 15s", 0);
     let faults = results["faults"].as_array().unwrap();
     assert_eq!(faults.len(), 3);
     assert_eq!(faults[0]["proof"]["voters"], "n1 n2");
@@ -56,12 +56,12 @@ fn servers_join_late_are_removed_and_are_wiped_with_proof() {
 #[test]
 fn a_wiped_server_is_prepared_and_restarted_as_described() {
     let prepare = r#"wipe: {prepare: {command: [sh, -c, "echo {leader} > {dir}/followed"]}}"#;
-    let Some(place) = workplace(prepare) else {
+    let Some(sandbox) = sandbox(prepare) else {
         return;
     };
-    let _turn = turn();
+    let _permit = cluster_permit();
     let results = run(
-        &place,
+        &sandbox,
         "{kind: wipe, target: n2, start_ms: 1000, duration_ms: 200}",
         "",
         0,
@@ -70,14 +70,15 @@ fn a_wiped_server_is_prepared_and_restarted_as_described() {
         results["faults"][0]["healed_proof"]["returned_by"],
         "restart"
     );
-    let followed = std::fs::read_to_string(place.dir.path().join("runs/latest/nodes/n2/followed"));
+    let followed =
+        std::fs::read_to_string(sandbox.dir.path().join("runs/latest/nodes/n2/followed"));
     assert_eq!(followed.unwrap(), "n1\n");
 }
 
 #[test]
 fn a_refusal_names_what_the_description_lacks() {
-    let place = Workplace::new();
-    place.write("a.yaml", "{system: a, port: 1, server: {start: [sh]}, operations: {read: {get: /, value: json}, write: {put: /}}}");
+    let sandbox = Sandbox::new();
+    sandbox.write("a.yaml", "{system: a, port: 1, server: {start: [sh]}, operations: {read: {get: /, value: json}, write: {put: /}}}");
     for (fault, missing) in [
         ("lag", "`snapshots.installed`"),
         ("members", "section `members`"),
@@ -86,7 +87,7 @@ fn a_refusal_names_what_the_description_lacks() {
         ("lose-everything", "section `backup`"),
     ] {
         let (code, _, refusal) =
-            place.run(&["test", "--system", "a.yaml", "--nemesis", fault, "--plan"]);
+            sandbox.run(&["test", "--system", "a.yaml", "--nemesis", fault, "--plan"]);
         assert!(
             code == 254 && refusal.contains(missing),
             "{fault}: {refusal}"
@@ -97,16 +98,16 @@ fn a_refusal_names_what_the_description_lacks() {
 #[test]
 #[ignore = "slow: etcd refuses a change until its members have been connected for 5 s"]
 fn slow_etcd_survives_a_late_join_a_replacement_and_a_wipe() {
-    if !has(&["etcd"]) || workplace("").is_none() {
+    if !has(&["etcd"]) || sandbox("").is_none() {
         return;
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     run_expecting(
-        &place,
+        &sandbox,
         "test --system etcd --nodes 3 --rate 60 --min-ops 20 --prefill 64KiB --nemesis join,members,wipe --time 32s --seed 2 -q",
         0,
     );
-    let results = place.results();
+    let results = sandbox.results();
     for kind in ["join", "members", "wipe"] {
         assert!(
             results["rto"]["by_kind"][kind]["effective"].as_u64() > Some(0),

@@ -6,7 +6,7 @@
 mod notation;
 
 use crate::kept::{self, third};
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use clap::CommandFactory;
 use harness::cli::Cli;
 use insta::assert_snapshot;
@@ -21,38 +21,38 @@ const USAGE: i32 = 254;
 
 /// Commands with their output and exit codes, without anything that depends on the machine.
 struct Transcript {
-    place: Workplace,
+    sandbox: Sandbox,
     text: String,
 }
 
 impl Transcript {
     fn new() -> Self {
         Self {
-            place: Workplace::new(),
+            sandbox: Sandbox::new(),
             text: String::new(),
         }
     }
 
     fn path(&self, relative: &str) -> PathBuf {
-        self.place.dir.path().join(relative)
+        self.sandbox.dir.path().join(relative)
     }
 
     /// Writes a file and records its content.
     fn write(&mut self, name: &str, content: &str) {
-        self.place.write(name, content);
+        self.sandbox.write(name, content);
         self.text += &format!("$ cat {name}\n{}\n\n", content.trim_end());
     }
 
     /// Runs a command, whose arguments are separated by spaces, and returns its exit code.
     fn record(&mut self, command: &str) -> i32 {
-        let output = (self.place)
+        let output = (self.sandbox)
             .command(&Vec::from_iter(command.split_whitespace()))
             .env_clear()
             .envs([("PATH", ""), ("COLUMNS", "100"), ("NO_COLOR", "1")])
             .env("XDG_CACHE_HOME", self.path("cache"))
             .output()
             .unwrap();
-        let directory = self.place.dir.path().canonicalize().unwrap();
+        let directory = self.sandbox.dir.path().canonicalize().unwrap();
         self.text += &format!("$ shakedown {command}\n");
         for (prefix, bytes) in [("", output.stdout), ("! ", output.stderr)] {
             let printed = String::from_utf8(bytes).unwrap();
@@ -199,7 +199,7 @@ fn golden_histories() {
         let mut lines = lines.filter(|line| !line.starts_with('#'));
         let model = lines.next().unwrap();
         let name = format!("{}.jsonl", path.file_stem().unwrap().display());
-        (transcript.place).write(&name, &notation::json_lines(&lines.join("\n")));
+        (transcript.sandbox).write(&name, &notation::json_lines(&lines.join("\n")));
         let code = transcript.record(&format!("check {name} --model {model} -q"));
         assert!([VALID, INVALID, UNKNOWN].contains(&code), "{name}: {code}");
     }
@@ -262,7 +262,7 @@ fn stored_campaigns() {
         transcript.run(&command, VALID);
     }
     // No command prints the summary of a suite run again.
-    for suite in [kept::NIGHT, third::FINISHED_SUITE, third::KILLED_SUITE] {
+    for suite in [kept::SUITE_RUN, third::FINISHED_SUITE, third::KILLED_SUITE] {
         let path = transcript.path("runs").join(suite).join("results.json");
         let summary = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
         let printed = results::suite::table::summary(&summary, false);

@@ -1,6 +1,6 @@
 //! Tests splitting suites and sweeps across machines, and merging the parts.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
@@ -23,25 +23,25 @@ control_time: 1s
 
 #[test]
 fn suite_parts_from_two_machines_are_merged() {
-    let place = Workplace::new();
-    place.write("quick.yaml", SUITE);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", SUITE);
     let part = |part: &str, runs: &str| {
         let args = ["suite", "quick.yaml", "-q", "--part", part, "--runs", runs];
-        place.run(&args).0
+        sandbox.run(&args).0
     };
     // Test c can only be unknown; it is in the first part.
     assert_eq!((part("1/2", "one"), part("2/2", "two")), (2, 0));
-    let (code, text, stderr) = place.run(&["merge", "one", "two", "--json"]);
+    let (code, text, stderr) = sandbox.run(&["merge", "one", "two", "--json"]);
     assert_eq!(code, 2, "{text}{stderr}");
     let summary: Value = serde_json::from_str(&text).unwrap();
     let runs = summary["runs"].as_array().unwrap();
     let tests: BTreeSet<&str> = runs.iter().filter_map(|run| run["test"].as_str()).collect();
     assert_eq!(Vec::from_iter(tests), ["a", "b", "c"]);
     assert_eq!(summary["finished"], true);
-    let night = place.dir.path().join("runs/suites/quick");
-    let night = night.join(summary["night"].as_str().unwrap());
+    let suite_run = sandbox.dir.path().join("runs/suites/quick");
+    let suite_run = suite_run.join(summary["night"].as_str().unwrap());
     for run in runs {
-        let run = night.join(run["run"].as_str().unwrap());
+        let run = suite_run.join(run["run"].as_str().unwrap());
         assert!(run.join("report.html").is_file(), "{}", run.display());
     }
     let remarks = summary["remarks"].to_string();
@@ -50,18 +50,18 @@ fn suite_parts_from_two_machines_are_merged() {
 
 #[test]
 fn the_same_part_twice_is_refused() {
-    let place = Workplace::new();
-    place.write("quick.yaml", SUITE);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", SUITE);
     for runs in ["one", "two"] {
         let args = ["suite", "quick.yaml", "-q", "--part", "2/2", "--runs", runs];
-        assert_eq!(place.run(&args).0, 0);
+        assert_eq!(sandbox.run(&args).0, 0);
     }
-    let (code, _, stderr) = place.run(&["merge", "one", "two"]);
+    let (code, _, stderr) = sandbox.run(&["merge", "one", "two"]);
     assert!(
         code == 254 && stderr.contains("test b was run in another part"),
         "{stderr}"
     );
-    let (code, _, stderr) = place.run(&["suite", "quick.yaml", "--part", "4/4"]);
+    let (code, _, stderr) = sandbox.run(&["suite", "quick.yaml", "--part", "4/4"]);
     assert!(
         code == 254 && stderr.contains("there are fewer tests (3) than parts"),
         "{stderr}"
@@ -70,21 +70,21 @@ fn the_same_part_twice_is_refused() {
 
 #[test]
 fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
-    let place = Workplace::new();
-    place.write("quick.yaml", SWEEP);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", SWEEP);
     for (part, runs) in [("1/2", "one"), ("2/2", "two")] {
         let args = ["sweep", "quick.yaml", "-q", "--part", part, "--runs", runs];
-        let (code, _, stderr) = place.run(&args);
+        let (code, _, stderr) = sandbox.run(&args);
         assert_eq!(code, 0, "{stderr}");
     }
-    let mut folders = std::fs::read_dir(place.dir.path().join("one/sweep/quick")).unwrap();
-    let first = folders.next().unwrap().unwrap().path();
-    let (code, _, stderr) = place.run(&["sweep", first.to_str().unwrap(), "--cell", "2"]);
+    let mut directories = std::fs::read_dir(sandbox.dir.path().join("one/sweep/quick")).unwrap();
+    let first = directories.next().unwrap().unwrap().path();
+    let (code, _, stderr) = sandbox.run(&["sweep", first.to_str().unwrap(), "--cell", "2"]);
     assert!(
         code == 254 && stderr.contains("the cells are 1, 3"),
         "{stderr}"
     );
-    let (code, text, stderr) = place.run(&["merge", "one", "two", "--json"]);
+    let (code, text, stderr) = sandbox.run(&["merge", "one", "two", "--json"]);
     assert_eq!(code, 0, "{text}{stderr}");
     let document: Value = serde_json::from_str(&text).unwrap();
     let sweep = &document["sweep"];
@@ -97,19 +97,19 @@ fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
     assert_eq!(sweep["repeats"].as_array().unwrap().len(), 3);
     // The merged sweep is complete, so resuming it runs nothing.
     let resume = sweep["resume"].as_str().unwrap();
-    let folder = resume.strip_prefix("shakedown sweep ").unwrap();
-    let (code, _, stderr) = place.run(&["sweep", folder, "-q"]);
+    let directory = resume.strip_prefix("shakedown sweep ").unwrap();
+    let (code, _, stderr) = sandbox.run(&["sweep", directory, "-q"]);
     assert_eq!(code, 0, "{stderr}");
-    let lines = std::fs::read_to_string(place.dir.path().join(folder).join("repeats.jsonl"));
+    let lines = std::fs::read_to_string(sandbox.dir.path().join(directory).join("repeats.jsonl"));
     assert_eq!(lines.unwrap().lines().count(), 3);
 }
 
 #[test]
 fn a_directory_without_runs_is_named_in_the_error() {
-    let place = Workplace::new();
-    std::fs::create_dir(place.dir.path().join("empty")).unwrap();
-    for folder in ["empty", "missing"] {
-        let (code, _, stderr) = place.run(&["merge", folder]);
-        assert!(code == 254 && stderr.contains(folder), "{stderr}");
+    let sandbox = Sandbox::new();
+    std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
+    for directory in ["empty", "missing"] {
+        let (code, _, stderr) = sandbox.run(&["merge", directory]);
+        assert!(code == 254 && stderr.contains(directory), "{stderr}");
     }
 }

@@ -1,6 +1,6 @@
 //! Relative paths in spec, suite and sweep files.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -8,19 +8,19 @@ const STORE: &str = "system: store\nport: 1\nserver: {start: [sleep, 600]}\n\
                      operations: {read: {get: /}, write: {get: /}, cas: {get: /}}";
 const FIELDS: &str = "workloads: [register], env: loopback";
 
-fn plan(place: &Workplace, command: &str, file: &str) -> (i32, String) {
-    let (code, stdout, stderr) = place.run(&[command, file, "--plan"]);
+fn plan(sandbox: &Sandbox, command: &str, file: &str) -> (i32, String) {
+    let (code, stdout, stderr) = sandbox.run(&[command, file, "--plan"]);
     (code, stdout + &stderr)
 }
 
 #[test]
 fn a_path_starts_at_the_file_that_names_it_or_else_at_the_current_directory() {
-    let place = Workplace::new();
-    fs::create_dir_all(place.dir.path().join("tests/specs")).unwrap();
-    place.write("tests/beside.yaml", STORE);
-    place.write("current.yaml", STORE);
-    place.write("tests/both.yaml", STORE);
-    place.write("both.yaml", "not a description");
+    let sandbox = Sandbox::new();
+    fs::create_dir_all(sandbox.dir.path().join("tests/specs")).unwrap();
+    sandbox.write("tests/beside.yaml", STORE);
+    sandbox.write("current.yaml", STORE);
+    sandbox.write("tests/both.yaml", STORE);
+    sandbox.write("both.yaml", "not a description");
     for system in ["beside.yaml", "current.yaml", "both.yaml", "missing.yaml"] {
         let test = format!("{FIELDS}, nemesis: [kill]");
         let suite = format!("name: s\ndefaults: {{{test}}}\n");
@@ -40,8 +40,8 @@ fn a_path_starts_at_the_file_that_names_it_or_else_at_the_current_directory() {
                 format!("base: {{system: {system}, {FIELDS}}}\nscenarios: [kill-all]"),
             ),
         ] {
-            place.write("tests/file.yaml", &text);
-            let (code, output) = plan(&place, command, "tests/file.yaml");
+            sandbox.write("tests/file.yaml", &text);
+            let (code, output) = plan(&sandbox, command, "tests/file.yaml");
             if system == "missing.yaml" {
                 assert!(output.contains("tests/missing.yaml"), "{text}\n{output}");
             } else {
@@ -53,30 +53,30 @@ fn a_path_starts_at_the_file_that_names_it_or_else_at_the_current_directory() {
 
 #[test]
 fn a_path_in_an_included_spec_starts_at_that_spec() {
-    let place = Workplace::new();
-    fs::create_dir_all(place.dir.path().join("tests/specs")).unwrap();
-    place.write("tests/specs/store.yaml", STORE);
-    place.write(
+    let sandbox = Sandbox::new();
+    fs::create_dir_all(sandbox.dir.path().join("tests/specs")).unwrap();
+    sandbox.write("tests/specs/store.yaml", STORE);
+    sandbox.write(
         "tests/specs/a.yaml",
         &format!("{{system: store.yaml, {FIELDS}, nemesis: [kill]}}"),
     );
-    place.write(
+    sandbox.write(
         "tests/suite.yaml",
         "name: s\ntests: [{name: a, from: specs/a.yaml}]",
     );
-    let (code, output) = plan(&place, "suite", "tests/suite.yaml");
+    let (code, output) = plan(&sandbox, "suite", "tests/suite.yaml");
     assert_eq!(code, 0, "{output}");
 }
 
 #[test]
 fn the_famous_bugs_are_found_from_any_directory() {
     let suite = concat!(env!("CARGO_MANIFEST_DIR"), "/../suites/famous-bugs.yaml");
-    let place = Workplace::new();
-    fs::create_dir_all(place.dir.path().join("releases/etcd-3.5.0")).unwrap();
-    let etcd = place.write("releases/etcd-3.5.0/etcd", "#!/bin/sh\necho 3.5.0\n");
+    let sandbox = Sandbox::new();
+    fs::create_dir_all(sandbox.dir.path().join("releases/etcd-3.5.0")).unwrap();
+    let etcd = sandbox.write("releases/etcd-3.5.0/etcd", "#!/bin/sh\necho 3.5.0\n");
     fs::set_permissions(etcd, fs::Permissions::from_mode(0o755)).unwrap();
     // This test has a description of its own.
-    let (code, stdout, stderr) = place.run(&["suite", suite, "--only", "etcd-13766", "--plan"]);
+    let (code, stdout, stderr) = sandbox.run(&["suite", suite, "--only", "etcd-13766", "--plan"]);
     assert!(
         code == 0 && stdout.contains("etcd-13766"),
         "{stdout}{stderr}"

@@ -1,6 +1,6 @@
 //! Tests that `--plan` and a real run reject the same specs, before any directory is created.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 
 const SCHEDULE: &str = "
 nodes: 3
@@ -14,10 +14,10 @@ schedule:
 
 #[test]
 fn a_plan_and_its_run_are_rejected_for_the_same_reasons() {
-    let place = Workplace::new();
-    place.write("schedule.yaml", SCHEDULE);
-    place.write("latest.yaml", "{name: latest, time: 5s}");
-    place.write(
+    let sandbox = Sandbox::new();
+    sandbox.write("schedule.yaml", SCHEDULE);
+    sandbox.write("latest.yaml", "{name: latest, time: 5s}");
+    sandbox.write(
         "variant.yaml",
         "{nodes: 3, schedule: [{kind: kill, variant: halves, target: one, start_ms: 0, duration_ms: 1, pause_ms: 1}]}",
     );
@@ -47,7 +47,7 @@ fn a_plan_and_its_run_are_rejected_for_the_same_reasons() {
     for (args, expected) in cases {
         for plan in [&["--plan"][..], &[]] {
             let args = [&["test"], *args, plan].concat();
-            let (code, stdout, stderr) = place.run(&args);
+            let (code, stdout, stderr) = sandbox.run(&args);
             assert_eq!(code, 254, "{args:?}: {stdout}{stderr}");
             for part in *expected {
                 assert!(stderr.contains(part), "{args:?}: no {part:?} in {stderr}");
@@ -56,25 +56,25 @@ fn a_plan_and_its_run_are_rejected_for_the_same_reasons() {
         }
     }
     assert!(
-        !place.dir.path().join("runs").exists(),
+        !sandbox.dir.path().join("runs").exists(),
         "a rejected run leaves no directory"
     );
 }
 
 #[test]
 fn suites_comparisons_and_sweeps_are_validated_like_runs() {
-    let place = Workplace::new();
-    place.write("schedule.yaml", SCHEDULE);
+    let sandbox = Sandbox::new();
+    sandbox.write("schedule.yaml", SCHEDULE);
     let test = SCHEDULE.trim().replace('\n', "\n    ");
-    place.write(
+    sandbox.write(
         "suite.yaml",
         &format!("name: s\ntests:\n  - name: a\n    {test}\n"),
     );
-    place.write(
+    sandbox.write(
         "sweep.yaml",
         "{base: {nodes: 2}, scenarios: [lag], vary: {checkpoint.every: [100]}}",
     );
-    place.write("env.yaml", "{base: {env: nope}, scenarios: [kill-all]}");
+    sandbox.write("env.yaml", "{base: {env: nope}, scenarios: [kill-all]}");
     let cases: &[(&[&str], &str)] = &[
         (&["suite", "suite.yaml"], "test a: schedule: fault 1"),
         (&["suite", "suite.yaml", "--plan"], "there is no node `n7`"),
@@ -87,11 +87,11 @@ fn suites_comparisons_and_sweeps_are_validated_like_runs() {
         (&["sweep", "env.yaml", "--plan"], "env: "),
     ];
     for (args, expected) in cases {
-        let (code, stdout, stderr) = place.run(args);
+        let (code, stdout, stderr) = sandbox.run(args);
         assert!(
             code == 254 && stderr.contains(expected),
             "{args:?}: {code}: {stdout}{stderr}"
         );
     }
-    assert!(!place.dir.path().join("runs").exists());
+    assert!(!sandbox.dir.path().join("runs").exists());
 }

@@ -1,10 +1,10 @@
 //! The checks `recovery`, `server-status` and `replicas` on a toy store whose second server has a flaw.
 
-use crate::faults::can_have;
-use crate::runs::turn;
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::{Value, json};
 
 const VALID: i32 = 0;
@@ -18,7 +18,7 @@ const DISK_FULL: &str =
     "{kind: disk-full, target: n2, start_ms: 1000, duration_ms: 1500, pause_ms: 500}";
 
 struct Outcome {
-    place: Workplace,
+    sandbox: Sandbox,
     output: String,
     results: Value,
 }
@@ -37,30 +37,30 @@ fn run_edited(
     verdict: i32,
     edit: impl Fn(String) -> String,
 ) -> Option<Outcome> {
-    if !has(&["python3"]) || faults.contains(&DISK_FULL) && !can_have("disk-full") {
+    if !has(&["python3"]) || faults.contains(&DISK_FULL) && !can_inject("disk-full") {
         return None;
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let read = |name| std::fs::read_to_string(store(name)).unwrap();
-    place.write("replica.py", &read("replica.py"));
-    place.write("replica.yaml", &edit(read("replica.yaml")));
+    sandbox.write("replica.py", &read("replica.py"));
+    sandbox.write("replica.yaml", &edit(read("replica.yaml")));
     let load = "nodes: 3, workloads: [ledger], time: 10s, rate: 30, clients: 3, min_ops: 5, quiet: 0s, prefill: 0B";
     let (observers, schedule) = (
         "probe_every: 200ms, status_every: 100ms, deadline: 5s",
         faults.join(", "),
     );
-    place.write(
+    sandbox.write(
         "spec.yaml",
         &format!("{{{load}, {observers}, settings: {{flaw: {flaw}}}, schedule: [{schedule}]}}"),
     );
     let (code, output, stderr) =
-        place.run(&["test", "spec.yaml", "--system", "replica.yaml", "-q"]);
+        sandbox.run(&["test", "spec.yaml", "--system", "replica.yaml", "-q"]);
     assert_eq!(code, verdict, "{output}{stderr}");
-    let results = place.results();
-    assert_eq!(place.run(&["analyze", "-q"]).0, verdict);
-    assert_eq!(place.results()["reason"], results["reason"]);
+    let results = sandbox.results();
+    assert_eq!(sandbox.run(&["analyze", "-q"]).0, verdict);
+    assert_eq!(sandbox.results()["reason"], results["reason"]);
     Some(Outcome {
-        place,
+        sandbox,
         output,
         results,
     })
@@ -116,7 +116,7 @@ fn a_follower_that_applies_nothing_is_invalid_although_the_next_fault_is_due() {
         (&json!("n2"), &json!([1]))
     );
     let report =
-        std::fs::read_to_string(run.place.dir.path().join("runs/latest/report.html")).unwrap();
+        std::fs::read_to_string(run.sandbox.dir.path().join("runs/latest/report.html")).unwrap();
     let position = |text| report.rfind(text).unwrap();
     assert!(position("healing of kill on n2") < position("INFO start 2"));
 }

@@ -1,27 +1,27 @@
 //! Tests the comparison of replicas and the per-server `load` rules.
 
 use crate::blame::run_expecting;
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::is_installed;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use checker::{History, Phase};
 
 const SHORT: &str = "--nodes 3 --nemesis none --workload ledger --min-ops 1 --quiet-period 0s -q";
 
-/// Returns a workplace with a store whose replicas behave as the mode `how` of `copies.py` specifies.
-fn copies(how: &str) -> Workplace {
-    let place = Workplace::new();
-    place.write("copies.py", include_str!("../stores/copies.py"));
+/// Returns a sandbox with a store whose replicas behave as the mode `how` of `copies.py` specifies.
+fn copies(how: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox.write("copies.py", include_str!("../stores/copies.py"));
     let server = "start: [python3, -m, http.server, '8080', --bind, '{addr}'], answers-within: 2s";
     let client = format!(
         "program: [python3, copies.py, {how}], operations: [append, list], own: [list], parallel: 200"
     );
-    place.write(
+    sandbox.write(
         "a.yaml",
         &format!("system: a\nport: 8080\nserver: {{{server}}}\nclient: {{{client}}}"),
     );
-    place
+    sandbox
 }
 
 #[test]
@@ -29,20 +29,20 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
+    let _permit = cluster_permit();
     for (how, code, word) in [
         ("skips", 1, "diverged: "),
         ("lags", 2, "stale: "),
         ("agrees", 0, ""),
     ] {
-        let place = copies(how);
+        let sandbox = copies(how);
         run_expecting(
-            &place,
+            &sandbox,
             &format!("test --system a.yaml --rate 50 --clients 3 --time 2s {SHORT}"),
             code,
         );
-        run_expecting(&place, "analyze -q", code);
-        let checks = &place.results()["checks"];
+        run_expecting(&sandbox, "analyze -q", code);
+        let checks = &sandbox.results()["checks"];
         let reason = checks["replicas"]["reason"].as_str().unwrap_or_default();
         assert!(
             reason.starts_with(word) && (code == 0 || reason.contains("; n2 holds")),
@@ -56,14 +56,14 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
 #[test]
 #[cfg_attr(not(debug_assertions), ignore = "release builds carry no planted bugs")]
 fn a_server_of_strata_that_skips_entries_has_diverged() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     run_expecting(
-        &place,
+        &sandbox,
         &format!("test --set bug=entry-skipped --prefill 0B --time 5s {SHORT}"),
         1,
     );
-    let replicas = &place.results()["checks"]["replicas"];
+    let replicas = &sandbox.results()["checks"]["replicas"];
     let reason = replicas["reason"].as_str().unwrap();
     assert!(
         reason.starts_with("diverged") && reason.contains("n2"),
@@ -73,25 +73,25 @@ fn a_server_of_strata_that_skips_entries_has_diverged() {
 
 #[test]
 fn each_server_gets_the_load_of_its_rule() {
-    let _turn = turn();
-    let place = Workplace::new();
-    place.write("s.yaml", "load: [{servers: n4, rate: 1}]");
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    sandbox.write("s.yaml", "load: [{servers: n4, rate: 1}]");
     assert!(
-        run_expecting(&place, "test s.yaml --nodes 3 --plan", 254)
+        run_expecting(&sandbox, "test s.yaml --nodes 3 --plan", 254)
             .contains("`n4` names no servers")
     );
-    place.write(
+    sandbox.write(
         "s.yaml",
         "schedule: [{kind: partition, variant: one, target: n3, start_ms: 1000, duration_ms: 2000, pause_ms: 500}]\n\
          load: [{servers: hit, during: 1, rate: 0}, {servers: n1, read_percent: 100}, {servers: n2, rate: 5}]",
     );
     run_expecting(
-        &place,
+        &sandbox,
         "test s.yaml --nodes 3 --clients 9 --rate 200 --time 5s --min-ops 1 --quiet-period 0s -q",
         0,
     );
-    let history = History::from_path(place.dir.path().join("runs/latest/history.jsonl")).unwrap();
-    let asked = |server: u64, during: std::ops::Range<u64>| {
+    let history = History::from_path(sandbox.dir.path().join("runs/latest/history.jsonl")).unwrap();
+    let requested = |server: u64, during: std::ops::Range<u64>| {
         let events = history
             .events
             .iter()
@@ -101,9 +101,13 @@ fn each_server_gets_the_load_of_its_rule() {
     let (cut, healed) = (history.nemesis[0].time, history.nemesis[1].time);
     let load = || 0..4_000_000_000;
     assert!(
-        !asked(0, load()).is_empty()
-            && asked(0, load()).iter().all(|event| event.op.is_read_only())
+        !requested(0, load()).is_empty()
+            && requested(0, load())
+                .iter()
+                .all(|event| event.op.is_read_only())
     );
-    assert!((1..=21).contains(&asked(1, load()).len()));
-    assert!(!asked(2, 0..cut).is_empty() && asked(2, (cut + healed) / 2..healed).is_empty());
+    assert!((1..=21).contains(&requested(1, load()).len()));
+    assert!(
+        !requested(2, 0..cut).is_empty() && requested(2, (cut + healed) / 2..healed).is_empty()
+    );
 }

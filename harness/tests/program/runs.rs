@@ -1,6 +1,6 @@
 //! Short end-to-end runs, in whichever environment this machine supports.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
@@ -11,21 +11,21 @@ static TAKEN: Mutex<usize> = Mutex::new(0);
 static RELEASED: Condvar = Condvar::new();
 
 /// A permit to run a cluster. It is released on drop.
-pub struct Turn {
+pub struct ClusterPermit {
     slots: usize,
 }
 
 /// Waits for a permit to run a cluster alongside others.
-pub fn turn() -> Turn {
-    Turn::take(1)
+pub fn cluster_permit() -> ClusterPermit {
+    ClusterPermit::take(1)
 }
 
 /// Waits for a permit that excludes all other clusters.
-pub fn alone() -> Turn {
-    Turn::take(SLOTS)
+pub fn exclusive_permit() -> ClusterPermit {
+    ClusterPermit::take(SLOTS)
 }
 
-impl Turn {
+impl ClusterPermit {
     fn take(slots: usize) -> Self {
         // Waiters queue up, so that one that needs all slots is not starved.
         static QUEUE: Mutex<()> = Mutex::new(());
@@ -39,7 +39,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for ClusterPermit {
     fn drop(&mut self) {
         *TAKEN.lock().unwrap() -= self.slots;
         RELEASED.notify_one();
@@ -48,8 +48,8 @@ impl Drop for Turn {
 
 #[test]
 fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let args = [
         "test",
         "--time",
@@ -62,10 +62,10 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
         "checkpoint.every=500",
         "--quiet",
     ];
-    let (code, stdout, stderr) = place.run(&args);
+    let (code, stdout, stderr) = sandbox.run(&args);
     println!("{stdout}{stderr}");
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let results = place.results();
+    let results = sandbox.results();
     assert_eq!(results["valid"], "valid");
     assert_eq!(results["rpo"]["lost"], 0);
     let faults = results["faults"].as_array().unwrap();
@@ -73,7 +73,7 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
         faults.len() >= 4 && faults.iter().all(|fault| fault["effective"] == true),
         "{faults:?}"
     );
-    let run = place.dir.path().join("runs/latest");
+    let run = sandbox.dir.path().join("runs/latest");
     for file in [
         "spec.yaml",
         "history.jsonl",
@@ -86,11 +86,11 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
         assert!(run.join(file).metadata().unwrap().len() > 0, "{file}");
     }
     // Checking the same files again gives the same verdict, and the stored spec gives the same plan.
-    let (code, _, stderr) = place.run(&["analyze", "--quiet"]);
+    let (code, _, stderr) = sandbox.run(&["analyze", "--quiet"]);
     assert_eq!(code, 0, "{stderr}");
-    let (_, plan, stderr) = place.run(&["test", "runs/latest/spec.yaml", "--plan"]);
+    let (_, plan, stderr) = sandbox.run(&["test", "runs/latest/spec.yaml", "--plan"]);
     assert!(plan.starts_with("seed 4,"), "{plan}{stderr}");
-    let (code, healed, _) = place.run(&["heal"]);
+    let (code, healed, _) = sandbox.run(&["heal"]);
     assert!(
         code == 0 && healed.contains("0 processes terminated"),
         "{healed}"
@@ -99,8 +99,8 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
 
 #[test]
 fn servers_transfer_leadership_leave_and_join_under_load() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let args = [
         "test",
         "--time",
@@ -115,9 +115,9 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
         "transfer,members",
         "--quiet",
     ];
-    let (code, stdout, stderr) = place.run(&args);
+    let (code, stdout, stderr) = sandbox.run(&args);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let results = place.results();
+    let results = sandbox.results();
     assert_eq!(results["rpo"]["lost"], 0);
     let faults = results["faults"].as_array().unwrap();
     let of = |kind: &str, variant: &str| {
@@ -137,14 +137,14 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
 
 #[test]
 fn reads_from_stale_servers_are_found() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let weak = "test --time 15s --set reads=local --nemesis partition,pause -q";
     let weak: Vec<&str> = weak.split(' ').collect();
     let mut output = String::new();
     // With some seeds, no client happens to read a stale value from a partitioned server.
     for seed in ["3", "4", "5", "6"] {
-        let (code, stdout, _) = place.run(&[&weak[..], &["--seed", seed]].concat());
+        let (code, stdout, _) = sandbox.run(&[&weak[..], &["--seed", seed]].concat());
         if code == 1 && stdout.contains("not linearizable") {
             return;
         }
@@ -156,18 +156,18 @@ fn reads_from_stale_servers_are_found() {
 
 #[test]
 fn a_power_loss_without_syncs_costs_acknowledged_writes() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let weak = "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
     let weak: Vec<&str> = weak.split(' ').collect();
     let mut output = String::new();
     // Sometimes a server finds that entries it knows of are lost everywhere, and stops permanently. That run is invalid
     // too, but its lost writes cannot be counted.
     for seed in ["3", "4", "5"] {
-        let (code, stdout, _) = place.run(&[&weak[..], &["--seed", seed]].concat());
+        let (code, stdout, _) = sandbox.run(&[&weak[..], &["--seed", seed]].concat());
         assert_eq!(code, 1, "{stdout}");
         if stdout.contains("acknowledged appends are missing") {
-            assert!(place.results()["rpo"]["lost"].as_u64().unwrap() > 0);
+            assert!(sandbox.results()["rpo"]["lost"].as_u64().unwrap() > 0);
             return;
         }
         output += &stdout;
@@ -177,12 +177,12 @@ fn a_power_loss_without_syncs_costs_acknowledged_writes() {
 
 #[test]
 fn a_run_in_which_hardly_anything_happened_is_unknown() {
-    let place = Workplace::new();
-    place.write(
+    let sandbox = Sandbox::new();
+    sandbox.write(
         "idle.yaml",
         "system: \"null\"\nnemesis: []\nrate: 1\ntime: 2s\nquiet: 0s\n",
     );
-    let (code, stdout, stderr) = place.run(&["test", "idle.yaml", "-q"]);
+    let (code, stdout, stderr) = sandbox.run(&["test", "idle.yaml", "-q"]);
     assert!(
         code == 2 && stdout.contains("enough-operations"),
         "{code}: {stdout}{stderr}"
@@ -191,27 +191,27 @@ fn a_run_in_which_hardly_anything_happened_is_unknown() {
 
 #[test]
 fn a_killed_harness_leaves_nothing_and_its_history_can_be_checked() {
-    let _turn = turn();
+    let _permit = cluster_permit();
     for env in ["auto", "loopback"] {
-        let place = Workplace::new();
-        let mut child = place
+        let sandbox = Sandbox::new();
+        let mut child = sandbox
             .command(&["test", "--time", "30s", "--seed", "1", "--env", env, "-q"])
             .spawn()
             .unwrap();
-        place.await_history(100_000);
+        sandbox.await_history(100_000);
         child.kill().unwrap();
         child.wait().unwrap();
-        let (code, healed, stderr) = place.run(&["heal"]);
+        let (code, healed, stderr) = sandbox.run(&["heal"]);
         assert_eq!(code, 0, "{healed}{stderr}");
-        assert_eq!(servers_of(&place), Vec::<String>::new(), "{env}");
-        let (code, stdout, stderr) = place.run(&["analyze", "-q"]);
+        assert_eq!(servers_of(&sandbox), Vec::<String>::new(), "{env}");
+        let (code, stdout, stderr) = sandbox.run(&["analyze", "-q"]);
         assert!(
             code == 2,
             "a killed run is unknown: {code} {stdout}{stderr}"
         );
         // The probes recorded until then are measured.
         assert!(stdout.contains("The run was cut short") || stdout.contains("of the time"));
-        let results = place.results();
+        let results = sandbox.results();
         let service = &results["availability"]["service"];
         assert!(service["probes"].as_u64().unwrap() > 0, "{results}");
         assert!(results["marks"]["load_end"].as_u64() > results["marks"]["load_start"].as_u64());
@@ -233,26 +233,26 @@ fn a_killed_harness_leaves_nothing_and_its_history_can_be_checked() {
 
 #[test]
 fn an_interrupted_run_is_healed_checked_and_saved() {
-    let _turn = turn();
-    let place = Workplace::new();
-    let mut child = place
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    let mut child = sandbox
         .command(&["test", "--time", "60s", "--seed", "6", "-q"])
         .spawn()
         .unwrap();
     // Wait long enough for one fault and for `min_ops` operations.
-    place.await_history(1_000_000);
+    sandbox.await_history(1_000_000);
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
     let status = child.wait().unwrap();
-    let gates = place.results()["gates"].clone();
+    let gates = sandbox.results()["gates"].clone();
     assert_eq!(status.code(), Some(0), "{gates}");
-    assert_eq!(place.results()["valid"], "valid");
-    assert_eq!(servers_of(&place), Vec::<String>::new());
+    assert_eq!(sandbox.results()["valid"], "valid");
+    assert_eq!(servers_of(&sandbox), Vec::<String>::new());
 }
 
-/// Returns the server processes whose command line names this workplace.
-pub fn servers_of(place: &Workplace) -> Vec<String> {
-    let dir = place.dir.path().display().to_string();
+/// Returns the server processes whose command line names this sandbox.
+pub fn servers_of(sandbox: &Sandbox) -> Vec<String> {
+    let dir = sandbox.dir.path().display().to_string();
     let end = Instant::now() + Duration::from_secs(5);
     loop {
         let processes = std::fs::read_dir("/proc").unwrap().flatten();

@@ -1,28 +1,28 @@
 //! Tests stores that are slow, consist of several programs, or share a directory.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::systems::is_installed;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 const SLOW: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/slow.yaml");
 
 /// Runs a test with these kinds of fault and their targets.
-fn scheduled(place: &Workplace, faults: &[(&str, &str)]) -> (i32, String) {
+fn scheduled(sandbox: &Sandbox, faults: &[(&str, &str)]) -> (i32, String) {
     let faults = (1..).zip(faults).map(|(second, (kind, target))| {
         format!("{{kind: {kind}, target: {target}, start_ms: {second}000, duration_ms: 500, pause_ms: 100}}")
     });
     let faults = Vec::from_iter(faults).join(", ");
     let load = "nodes: 2, time: 5s, rate: 20, min_ops: 5, quiet: 0s, prefill: 0B";
-    place.write("spec.yaml", &format!("{{{load}, schedule: [{faults}]}}"));
-    let (code, stdout, stderr) = place.run(&["test", "spec.yaml", "--system", SLOW]);
+    sandbox.write("spec.yaml", &format!("{{{load}, schedule: [{faults}]}}"));
+    let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--system", SLOW]);
     (code, stdout + &stderr)
 }
 
-fn read_run_file(place: &Workplace, file: &str) -> String {
-    std::fs::read_to_string(place.dir.path().join("runs/latest").join(file)).unwrap()
+fn read_run_file(sandbox: &Sandbox, file: &str) -> String {
+    std::fs::read_to_string(sandbox.dir.path().join("runs/latest").join(file)).unwrap()
 }
 
 #[test]
@@ -30,9 +30,9 @@ fn slow_responses_are_not_an_outage_and_a_fault_hits_only_its_helper() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let (_turn, place) = (turn(), Workplace::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let (code, output) = scheduled(
-        &place,
+        &sandbox,
         &[("kill", "leader/worker"), ("pause", "all/worker")],
     );
     assert_eq!(code, 0, "{output}");
@@ -42,7 +42,7 @@ fn slow_responses_are_not_an_outage_and_a_fault_hits_only_its_helper() {
     );
     assert!(!output.contains(" 0.00 % of"), "{output}");
     let started_again = |helper| {
-        read_run_file(&place, &format!("nodes/{helper}.starts"))
+        read_run_file(&sandbox, &format!("nodes/{helper}.starts"))
             .trim()
             .lines()
             .count()
@@ -62,13 +62,13 @@ fn the_shared_directory_loses_power_with_the_last_node() {
     if let Some(why) = testbed::disk::unavailable() {
         return skip(&why);
     }
-    let (_turn, place) = (turn(), Workplace::new());
-    if !place.run(&["doctor"]).1.contains("would use netns") {
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    if !sandbox.run(&["doctor"]).1.contains("would use netns") {
         return skip("network namespaces are not available");
     }
-    let (code, output) = scheduled(&place, &[("power-loss", "n1"), ("power-loss", "all")]);
+    let (code, output) = scheduled(&sandbox, &[("power-loss", "n1"), ("power-loss", "all")]);
     assert_eq!(code, 0, "{output}");
-    let journal = read_run_file(&place, "faults.jsonl");
+    let journal = read_run_file(&sandbox, "faults.jsonl");
     assert_eq!(journal.matches(r#""shared":""#).count(), 1, "{journal}");
     assert!(!journal.contains(r#""shared":"0 "#), "{journal}");
 }
@@ -78,13 +78,13 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     for (fault, why) in [
         (("kill", "n1/walker"), "known: bystander, worker"),
         (("kill", "n3/worker"), "no node `n3`"),
         (("starve", "n1/worker"), "only kill and pause"),
     ] {
-        let (code, output) = scheduled(&place, &[fault]);
+        let (code, output) = scheduled(&sandbox, &[fault]);
         assert!(code == 254 && output.contains(why), "{output}");
     }
     for (server, more, why) in [
@@ -101,8 +101,8 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
         let text = format!(
             "system: a\nport: 1\nserver: {{start: [sleep], {server}}}\noperations: {{read: {{get: /}}}}\n{more}"
         );
-        place.write("a.yaml", &text);
-        let (code, _, output) = place.run(&["test", "--system", "a.yaml", "--plan"]);
+        sandbox.write("a.yaml", &text);
+        let (code, _, output) = sandbox.run(&["test", "--system", "a.yaml", "--plan"]);
         assert!(code == 254 && output.contains(why), "{output}");
     }
 }
@@ -112,8 +112,8 @@ fn a_long_prefill_shows_progress_and_stops_at_the_first_interrupt() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let (_turn, place) = (turn(), Workplace::new());
-    let mut command = place.command(&[
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let mut command = sandbox.command(&[
         "test",
         "--system",
         SLOW,
@@ -141,7 +141,7 @@ fn a_long_prefill_shows_progress_and_stops_at_the_first_interrupt() {
     );
     assert_eq!(child.wait().unwrap().code(), Some(2));
     // Flags take precedence over the description's defaults.
-    let spec = read_run_file(&place, "spec.yaml");
+    let spec = read_run_file(&sandbox, "spec.yaml");
     assert!(
         spec.contains("nodes: 1\n") && spec.contains("rate: 7\n"),
         "{spec}"
@@ -150,11 +150,11 @@ fn a_long_prefill_shows_progress_and_stops_at_the_first_interrupt() {
 
 #[test]
 fn the_estimate_of_a_sweep_grows_with_the_prefill() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let estimate = |prefill| {
-        place.write("sweep.yaml", &format!("base: {{prefill: {prefill}}}"));
+        sandbox.write("sweep.yaml", &format!("base: {{prefill: {prefill}}}"));
         let (code, stdout, stderr) =
-            place.run(&["sweep", "sweep.yaml", "--plan", "--json", "--seed", "1"]);
+            sandbox.run(&["sweep", "sweep.yaml", "--plan", "--json", "--seed", "1"]);
         assert_eq!(code, 0, "{stderr}");
         serde_json::from_str::<serde_json::Value>(&stdout).unwrap()["estimate_s"]
             .as_u64()

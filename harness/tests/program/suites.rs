@@ -1,8 +1,8 @@
 //! Tests that the shipped suites are valid, and that a suite run can be resumed however it was stopped.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,8 +30,8 @@ fn shipped() -> Vec<PathBuf> {
 }
 
 /// Returns the directory of a suite's only run.
-fn suite_run(place: &Workplace, suite: &str) -> PathBuf {
-    let directory = place.dir.path().join("runs/suites").join(suite);
+fn suite_run(sandbox: &Sandbox, suite: &str) -> PathBuf {
+    let directory = sandbox.dir.path().join("runs/suites").join(suite);
     let mut suite_runs: Vec<PathBuf> = fs::read_dir(&directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
@@ -56,17 +56,17 @@ fn document(path: &Path) -> Value {
 
 #[test]
 fn every_shipped_suite_passes_its_own_checks() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let mut names = Vec::new();
     for file in shipped() {
         let text = fs::read_to_string(&file).unwrap();
         let path = file.to_str().unwrap();
         if text.lines().any(|line| line.starts_with("scenarios:")) {
-            let (code, plan, stderr) = place.run(&["sweep", path, "--plan"]);
+            let (code, plan, stderr) = sandbox.run(&["sweep", path, "--plan"]);
             assert!(code == 0 && plan.contains(" cells, "), "{path}: {stderr}");
             continue;
         }
-        let (code, plan, stderr) = place.run(&["suite", path, "--plan", "--json"]);
+        let (code, plan, stderr) = sandbox.run(&["suite", path, "--plan", "--json"]);
         // Such a suite drops the tests of stores that are not installed, and is refused if none is left.
         let only_installed = text.contains("\nonly_installed: true");
         let too_few_stores = format!(
@@ -101,10 +101,10 @@ fn every_shipped_suite_passes_its_own_checks() {
 
 #[test]
 fn a_suite_run_writes_its_records_and_reports() {
-    let place = Workplace::new();
-    let suite = place.write("quick.yaml", QUICK);
-    let summary = place.dir.path().join("step.md");
-    let output = place
+    let sandbox = Sandbox::new();
+    let suite = sandbox.write("quick.yaml", QUICK);
+    let summary = sandbox.dir.path().join("step.md");
+    let output = sandbox
         .command(&[
             "suite",
             suite.to_str().unwrap(),
@@ -122,7 +122,7 @@ fn a_suite_run_writes_its_records_and_reports() {
     let printed: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!(printed["outcome"], "valid");
     assert_eq!(printed["finished"], true);
-    let suite_run = suite_run(&place, "quick");
+    let suite_run = suite_run(&sandbox, "quick");
     let runs = lines(&suite_run.join("suite.jsonl"));
     let order: Vec<&str> = runs
         .iter()
@@ -143,7 +143,7 @@ fn a_suite_run_writes_its_records_and_reports() {
     for file in ["junit.xml", "summary.md", "report.html"] {
         assert!(suite_run.join(file).is_file(), "{file}");
     }
-    let junit = fs::read_to_string(place.dir.path().join("here.xml")).unwrap();
+    let junit = fs::read_to_string(sandbox.dir.path().join("here.xml")).unwrap();
     assert_eq!(junit.matches("<testcase").count(), 2);
     assert!(
         fs::read_to_string(&summary)
@@ -154,13 +154,13 @@ fn a_suite_run_writes_its_records_and_reports() {
 
 #[test]
 fn a_missed_or_unmeasured_threshold_exits_with_3() {
-    let place = Workplace::new();
+    let sandbox = Sandbox::new();
     let suite = QUICK.replace(
         "tests:",
         "expect: {throughput.ok: \">= 100000/s\", rto.steady_p95: \"< 5s\"}\ntests:",
     );
-    let suite = place.write("quick.yaml", &suite);
-    let output = place
+    let suite = sandbox.write("quick.yaml", &suite);
+    let output = sandbox
         .command(&["suite", suite.to_str().unwrap(), "--quiet", "--only", "b"])
         .env("GITHUB_ACTIONS", "true")
         .output()
@@ -180,17 +180,17 @@ fn a_missed_or_unmeasured_threshold_exits_with_3() {
 
 #[test]
 fn a_killed_suite_run_is_resumed() {
-    let place = Workplace::new();
-    let suite = place.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 4"));
+    let sandbox = Sandbox::new();
+    let suite = sandbox.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 4"));
     let args = ["suite", suite.to_str().unwrap(), "--quiet"];
-    let junit = place.write("here.xml", "from the previous suite run");
-    let mut killed = place
+    let junit = sandbox.write("here.xml", "from the previous suite run");
+    let mut killed = sandbox
         .command(&args)
         .args(["--junit", "here.xml"])
         .spawn()
         .unwrap();
     let recorded = || {
-        let suite_runs = place.dir.path().join("runs/suites/quick");
+        let suite_runs = sandbox.dir.path().join("runs/suites/quick");
         let found = fs::read_dir(suite_runs).ok()?.flatten();
         let suite_run = found.map(|entry| entry.path()).find(|path| path.is_dir())?;
         Some(lines(&suite_run.join("suite.jsonl")))
@@ -212,21 +212,23 @@ fn a_killed_suite_run_is_resumed() {
     );
     // A suite that fails to start also removes the stale JUnit file.
     assert_eq!(
-        place.run(&["suite", "none.yaml", "--junit", "here.xml"]).0,
+        sandbox
+            .run(&["suite", "none.yaml", "--junit", "here.xml"])
+            .0,
         254
     );
     assert!(!junit.exists());
 
     // It cannot be resumed with a different selection of tests.
-    let (code, _, stderr) = place.run(&[&args[..], &["--resume", "--only", "a"]].concat());
+    let (code, _, stderr) = sandbox.run(&[&args[..], &["--resume", "--only", "a"]].concat());
     assert!(
         code == 254 && stderr.contains("the suite has changed since"),
         "{code} {stderr}"
     );
 
-    let (code, _, stderr) = place.run(&[&args[..], &["--resume"]].concat());
+    let (code, _, stderr) = sandbox.run(&[&args[..], &["--resume"]].concat());
     assert_eq!(code, 0, "{stderr}");
-    let suite_run = suite_run(&place, "quick");
+    let suite_run = suite_run(&sandbox, "quick");
     let after = lines(&suite_run.join("suite.jsonl"));
     assert_eq!(
         after[..before.len()],
@@ -249,15 +251,15 @@ fn a_killed_suite_run_is_resumed() {
 
 #[test]
 fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
-    let place = Workplace::new();
-    let suite = place.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 9"));
+    let sandbox = Sandbox::new();
+    let suite = sandbox.write("quick.yaml", &QUICK.replace("repeats: 2", "repeats: 9"));
     let args = ["suite", suite.to_str().unwrap(), "--quiet"];
-    let running = place
+    let running = sandbox
         .command(&args)
         .stdout(std::process::Stdio::piped())
         .spawn()
         .unwrap();
-    let history = place.dir.path().join("runs/suites/quick/history.jsonl");
+    let history = sandbox.dir.path().join("runs/suites/quick/history.jsonl");
     let end = Instant::now() + Duration::from_secs(60);
     while lines(&history).is_empty() {
         assert!(Instant::now() < end, "no run in a minute");
@@ -270,7 +272,7 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     assert_eq!(output.status.code(), Some(2), "{stdout}");
     assert!(stdout.contains("were not executed"), "{stdout}");
     assert!(stdout.contains("--resume"), "{stdout}");
-    let suite_run = suite_run(&place, "quick");
+    let suite_run = suite_run(&sandbox, "quick");
     assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
     let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
     assert!(junit.contains("<skipped"), "{junit}");
@@ -278,18 +280,18 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
 
 #[test]
 fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
-    let place = Workplace::new();
-    let suite = place.write("quick.yaml", QUICK);
+    let sandbox = Sandbox::new();
+    let suite = sandbox.write("quick.yaml", QUICK);
     let args = ["suite", suite.to_str().unwrap(), "--quiet", "--for"];
     // Less than the shortest run is expected to take.
-    let (code, stdout, stderr) = place.run(&[&args[..], &["2s"]].concat());
+    let (code, stdout, stderr) = sandbox.run(&[&args[..], &["2s"]].concat());
     assert_eq!(code, 2, "{stderr}");
     assert!(stdout.contains("no run was executed"), "{stdout}");
     for _ in 0..2 {
-        let (code, _, stderr) = place.run(&[&args[..], &["8s"]].concat());
+        let (code, _, stderr) = sandbox.run(&[&args[..], &["8s"]].concat());
         assert_eq!(code, 0, "{stderr}");
     }
-    let runs = lines(&place.dir.path().join("runs/suites/quick/history.jsonl"));
+    let runs = lines(&sandbox.dir.path().join("runs/suites/quick/history.jsonl"));
     let of = |test: &str| runs.iter().filter(|run| run["test"] == test).count();
     assert!(of("a") > 0 && of("a").abs_diff(of("b")) <= 1, "{runs:?}");
     let seeds: std::collections::BTreeSet<String> = runs
@@ -305,8 +307,8 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
 
 #[test]
 fn a_failing_seed_is_rerun_and_comes_first_in_the_next_suite_run() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let suite = "
 name: planted
 seed: 3
@@ -326,7 +328,7 @@ defaults:
   workloads: ['register:threads-per-key=6:cas=0']
 tests: [{name: reads}]
 ";
-    let suite = place.write("planted.yaml", suite);
+    let suite = sandbox.write("planted.yaml", suite);
     let args = [
         "suite",
         suite.to_str().unwrap(),
@@ -334,14 +336,14 @@ tests: [{name: reads}]
         "--set",
         "reads=local",
     ];
-    let (code, stdout, stderr) = place.run(&args);
+    let (code, stdout, stderr) = sandbox.run(&args);
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(
         stdout.starts_with("INVALID: of 1 run: 1 seed proved a violation"),
         "{stdout}"
     );
     assert!(stdout.contains("of 1 reruns"), "{stdout}");
-    let suite_run = suite_run(&place, "planted");
+    let suite_run = suite_run(&sandbox, "planted");
     let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
     assert!(junit.contains("<failure type=\"violation\""), "{junit}");
     let run = suite_run.join(
@@ -363,7 +365,7 @@ tests: [{name: reads}]
 
     // The next suite run has new seeds, but runs the failing one first.
     let (code, plan, stderr) =
-        place.run(&[&args[..], &["--seed", "4", "--plan", "--json"]].concat());
+        sandbox.run(&[&args[..], &["--seed", "4", "--plan", "--json"]].concat());
     assert_eq!(code, 0, "{stderr}");
     let plan: Value = serde_json::from_str(&plan).unwrap();
     assert_eq!(

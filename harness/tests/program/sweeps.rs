@@ -1,6 +1,6 @@
 //! Tests that a sweep executes each planned run exactly once, even if it is interrupted.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -13,15 +13,15 @@ fn quick() -> String {
 }
 
 /// Returns the directory of the only sweep.
-fn folder(place: &Workplace) -> Option<PathBuf> {
-    let sweeps = std::fs::read_dir(place.dir.path().join("runs/sweep/quick")).ok()?;
+fn sweep_dir(sandbox: &Sandbox) -> Option<PathBuf> {
+    let sweeps = std::fs::read_dir(sandbox.dir.path().join("runs/sweep/quick")).ok()?;
     let mut found: Vec<PathBuf> = sweeps.map(|entry| entry.unwrap().path()).collect();
     assert_eq!(found.len(), 1, "{found:?}");
     found.pop()
 }
 
-fn repeats(folder: &std::path::Path) -> Vec<Value> {
-    let text = std::fs::read_to_string(folder.join("repeats.jsonl")).unwrap_or_default();
+fn repeats(sweep_dir: &std::path::Path) -> Vec<Value> {
+    let text = std::fs::read_to_string(sweep_dir.join("repeats.jsonl")).unwrap_or_default();
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
     let lines = text[..whole].lines();
     lines
@@ -38,23 +38,23 @@ fn keys(repeats: &[Value]) -> Vec<String> {
 
 #[test]
 fn a_sweep_runs_its_grid_and_writes_its_reports() {
-    let place = Workplace::new();
-    place.write("quick.yaml", &quick());
-    let (code, plan, _) = place.run(&["sweep", "quick.yaml", "--plan"]);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick());
+    let (code, plan, _) = sandbox.run(&["sweep", "quick.yaml", "--plan"]);
     assert!(code == 0 && plan.contains("2 cells, 4 runs"), "{plan}");
     assert!(
-        !place.dir.path().join("runs").exists(),
+        !sandbox.dir.path().join("runs").exists(),
         "a plan runs nothing"
     );
 
-    let (code, text, stderr) = place.run(&["sweep", "quick.yaml"]);
+    let (code, text, stderr) = sandbox.run(&["sweep", "quick.yaml"]);
     assert_eq!(code, 0, "{text}{stderr}");
     assert!(
         text.contains("control") || text.contains("clients=2"),
         "{text}"
     );
-    let folder = folder(&place).unwrap();
-    assert_eq!(repeats(&folder).len(), 4);
+    let sweep_dir = sweep_dir(&sandbox).unwrap();
+    assert_eq!(repeats(&sweep_dir).len(), 4);
     for file in [
         "sweep.yaml",
         "sweep.json",
@@ -62,32 +62,32 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
         "report.html",
         "report.md",
     ] {
-        assert!(folder.join(file).is_file(), "{file}");
+        assert!(sweep_dir.join(file).is_file(), "{file}");
     }
-    let path = folder.display().to_string();
+    let path = sweep_dir.display().to_string();
     // Resuming a complete sweep runs nothing, but `--cell` adds one run.
-    assert_eq!(place.run(&["sweep", &path]).0, 0);
-    assert_eq!(repeats(&folder).len(), 4);
-    assert_eq!(place.run(&["sweep", &path, "--cell", "2"]).0, 0);
-    assert_eq!(repeats(&folder).len(), 5);
-    assert_eq!(repeats(&folder)[4]["cell"], 2);
+    assert_eq!(sandbox.run(&["sweep", &path]).0, 0);
+    assert_eq!(repeats(&sweep_dir).len(), 4);
+    assert_eq!(sandbox.run(&["sweep", &path, "--cell", "2"]).0, 0);
+    assert_eq!(repeats(&sweep_dir).len(), 5);
+    assert_eq!(repeats(&sweep_dir)[4]["cell"], 2);
 }
 
 #[test]
 fn a_killed_sweep_resumes_with_the_same_runs() {
-    let whole = Workplace::new();
+    let whole = Sandbox::new();
     whole.write("quick.yaml", &quick());
     assert_eq!(whole.run(&["sweep", "quick.yaml"]).0, 0);
-    let expected = keys(&repeats(&folder(&whole).unwrap()));
+    let expected = keys(&repeats(&sweep_dir(&whole).unwrap()));
 
-    let place = Workplace::new();
-    place.write("quick.yaml", &quick());
-    let mut child = place
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick());
+    let mut child = sandbox
         .command(&["sweep", "quick.yaml", "--quiet"])
         .spawn()
         .unwrap();
     let end = Instant::now() + Duration::from_secs(60);
-    while folder(&place).is_none_or(|folder| repeats(&folder).is_empty()) {
+    while sweep_dir(&sandbox).is_none_or(|sweep_dir| repeats(&sweep_dir).is_empty()) {
         assert!(Instant::now() < end, "no run has ended in a minute");
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -95,35 +95,35 @@ fn a_killed_sweep_resumes_with_the_same_runs() {
     std::thread::sleep(Duration::from_millis(400));
     child.kill().unwrap();
     child.wait().unwrap();
-    let folder = folder(&place).unwrap();
-    let before = repeats(&folder);
+    let sweep_dir = sweep_dir(&sandbox).unwrap();
+    let before = repeats(&sweep_dir);
     assert!(!before.is_empty() && before.len() < 4, "{before:?}");
 
-    let path = folder.display().to_string();
-    let (code, _, stderr) = place.run(&["sweep", &path]);
+    let path = sweep_dir.display().to_string();
+    let (code, _, stderr) = sandbox.run(&["sweep", &path]);
     assert_eq!(code, 0, "{stderr}");
-    let after = repeats(&folder);
+    let after = repeats(&sweep_dir);
     assert_eq!(after[..before.len()], before[..]);
     assert_eq!(keys(&after), expected);
 }
 
 #[test]
 fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
-    let place = Workplace::new();
-    place.write("quick.yaml", &quick());
-    let (code, text, _) = place.run(&["sweep", "quick.yaml", "--for", "1s"]);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick());
+    let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--for", "1s"]);
     assert!(
         code == 2 && text.contains("resume: shakedown sweep"),
         "{code}: {text}"
     );
-    assert!(repeats(&folder(&place).unwrap()).is_empty());
+    assert!(repeats(&sweep_dir(&sandbox).unwrap()).is_empty());
 }
 
 #[test]
 fn a_target_that_nothing_meets_is_a_missed_threshold() {
-    let place = Workplace::new();
-    place.write("quick.yaml", &quick());
-    let (code, text, _) = place.run(&["sweep", "quick.yaml", "--rto", "1ms", "--rpo", "0"]);
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick());
+    let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--rto", "1ms", "--rpo", "0"]);
     assert!(
         code == 3 && text.contains("No setting meets RTO 1 ms and RPO 0"),
         "{code}: {text}"
@@ -132,12 +132,12 @@ fn a_target_that_nothing_meets_is_a_missed_threshold() {
 
 #[test]
 fn invalid_input_is_reported_before_anything_runs() {
-    let place = Workplace::new();
-    place.write("quick.yaml", &quick());
-    place.write("ours.yaml", "base: {system: \"null\", time: 3s}\n");
-    place.write("field.yaml", &quick().replace("clients:", "client:"));
-    place.write("unknown.yaml", "base: {system: \"null\", nodse: 3}\n");
-    std::fs::create_dir(place.dir.path().join("empty")).unwrap();
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick());
+    sandbox.write("ours.yaml", "base: {system: \"null\", time: 3s}\n");
+    sandbox.write("field.yaml", &quick().replace("clients:", "client:"));
+    sandbox.write("unknown.yaml", "base: {system: \"null\", nodse: 3}\n");
+    std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
     let cases: &[(&[&str], &str)] = &[
         (&["sweep", "missing.yaml"], "missing.yaml"),
         (&["sweep", "ours.yaml"], "base.time"),
@@ -157,11 +157,11 @@ fn invalid_input_is_reported_before_anything_runs() {
         ),
     ];
     for (args, expected) in cases {
-        let (code, _, stderr) = place.run(args);
+        let (code, _, stderr) = sandbox.run(args);
         assert!(
             code == 254 && stderr.contains(expected),
             "{args:?}: {code}: {stderr}"
         );
     }
-    assert!(!place.dir.path().join("runs").exists());
+    assert!(!sandbox.dir.path().join("runs").exists());
 }

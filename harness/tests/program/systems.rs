@@ -1,8 +1,8 @@
 //! Tests third-party stores that a description file defines.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::tools::skip;
-use crate::workplace::Workplace;
 use std::path::Path;
 
 pub use crate::tools::is_installed;
@@ -22,22 +22,22 @@ fn system_try_shows_the_errors_in_a_description() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
-    let place = Workplace::new();
-    let (code, stdout, stderr) = place.run(&["system", "try", &kv()]);
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    let (code, stdout, stderr) = sandbox.run(&["system", "try", &kv()]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
         stdout.contains("GET /kv/") && stdout.contains("All checks passed."),
         "{stdout}"
     );
-    let folder = Path::new(&kv()).with_file_name("kv.py");
+    let directory = Path::new(&kv()).with_file_name("kv.py");
     let text = std::fs::read_to_string(kv()).unwrap();
     // The responses have no such field, so every read returns nil.
     let wrong = text
         .replace("json.value", "json.valeu")
-        .replace("./kv.py", &folder.display().to_string());
-    place.write("wrong.yaml", &wrong);
-    let (code, stdout, _) = place.run(&["system", "try", "wrong.yaml"]);
+        .replace("./kv.py", &directory.display().to_string());
+    sandbox.write("wrong.yaml", &wrong);
+    let (code, stdout, _) = sandbox.run(&["system", "try", "wrong.yaml"]);
     assert_eq!(code, 1, "{stdout}");
     assert!(
         stdout.contains("WRONG: it returned nil, expected 1"),
@@ -51,17 +51,17 @@ fn slow_a_store_in_python_is_tested_like_any_other() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let kv = kv();
     let usual =
         "test --nodes 3 --time 15s --rate 100 --clients 10 --seed 3 --quiet --min-ops 300 --system";
     let usual: Vec<&str> = usual.split(' ').chain([kv.as_str()]).collect();
-    let (code, stdout, stderr) = place.run(&[&usual[..], &["--nemesis", "kill"]].concat());
+    let (code, stdout, stderr) = sandbox.run(&[&usual[..], &["--nemesis", "kill"]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert_eq!(place.results()["run"]["system"], "kv");
+    assert_eq!(sandbox.results()["run"]["system"], "kv");
     let stale = ["--nemesis", "none", "--set", "reads=--stale"];
-    let (code, stdout, stderr) = place.run(&[&usual[..], &stale].concat());
+    let (code, stdout, stderr) = sandbox.run(&[&usual[..], &stale].concat());
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(stdout.contains("not linearizable"), "{stdout}");
 }
@@ -71,17 +71,17 @@ fn a_program_written_for_maelstrom_runs_under_faults() {
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let lin_kv = store("lin_kv.yaml");
-    let (code, stdout, stderr) = place.run(&["system", "try", &lin_kv]);
+    let (code, stdout, stderr) = sandbox.run(&["system", "try", &lin_kv]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains(r#""type":"read_ok""#), "{stdout}");
     let usual = "test --nodes 3 --time 15s --rate 100 --clients 10 --seed 3 --quiet --min-ops 300 --nemesis kill,partition --system";
     let args: Vec<&str> = usual.split(' ').chain([lin_kv.as_str()]).collect();
-    let (code, stdout, stderr) = place.run(&args);
+    let (code, stdout, stderr) = sandbox.run(&args);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert_eq!(place.results()["run"]["system"], "lin-kv");
+    assert_eq!(sandbox.results()["run"]["system"], "lin-kv");
 }
 
 #[test]
@@ -89,8 +89,8 @@ fn the_time_that_a_client_program_takes_to_start_is_not_held_against_the_store()
     if !is_installed("python3") {
         return skip("python3 is not installed");
     }
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let client = "import json, sys, time\n\
                   time.sleep(3)\n\
                   held = {}\n\
@@ -100,17 +100,17 @@ fn the_time_that_a_client_program_takes_to_start_is_not_held_against_the_store()
                           held[asked['key']] = asked['value']\n    \
                       answer = {'id': asked['id'], 'type': 'ok', 'value': held.get(asked['key'])}\n    \
                       print(json.dumps(answer), flush=True)\n";
-    place.write("late.py", client);
+    sandbox.write("late.py", client);
     let description = "system: late\n\
                        port: 8080\n\
                        server: {start: [python3, -m, http.server, '8080', --bind, '{addr}']}\n\
                        client: {program: [python3, late.py], operations: [read, write], parallel: 200}\n";
-    place.write("late.yaml", description);
+    sandbox.write("late.yaml", description);
     let args = "test --system late.yaml --nodes 1 --nemesis none --time 5s --rate 100 --clients 5 --min-ops 100 --prefill 0B -q";
     let args: Vec<&str> = args.split(' ').collect();
-    let (code, stdout, stderr) = place.run(&args);
+    let (code, stdout, stderr) = sandbox.run(&args);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let operations = &place.results()["ops"];
+    let operations = &sandbox.results()["ops"];
     assert_eq!(
         (&operations["fail"], &operations["info"]),
         (&0.into(), &0.into()),

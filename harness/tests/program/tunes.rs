@@ -1,8 +1,8 @@
 //! Tests tunings and interleaved A/B comparisons.
 
-use crate::runs::turn;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use crate::tools::has;
-use crate::workplace::Workplace;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -11,16 +11,16 @@ use std::time::{Duration, Instant};
 const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/planted.yaml");
 
 /// Kills a command as soon as `file` in the only directory below `parent` contains `text`, and returns that directory.
-fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &str) -> String {
-    let mut child = place.command(args).stdout(Stdio::null()).spawn().unwrap();
+fn killed_at(sandbox: &Sandbox, args: &[&str], parent: &str, file: &str, text: &str) -> String {
+    let mut child = sandbox.command(args).stdout(Stdio::null()).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(300);
-    let folder = loop {
-        let folders = std::fs::read_dir(place.dir.path().join(parent))
+    let directory = loop {
+        let directories = std::fs::read_dir(sandbox.dir.path().join(parent))
             .into_iter()
             .flatten()
             .flatten();
-        let found = folders.map(|entry| entry.path()).find(|folder| {
-            std::fs::read_to_string(folder.join(file)).is_ok_and(|all| all.contains(text))
+        let found = directories.map(|entry| entry.path()).find(|directory| {
+            std::fs::read_to_string(directory.join(file)).is_ok_and(|all| all.contains(text))
         });
         if found.is_some() || Instant::now() > end || child.try_wait().unwrap().is_some() {
             break found;
@@ -29,11 +29,11 @@ fn killed_at(place: &Workplace, args: &[&str], parent: &str, file: &str, text: &
     };
     child.kill().unwrap();
     child.wait().unwrap();
-    let folder = folder.expect("the command wrote the expected text");
-    while results::hold::DirLock::take(&folder).unwrap().is_none() && Instant::now() < end {
+    let directory = directory.expect("the command wrote the expected text");
+    while results::hold::DirLock::take(&directory).unwrap().is_none() && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
     }
-    folder.display().to_string()
+    directory.display().to_string()
 }
 
 #[test]
@@ -42,21 +42,21 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     if !has(&["python3"]) {
         return;
     }
-    let _turn = turn();
-    let place = Workplace::new();
-    let told = place.dir.path().join("upkeep.txt");
-    let set = format!("told={}", told.display());
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    let maintenance_log = sandbox.dir.path().join("upkeep.txt");
+    let set = format!("told={}", maintenance_log.display());
     let flags = "tune --env loopback --nodes 1 --rpo 0 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
     let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));
-    let folder = killed_at(
-        &place,
+    let directory = killed_at(
+        &sandbox,
         &args,
         "runs/tune/planted",
         "trials.jsonl",
         "\"round\":2",
     );
 
-    let (code, stdout, stderr) = place.run(&["tune", &folder, "--json"]);
+    let (code, stdout, stderr) = sandbox.run(&["tune", &directory, "--json"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     let results: Value = serde_json::from_str(&stdout).unwrap();
     assert!(
@@ -74,10 +74,10 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     let check = results["trials"].as_array().unwrap().last().unwrap();
     assert_eq!(check["purpose"]["is"], "check");
     assert!(stderr.contains("skipping the power loss"), "{stderr}");
-    assert!(!std::path::Path::new(&folder).join("states").exists());
+    assert!(!std::path::Path::new(&directory).join("states").exists());
     // Maintenance runs once for each of the two states and for the run, and again during their loads.
     assert!(
-        std::fs::read_to_string(told)
+        std::fs::read_to_string(maintenance_log)
             .unwrap()
             .matches("first\nthen 42\n")
             .count()
@@ -93,7 +93,7 @@ fn planted_effects_are_measured_within_a_fifth() {
     }
     let flags = "tune --nodes 1 --rto 5s --writes 5000 --prefill 1MiB --for 5m --json --system";
     let (code, stdout, stderr) =
-        Workplace::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
+        Sandbox::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
     assert_eq!(code, 0, "{stdout}{stderr}");
     let results: Value = serde_json::from_str(&stdout).unwrap();
     let effects = results["effects"].as_array().unwrap();
@@ -110,19 +110,19 @@ fn planted_effects_are_measured_within_a_fifth() {
 
 #[test]
 fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let flags = "tune --env loopback --nodes 1 --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";
     let args = Vec::from_iter(flags.split(' '));
     let directory = killed_at(
-        &place,
+        &sandbox,
         &args,
         "runs/tune/strata",
         "trials.jsonl",
         "\"round\":4",
     );
 
-    let (_, stdout, stderr) = place.run(&["tune", &directory, "--for", "1s", "--json"]);
+    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
     for (variant, interval) in [(0, 1_000), (1, 3_000)] {
         let log = results["answer"]["controlled"]["tested"][variant]["log"]
@@ -136,9 +136,9 @@ fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
         );
     }
 
-    let cache = place.dir.path().join("runs/tune-cache");
+    let cache = sandbox.dir.path().join("runs/tune-cache");
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1);
-    let (_, stdout, stderr) = place.run(&["gc", "--max-bytes", "0B", "--delete"]);
+    let (_, stdout, stderr) = sandbox.run(&["gc", "--max-bytes", "0B", "--delete"]);
     assert!(
         stdout.contains("tune-cache/strata-1MiB-"),
         "{stdout}{stderr}"
@@ -148,8 +148,8 @@ fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
 
 #[test]
 fn a_killed_comparison_resumes_with_complete_pairs() {
-    let _turn = turn();
-    let place = Workplace::new();
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
     let side = "--system null --nemesis none --time 1s --quiet-period 0s --min-ops 10";
     let args = [
         "compare",
@@ -161,8 +161,8 @@ fn a_killed_comparison_resumes_with_complete_pairs() {
         "--seed",
         "5",
     ];
-    let folder = killed_at(&place, &args, "runs", "rounds.jsonl", "\n");
-    let (code, stdout, stderr) = place.run(&["compare", &folder, "--json"]);
+    let directory = killed_at(&sandbox, &args, "runs", "rounds.jsonl", "\n");
+    let (code, stdout, stderr) = sandbox.run(&["compare", &directory, "--json"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(!stderr.contains("round 1,"), "{stderr}");
     let comparison: Value = serde_json::from_str(&stdout).unwrap();
@@ -175,14 +175,14 @@ fn a_killed_comparison_resumes_with_complete_pairs() {
             3
         );
     }
-    let kept = std::fs::read_to_string(format!("{folder}/comparison.json")).unwrap();
+    let kept = std::fs::read_to_string(format!("{directory}/comparison.json")).unwrap();
     assert_eq!(kept.trim(), stdout.trim());
 }
 
 #[test]
 fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
-    let place = started_without_design(150.0);
-    let (code, stdout, stderr) = place.run(&["tune", "begun", "--for", "2s", "--json"]);
+    let sandbox = started_without_design(150.0);
+    let (code, stdout, stderr) = sandbox.run(&["tune", "started", "--for", "2s", "--json"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert_eq!(
         serde_json::from_str::<Value>(&stdout).unwrap()["tuning"]["budget_s"],
@@ -192,8 +192,8 @@ fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
 
 #[test]
 fn invalid_arguments_are_rejected_by_name() {
-    let place = Workplace::new();
-    std::fs::create_dir(place.dir.path().join("empty")).unwrap();
+    let sandbox = Sandbox::new();
+    std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
     for (args, named) in [
         (&["tune"][..], "--rto is missing"),
         (&["tune", "--rto", "2"], "write it with its unit"),
@@ -274,19 +274,19 @@ fn invalid_arguments_are_rejected_by_name() {
         ),
         (&["tune", "empty"], "not a tuning directory"),
     ] {
-        let (code, _, stderr) = place.run(args);
+        let (code, _, stderr) = sandbox.run(args);
         assert!(code == 254 || code == 2, "{args:?}: {code}: {stderr}");
         assert!(stderr.contains(named), "{args:?}: {stderr}");
     }
-    assert!(!place.dir.path().join("runs").exists());
+    assert!(!sandbox.dir.path().join("runs").exists());
 }
 
-/// Creates the directory `begun` as earlier versions left it after one run that took `seconds`.
-fn started_without_design(seconds: f64) -> Workplace {
-    let place = Workplace::new();
-    std::fs::create_dir(place.dir.path().join("begun")).unwrap();
-    place.write(
-        "begun/tune.yaml",
+/// Creates the directory `started` as earlier versions left it after one run that took `seconds`.
+fn started_without_design(seconds: f64) -> Sandbox {
+    let sandbox = Sandbox::new();
+    std::fs::create_dir(sandbox.dir.path().join("started")).unwrap();
+    sandbox.write(
+        "started/tune.yaml",
         "{nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, nemesis: []}",
     );
     let header = serde_json::json!({
@@ -294,19 +294,19 @@ fn started_without_design(seconds: f64) -> Workplace {
         "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
         "budget_s": 120.0, "aimed_per_s": 1.0, "write_bytes": 1,
     });
-    place.write("begun/tune.json", &header.to_string());
+    sandbox.write("started/tune.json", &header.to_string());
     let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": seconds, "repeat": {}});
-    place.write("begun/trials.jsonl", &format!("{trial}\n"));
-    place
+    sandbox.write("started/trials.jsonl", &format!("{trial}\n"));
+    sandbox
 }
 
 #[test]
 fn a_tuning_without_a_design_resumes_with_the_next_planned_run() {
-    let place = started_without_design(98.0);
-    let (_, stdout, stderr) = place.run(&["tune", "begun", "--json"]);
-    let said =
+    let sandbox = started_without_design(98.0);
+    let (_, stdout, stderr) = sandbox.run(&["tune", "started", "--json"]);
+    let expected =
         "22s left; run 2, measuring replay time with a growing log: kill-all, checkpoint.every=0";
-    assert!(stderr.contains(said), "{stderr}");
+    assert!(stderr.contains(expected), "{stderr}");
     let trial = &serde_json::from_str::<Value>(&stdout).unwrap()["trials"][1];
     assert_eq!(trial["cell"]["interval"], "never", "{trial}");
     assert_eq!(trial["cell"]["wanted"], 4, "{trial}");

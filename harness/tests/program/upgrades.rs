@@ -1,40 +1,40 @@
 //! Tests rolling upgrades under load.
 
 use crate::blame::run_expecting;
-use crate::runs::turn;
-use crate::workplace::Workplace;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 const TEST: &str = "test --upgrade-to . --nodes 3 --prefill 16KiB --rate 100 --min-ops 1 --quiet-period 0s --seed 1 -q";
 
-/// Returns a workplace with a release that logs each start and runs `before` ahead of the server. `$5` is its data
+/// Returns a sandbox with a release that logs each start and runs `before` ahead of the server. `$5` is its data
 /// directory.
-fn release(before: &str) -> Workplace {
-    let place = Workplace::new();
+fn release(before: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
     let script = format!(
         "#!/bin/sh\necho $3 >> \"$0.starts\"\n{before}\nexec '{}' strata \"$@\"\n",
         env!("CARGO_BIN_EXE_shakedown")
     );
     fs::set_permissions(
-        place.write("strata", &script),
+        sandbox.write("strata", &script),
         Permissions::from_mode(0o755),
     )
     .unwrap();
-    place
+    sandbox
 }
 
 #[test]
 fn servers_go_to_the_new_release_and_back_under_load() {
-    let _turn = turn();
-    let place = release("");
-    let plan = run_expecting(&place, &format!("{TEST} --time 16s --plan"), 0);
+    let _permit = cluster_permit();
+    let sandbox = release("");
+    let plan = run_expecting(&sandbox, &format!("{TEST} --time 16s --plan"), 0);
     assert!(
         plan.matches("to-new").count() == 3 && plan.contains("to-old"),
         "{plan}"
     );
-    run_expecting(&place, &format!("{TEST} --time 16s"), 0);
-    let starts = fs::read_to_string(place.dir.path().join("strata.starts")).unwrap();
+    run_expecting(&sandbox, &format!("{TEST} --time 16s"), 0);
+    let starts = fs::read_to_string(sandbox.dir.path().join("strata.starts")).unwrap();
     let mut starts = Vec::from_iter(starts.lines());
     starts.sort();
     assert_eq!(
@@ -42,23 +42,27 @@ fn servers_go_to_the_new_release_and_back_under_load() {
         ["1", "1", "2", "2", "3", "3"],
         "once to rehearse, once under load"
     );
-    assert_eq!(place.results()["checks"]["replicas"]["valid"], "valid");
+    assert_eq!(sandbox.results()["checks"]["replicas"]["valid"], "valid");
 }
 
 #[test]
 fn a_missing_or_incompatible_release_is_rejected_before_the_test() {
     assert!(
-        run_expecting(&Workplace::new(), TEST, 254).contains("there is no program `strata` in .")
+        run_expecting(&Sandbox::new(), TEST, 254).contains("there is no program `strata` in .")
     );
-    assert!(
-        run_expecting(&Workplace::new(), "test --nemesis upgrade", 254).contains("--upgrade-to")
-    );
-    let _turn = turn();
-    let place = release("echo unknown format in $5; exit 1");
-    let refusal = run_expecting(&place, TEST, 254);
+    assert!(run_expecting(&Sandbox::new(), "test --nemesis upgrade", 254).contains("--upgrade-to"));
+    let _permit = cluster_permit();
+    let sandbox = release("echo unknown format in $5; exit 1");
+    let refusal = run_expecting(&sandbox, TEST, 254);
     assert!(
         refusal.contains("can't upgrade to the new release") && refusal.contains("unknown format"),
         "{refusal}"
     );
-    assert!(!place.dir.path().join("runs/latest/history.jsonl").exists());
+    assert!(
+        !sandbox
+            .dir
+            .path()
+            .join("runs/latest/history.jsonl")
+            .exists()
+    );
 }

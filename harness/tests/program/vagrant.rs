@@ -1,6 +1,6 @@
 //! Tests that machines started by shakedown are halted however it exits. A stub script replaces vagrant.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
@@ -16,49 +16,49 @@ case "$1" in
 esac
 "#;
 
-/// Returns a workplace with the stub as `vagrant`, and a directory with a Vagrantfile.
-fn place() -> Workplace {
-    let place = Workplace::new();
-    let dir = place.dir.path();
+/// Returns a sandbox with the stub as `vagrant`, and a directory with a Vagrantfile.
+fn sandbox() -> Sandbox {
+    let sandbox = Sandbox::new();
+    let dir = sandbox.dir.path();
     fs::write(dir.join("vagrant"), STUB).unwrap();
     fs::set_permissions(dir.join("vagrant"), fs::Permissions::from_mode(0o755)).unwrap();
     fs::create_dir(dir.join("machines")).unwrap();
     fs::write(dir.join("machines/Vagrantfile"), "").unwrap();
-    place
+    sandbox
 }
 
-fn heal(place: &Workplace) -> std::process::Command {
-    let mut command = place.command(&["heal", "--env", "vagrant", "--inventory", "machines"]);
+fn heal(sandbox: &Sandbox) -> std::process::Command {
+    let mut command = sandbox.command(&["heal", "--env", "vagrant", "--inventory", "machines"]);
     let path = std::env::var("PATH").unwrap();
-    command.env("PATH", format!("{}:{path}", place.dir.path().display()));
+    command.env("PATH", format!("{}:{path}", sandbox.dir.path().display()));
     command
 }
 
-fn calls(place: &Workplace) -> String {
-    fs::read_to_string(place.dir.path().join("machines/asked")).unwrap_or_default()
+fn calls(sandbox: &Sandbox) -> String {
+    fs::read_to_string(sandbox.dir.path().join("machines/asked")).unwrap_or_default()
 }
 
 #[test]
 fn only_machines_that_shakedown_started_are_halted() {
-    let place = place();
-    heal(&place).output().unwrap();
+    let sandbox = sandbox();
+    heal(&sandbox).output().unwrap();
     let all = "status --machine-readable\nup\nssh-config\nhalt n2\n";
-    assert_eq!(calls(&place), all);
-    fs::write(place.dir.path().join("machines/state"), "running").unwrap();
-    heal(&place).output().unwrap();
+    assert_eq!(calls(&sandbox), all);
+    fs::write(sandbox.dir.path().join("machines/state"), "running").unwrap();
+    heal(&sandbox).output().unwrap();
     let more = "status --machine-readable\nssh-config\n";
-    assert_eq!(calls(&place), format!("{all}{more}"));
+    assert_eq!(calls(&sandbox), format!("{all}{more}"));
 }
 
 #[test]
 fn machines_are_halted_if_shakedown_is_killed_while_they_start() {
-    let place = place();
-    fs::write(place.dir.path().join("machines/slow"), "").unwrap();
-    let mut killed = heal(&place).spawn().unwrap();
+    let sandbox = sandbox();
+    fs::write(sandbox.dir.path().join("machines/slow"), "").unwrap();
+    let mut killed = heal(&sandbox).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(30);
     let until = |wanted: &str| {
-        while !calls(&place).ends_with(wanted) {
-            assert!(Instant::now() < end, "{}", calls(&place));
+        while !calls(&sandbox).ends_with(wanted) {
+            assert!(Instant::now() < end, "{}", calls(&sandbox));
             std::thread::sleep(Duration::from_millis(10));
         }
     };

@@ -1,7 +1,7 @@
 //! Tests the CI workflows in docs/nightly.md as written. Their commands run in a shell, and the next job gets only what
 //! they cache.
 
-use crate::workplace::Workplace;
+use crate::sandbox::Sandbox;
 use serde_yaml::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -37,12 +37,12 @@ fn texts(list: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Runs the steps of one job in `place`. `always` are the steps that also run after a failure.
-fn job_run(place: &Path, script: &[&str], always: &[&str]) {
+/// Runs the steps of one job in `sandbox`. `always` are the steps that also run after a failure.
+fn job_run(sandbox: &Path, script: &[&str], always: &[&str]) {
     let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
-    fs::create_dir(place.join("suites")).unwrap();
-    fs::write(place.join("suites/nightly.yaml"), SUITE).unwrap();
-    let stubs = place.join("stubs");
+    fs::create_dir(sandbox.join("suites")).unwrap();
+    fs::write(sandbox.join("suites/nightly.yaml"), SUITE).unwrap();
+    let stubs = sandbox.join("stubs");
     fs::create_dir(&stubs).unwrap();
     for name in ["sudo", "gh"] {
         fs::write(stubs.join(name), STUB).unwrap();
@@ -52,7 +52,7 @@ fn job_run(place: &Path, script: &[&str], always: &[&str]) {
     for (lines, code) in [(script, 3), (always, 0)] {
         let output = Command::new("bash")
             .args(["-eo", "pipefail", "-c", &lines.join("\n")])
-            .current_dir(place)
+            .current_dir(sandbox)
             .env_clear()
             .envs([
                 ("PATH", &*path),
@@ -66,15 +66,15 @@ fn job_run(place: &Path, script: &[&str], always: &[&str]) {
 }
 
 /// Runs two consecutive jobs and returns the directory of the second.
-fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Workplace {
-    let places = [Workplace::new(), Workplace::new()];
-    let [first, second] = [0, 1].map(|job_run| places[job_run].dir.path());
+fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Sandbox {
+    let sandboxes = [Sandbox::new(), Sandbox::new()];
+    let [first, second] = [0, 1].map(|job_run| sandboxes[job_run].dir.path());
     job_run(first, script, always);
     fs::rename(first.join(cache), second.join(cache)).unwrap();
     job_run(second, script, always);
     assert!(published.contains(&"junit.xml") && published.contains(&"public"));
-    for place in [first, second] {
-        let junit = fs::read_to_string(place.join("junit.xml")).unwrap();
+    for sandbox in [first, second] {
+        let junit = fs::read_to_string(sandbox.join("junit.xml")).unwrap();
         assert!(
             junit.contains(" name=\"a\" ") && junit.contains(">[store] throughput.ok is"),
             "{junit}"
@@ -89,7 +89,7 @@ fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -
     for link in links {
         assert!(second.join("public").join(link).exists(), "{link}");
     }
-    let [_, second] = places;
+    let [_, second] = sandboxes;
     second
 }
 
@@ -127,7 +127,7 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
     // The cache is evicted before the third job.
     let state = of(true).find(|step| step["with"]["name"] == "nightly-state");
     let state = state.unwrap()["with"]["path"].as_str().unwrap();
-    let third = Workplace::new();
+    let third = Sandbox::new();
     let artifact = third.dir.path().join("artifact");
     let upload = Command::new("sh")
         .args(["-c", &format!("mkdir \"$0\" && cp {state} \"$0\"")])
@@ -136,8 +136,8 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
         .status();
     assert!(upload.unwrap().success());
     job_run(third.dir.path(), &commands(false), &commands(true));
-    let history = |place: &Workplace| {
-        fs::read_to_string(place.dir.path().join("runs/suites/nightly/history.jsonl")).unwrap()
+    let history = |sandbox: &Sandbox| {
+        fs::read_to_string(sandbox.dir.path().join("runs/suites/nightly/history.jsonl")).unwrap()
     };
     let (before, after) = (history(&second), history(&third));
     assert!(

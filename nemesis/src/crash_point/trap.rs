@@ -76,20 +76,21 @@ impl<'c> Trap<'c> {
         Ok(disk)
     }
 
-    /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and records that node in `aim`.
+    /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and records that node in `target`.
     pub async fn close(
         &mut self,
-        aim: &mut FaultTarget,
+        target: &mut FaultTarget,
         reached_by: &NodeId,
         point: &Point,
     ) -> Result<()> {
-        let nodes = [&aim.nodes[..], std::slice::from_ref(reached_by)].concat();
+        let nodes = [&target.nodes[..], std::slice::from_ref(reached_by)].concat();
         self.skips = 0;
         self.arm_only(&nodes, point).await?;
         // An earlier fault may still be starting some of these servers.
         let started = || async { Servers::on_nodes(self.ctx, &nodes) };
         crate::until(STATE_TIMEOUT, POLL_INTERVAL, started).await?;
-        aim.shape
+        target
+            .shape
             .insert(REACHED_BY.into(), reached_by.as_str().into());
         Ok(())
     }

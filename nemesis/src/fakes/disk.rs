@@ -30,15 +30,15 @@ impl FakeDisk {
 }
 
 impl Disk for FakeDisk {
-    fn set_trouble(&self, trouble: DiskFault) {
-        let mut state = self.note(&format!("disk {trouble:?}"));
-        let ends = state.has(Fault::ExitsOnDiskError) && trouble != DiskFault::None;
-        if trouble != DiskFault::None {
+    fn set_trouble(&self, fault: DiskFault) {
+        let mut state = self.note(&format!("disk {fault:?}"));
+        let ends = state.has(Fault::ExitsOnDiskError) && fault != DiskFault::None;
+        if fault != DiskFault::None {
             state.unresponsive_until = state
                 .unresponsive_for()
                 .map(|time| tokio::time::Instant::now() + time);
         }
-        state.disk_faults.insert(self.id.clone(), trouble);
+        state.disk_faults.insert(self.id.clone(), fault);
         let server = state.servers.get_mut(&self.id);
         if let (true, Some((_, now))) = (ends, server.and_then(|one| one.process.as_mut())) {
             *now = ProcessState::Gone;
@@ -55,8 +55,8 @@ impl Disk for FakeDisk {
     fn probe(&self) -> io::Result<Duration> {
         let state = self.state.lock().unwrap();
         let works = state.has(Fault::GoodDisks);
-        let trouble = state.disk_faults.get(&self.id).copied();
-        match trouble.unwrap_or_default() {
+        let fault = state.disk_faults.get(&self.id).copied();
+        match fault.unwrap_or_default() {
             DiskFault::Full if !works => Err(io::ErrorKind::StorageFull.into()),
             DiskFault::Errors if !works => Err(io::ErrorKind::Other.into()),
             DiskFault::Slow(by) if !works => Ok(by),

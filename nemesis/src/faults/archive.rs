@@ -109,7 +109,7 @@ impl ArchiveVariant {
 }
 
 pub struct Archive {
-    mishap: ArchiveVariant,
+    variant: ArchiveVariant,
     /// Set before the disk fault is applied.
     hit: bool,
     /// Number of requests that the fault affected, as of the first attempt to heal.
@@ -118,9 +118,9 @@ pub struct Archive {
 }
 
 impl Archive {
-    pub fn new(mishap: ArchiveVariant) -> Self {
+    pub fn new(variant: ArchiveVariant) -> Self {
         Self {
-            mishap,
+            variant,
             hit: false,
             met: None,
             loss: LoseEverything::default(),
@@ -147,7 +147,7 @@ impl Nemesis for Archive {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        if self.mishap.loses_everything() {
+        if self.variant.loses_everything() {
             return self.loss.aim(fault, view, stream);
         }
         // The leader is not affected.
@@ -157,17 +157,17 @@ impl Nemesis for Archive {
         ))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let disk = disk(ctx)?;
-        let trouble = self.mishap.trouble();
+        let fault = self.variant.trouble();
         await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.hit = true;
-        disk.set_trouble(trouble);
+        disk.set_trouble(fault);
         let mut effect = Effect::nothing(ctx);
-        let met = prove(&disk, "the archive", trouble).await?;
-        if self.mishap.loses_everything() {
+        let met = prove(&disk, "the archive", fault).await?;
+        if self.variant.loses_everything() {
             tokio::time::sleep(LAG_BEFORE_LOSS).await;
-            effect = self.loss.inject(ctx, aim).await?;
+            effect = self.loss.inject(ctx, target).await?;
         }
         effect.proof.insert("archive".into(), json!(met));
         Ok(effect)
@@ -180,12 +180,12 @@ impl Nemesis for Archive {
         }
         let disk = disk(ctx)?;
         let met = *self.met.get_or_insert(disk.met());
-        if self.mishap == ArchiveVariant::LostWhileSlow {
+        if self.variant == ArchiveVariant::LostWhileSlow {
             effect = self.loss.heal(ctx).await?;
             disk.set_trouble(DiskFault::None);
         } else {
             disk.set_trouble(DiskFault::None);
-            if self.mishap.loses_everything() {
+            if self.variant.loses_everything() {
                 effect = self.loss.heal(ctx).await?;
             }
         }

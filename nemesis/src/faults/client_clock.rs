@@ -77,18 +77,18 @@ impl Nemesis for ClientClock {
         Kind::ClientClock
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let skew = Skew {
             ahead_ms: self.jump.ahead_ms(),
             turn: (self.jump == Jump::BackAndForth).then_some(JUMP_INTERVAL),
         };
-        self.set.clone_from(&aim.nodes);
+        self.set.clone_from(&target.nodes);
         self.set.iter().for_each(|node| clocks.set_skew(node, skew));
         let at = ctx.clock.now();
         let is_idle = |node: &&NodeId| clocks.skewed_readings(node) == 0;
         let all_active = || async {
-            match aim.nodes.iter().find(is_idle) {
+            match target.nodes.iter().find(is_idle) {
                 None => Ok(()),
                 Some(idle) => Err(Error::NoEffect(format!(
                     "no client of {idle} sent a request in {REQUEST_TIMEOUT:?}"

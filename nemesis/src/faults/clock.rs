@@ -109,8 +109,8 @@ impl Nemesis for Clocks {
         Kind::Clock
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let queries = aim.nodes.iter().map(|id| async move {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let queries = target.nodes.iter().map(|id| async move {
             if let Some(server) = ctx.process(id) {
                 ctx.node(id)?.check_clock_of(&server)?;
             }

@@ -96,12 +96,12 @@ impl Nemesis for Corrupt {
         Ok(self.kill.aim(fault, view, stream)?.seeded(stream))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.hit.clone_from(&aim.nodes);
-        let mut effect = self.kill.inject(ctx, aim).await?;
-        for (i, node) in aim.nodes.iter().enumerate() {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.hit.clone_from(&target.nodes);
+        let mut effect = self.kill.inject(ctx, target).await?;
+        for (i, node) in target.nodes.iter().enumerate() {
             let disk = disks::for_node(ctx, node)?;
-            let seed = aim.seed() + i as u64;
+            let seed = target.seed() + i as u64;
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
             let among = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
             let bits = self.bits.unwrap_or(DEFAULT_BITS) as usize;
@@ -158,7 +158,7 @@ impl Nemesis for Corrupt {
         let repaired_nodes = Vec::from_iter(self.flipped.iter().map(|(node, _)| node.to_string()));
         let repaired = self.repair(ctx).await;
         let at = ctx.clock.now();
-        let back = join_all(self.hit.iter().map(|node| bring_back(ctx, node))).await;
+        let back = join_all(self.hit.iter().map(|node| ensure_running(ctx, node))).await;
         repaired?;
         let mut proof = proof_from([
             ("refused", json!(self.refusal)),
@@ -173,7 +173,7 @@ impl Nemesis for Corrupt {
 }
 
 /// Ensures that the server of a repaired disk runs and responds. Returns a description for the proof.
-async fn bring_back(ctx: &Context, node: &NodeId) -> Result<String> {
+async fn ensure_running(ctx: &Context, node: &NodeId) -> Result<String> {
     let server = ctx.running_or_started(node).await?;
     let waited = servers::await_response(ctx, node).await?.as_millis();
     Ok(format!(

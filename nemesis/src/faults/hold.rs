@@ -93,10 +93,10 @@ impl Nemesis for Hold {
         Ok(aim_at(hit, held, view, None))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let network = network(ctx)?;
-        let at = self.0.begin(ctx, &aim.cuts, Impairment::Hold).await?;
-        let mut empty = aim.cuts.clone();
+        let at = self.0.begin(ctx, &target.cuts, Impairment::Hold).await?;
+        let mut empty = target.cuts.clone();
         while !empty.is_empty() {
             let probes = probe(network.as_ref(), &empty, PROBE_TIMEOUT).await?;
             if let Some((link, _)) = probes.iter().find(|(_, arrived)| *arrived) {
@@ -108,7 +108,7 @@ impl Nemesis for Hold {
                 network.held(&link.from, &link.to) == 0 && !self.0.is_disturbed(ctx, link)
             });
         }
-        let links = Vec::from_iter(aim.cuts.iter().map(Link::to_string)).join(" ");
+        let links = Vec::from_iter(target.cuts.iter().map(Link::to_string)).join(" ");
         let proof = proof_from([
             ("links", json!(links)),
             ("packets_held", json!(self.packets(ctx)?)),

@@ -61,8 +61,8 @@ impl Nemesis for Join {
         rejoin::LIMIT.1
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let node = &aim.nodes[0];
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let node = &target.nodes[0];
         if ctx.process(node).is_some() {
             return Err(Error::NoEffect(format!(
                 "the cluster has formed with {node}"

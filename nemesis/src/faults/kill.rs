@@ -54,8 +54,8 @@ impl Nemesis for Kill {
         Kind::Kill
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.killed = Servers::on_nodes(ctx, &aim.nodes)?;
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.killed = Servers::on_nodes(ctx, &target.nodes)?;
         let at = self
             .killed
             .signal_all(ctx, Signal::Kill, ProcessState::Gone)

@@ -161,14 +161,14 @@ impl Nemesis for Lag {
         Ok(partition::aim_at(nodes, cuts, view, None))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let retained = ctx
             .system
             .snapshots()
             .map_or(0, |snapshots| snapshots.rules().retained_bytes);
         let sufficed = ctx.impairments.lag_filler_bytes.load(Ordering::Relaxed);
         let filler_bytes = MIN_FILLER_BYTES.max(retained).max(sufficed);
-        let (behind, proof) = self.leave_behind(ctx, aim, 0, filler_bytes).await?;
+        let (behind, proof) = self.leave_behind(ctx, target, 0, filler_bytes).await?;
         self.behind = Some(behind);
         Ok(Effect::now(ctx, proof))
     }
@@ -228,11 +228,11 @@ impl Lag {
     async fn leave_behind(
         &mut self,
         ctx: &Context,
-        aim: &FaultTarget,
+        target: &FaultTarget,
         failed_attempts: u32,
         filler_bytes: u64,
     ) -> Result<(Behind, Map<String, Value>)> {
-        let follower = aim.nodes[0].clone();
+        let follower = target.nodes[0].clone();
         let mut hold = MIN_HOLD;
         // A follower that does not respond while it is isolated keeps its count. One that is killed starts at zero.
         let mut before = None;
@@ -243,10 +243,10 @@ impl Lag {
                 .ok();
         }
         let gone = if kills(ctx) {
-            self.kill.inject(ctx, aim).await?
+            self.kill.inject(ctx, target).await?
         } else {
-            let cut = self.partition.inject(ctx, aim).await?;
-            for link in aim
+            let cut = self.partition.inject(ctx, target).await?;
+            for link in target
                 .cuts
                 .iter()
                 .filter(|_| failed_attempts > 0 || !is_indexed(ctx))
@@ -279,7 +279,7 @@ impl Lag {
         let baseline = held.or(before).unwrap_or_default();
         let behind = Behind {
             follower,
-            aim: aim.clone(),
+            aim: target.clone(),
             snapshots: Mutex::new(SnapshotCounter::new(&baseline)),
             filler,
         };

@@ -115,13 +115,13 @@ impl Nemesis for LoseEverything {
         Ok(servers::aim_at(Target::All.resolve(view, stream)?, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         match ctx.system.backups() {
             Some(backups) => self.choose_backup(backups).await?,
             // Nothing can be restored from an empty archive.
             None => drop(await_archive_lag(ctx, u64::MAX).await?),
         }
-        let mut effect = self.kill.inject(ctx, aim).await?;
+        let mut effect = self.kill.inject(ctx, target).await?;
         if let Some(backup) = &self.backup {
             let began = ctx.clock.time_of(backup.began);
             effect.proof.extend(proof_from([
@@ -133,7 +133,7 @@ impl Nemesis for LoseEverything {
                 ),
             ]));
         }
-        for id in &aim.nodes {
+        for id in &target.nodes {
             let node = ctx.node(id)?;
             let dir = systems::data_dir(node.as_ref());
             // The directory may already be gone.

@@ -61,8 +61,8 @@ impl Nemesis for Maintenance {
         Ok(FaultTarget::for_serving_nodes(view.nodes(), view).seeded(stream))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let drawn = Stream::derive(aim.seed(), "task")
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let drawn = Stream::derive(target.seed(), "task")
             .pick(&ctx.system.maintenance())
             .copied();
         let task = self.task.as_deref().or(drawn).unwrap_or_default();

@@ -77,9 +77,9 @@ fn create_deck(_schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
         (Change::Replace, Target::Follower),
     ];
     let mut changes = Deck::new(seed, "members", cards);
-    deck::from_fn(move |asked| {
+    deck::from_fn(move |requested| {
         let (change, drawn) = changes.draw().unzip();
-        let target = asked.cloned().or(drawn).unwrap_or(Target::One);
+        let target = requested.cloned().or(drawn).unwrap_or(Target::One);
         (change.map(Variant::Members), target)
     })
 }
@@ -122,8 +122,8 @@ impl Nemesis for Members {
         Ok(servers::aim_at(nodes, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let node = aim.nodes[0].clone();
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let node = target.nodes[0].clone();
         if self.needs_snapshot(ctx) {
             await_discarded(ctx, &node).await?;
         }

@@ -90,8 +90,8 @@ impl Nemesis for Partition {
     }
 
     /// Blocks the links, then verifies that exactly these are blocked.
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let (network, links) = (network(ctx)?, &aim.cuts);
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let (network, links) = (network(ctx)?, &target.cuts);
         let at = self.0.begin(ctx, links, Impairment::Cut).await?;
         // Read the counters after blocking, so as not to delay it. The probes are sent later still.
         let before = dropped(network.as_ref(), links).await?;
@@ -144,7 +144,7 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     let nodes = schedule.nodes;
     let mut shapes = Deck::new(seed, "variants", schedule.shapes.clone());
     let mut one_way = Deck::new(seed, "one-way", vec![Target::Leader, Target::One]);
-    deck::from_fn(move |asked| {
+    deck::from_fn(move |requested| {
         let shape = shapes.draw();
         let target = match shape {
             Some(Shape::LeaderAlone) => Target::Leader,
@@ -152,8 +152,8 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
             Some(Shape::Halves) if nodes < 3 => Target::One,
             Some(Shape::Halves) => Target::Minority,
             Some(Shape::MajorityRing) => Target::All,
-            Some(Shape::OneWay) => Draw::draw(&mut one_way, asked).1,
-            _ => asked.cloned().unwrap_or(Target::One),
+            Some(Shape::OneWay) => Draw::draw(&mut one_way, requested).1,
+            _ => requested.cloned().unwrap_or(Target::One),
         };
         (shape.map(Variant::Partition), target)
     })

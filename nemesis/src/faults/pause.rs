@@ -53,8 +53,8 @@ impl Nemesis for Pause {
         Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.stopped = Servers::on_nodes(ctx, &aim.nodes)?;
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.stopped = Servers::on_nodes(ctx, &target.nodes)?;
         let at = self
             .stopped
             .signal_all(ctx, Signal::Stop, ProcessState::Stopped)

@@ -81,18 +81,18 @@ impl Nemesis for PowerLoss {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        let mut aim = servers::aim_at(fault.target.resolve(view, stream)?, view);
+        let mut target = servers::aim_at(fault.target.resolve(view, stream)?, view);
         if self.tear.is_some() {
-            aim = aim.seeded(stream);
+            target = target.seeded(stream);
         }
-        Ok(aim)
+        Ok(target)
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        disks::usage::await_first_write(ctx, &aim.nodes).await;
-        let mut effect = self.kill_servers(ctx, aim).await?;
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        disks::usage::await_first_write(ctx, &target.nodes).await;
+        let mut effect = self.kill_servers(ctx, target).await?;
         let mut operations = Vec::new();
-        for (fault_index, node) in (0..).zip(&aim.nodes) {
+        for (fault_index, node) in (0..).zip(&target.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
                 continue;
             };
@@ -102,7 +102,7 @@ impl Nemesis for PowerLoss {
                     String::new(),
                 ),
                 Some(mut tear) => {
-                    tear.seed = aim.seed() + (fault_index << 32);
+                    tear.seed = target.seed() + (fault_index << 32);
                     let (lost, kept) =
                         disks::run_blocking(&disk, move |disk| disk.tear(tear)).await??;
                     (lost, format!("; {kept} other bytes survived"))
@@ -114,7 +114,7 @@ impl Nemesis for PowerLoss {
             operations.extend(lost_operations(&disk, node.as_str()).await?);
         }
         // The shared disk loses power only if all nodes do.
-        if aim.nodes.len() == ctx.env.nodes().len()
+        if target.nodes.len() == ctx.env.nodes().len()
             && ctx.system.shares_folder()
             && let Some(disk) = ctx.env.shared_disk()
         {
@@ -132,7 +132,7 @@ impl Nemesis for PowerLoss {
         }
         // Check this last: changes to mapped files may arrive only when a server exits, and lost data makes the run
         // invalid even if the check mistakes it for a diagnostic log.
-        disks::usage::check(ctx, &aim.nodes).await?;
+        disks::usage::check(ctx, &target.nodes).await?;
         Ok(effect)
     }
 
@@ -166,10 +166,10 @@ async fn lost_operations(disk: &Arc<dyn Disk>, owner: &str) -> Result<Vec<String
 
 impl PowerLoss {
     /// Kills the targets. A server whose disk is faulty may have exited already, or do so at any moment.
-    async fn kill_servers(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.held.clone_from(&aim.nodes);
-        let (mut on_faulty_disks, mut others) = (Vec::new(), aim.clone());
-        for node in &aim.nodes {
+    async fn kill_servers(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.held.clone_from(&target.nodes);
+        let (mut on_faulty_disks, mut others) = (Vec::new(), target.clone());
+        for node in &target.nodes {
             if let Some(server) = ctx.impairments.disks.begin_power_loss(node) {
                 on_faulty_disks.push(ctx.process(node).unwrap_or(server));
                 others.nodes.retain(|other| other != node);

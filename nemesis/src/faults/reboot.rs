@@ -71,8 +71,8 @@ impl Nemesis for Reboot {
         BOOT_TIMEOUT + MARGIN
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let machines = aim.nodes.iter().map(|node| async move {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let machines = target.nodes.iter().map(|node| async move {
             let boot = ctx.node(node)?.boot().await?;
             let server = ctx.server(node)?;
             Ok::<_, Error>(Machine { server, boot })

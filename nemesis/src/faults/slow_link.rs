@@ -127,15 +127,15 @@ impl Nemesis for SlowLink {
         })
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let network = network(ctx)?;
         let quality = self.quality.link_quality();
         let at = self
             .links
-            .begin(ctx, &aim.links, Impairment::Quality(quality))
+            .begin(ctx, &target.links, Impairment::Quality(quality))
             .await?;
         let (network, impaired) = (network.as_ref(), &self.links);
-        let checks = aim.links.iter().map(|link| async move {
+        let checks = target.links.iter().map(|link| async move {
             if !impaired.is_disturbed(ctx, link) {
                 let verified = verify_quality(network, link, &quality).await;
                 if !impaired.is_disturbed(ctx, link) {

@@ -71,8 +71,8 @@ impl Nemesis for Starve {
         Kind::Starve
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        self.starved = Servers::on_nodes(ctx, &aim.nodes)?;
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.starved = Servers::on_nodes(ctx, &target.nodes)?;
         let mut watched = Vec::new();
         for server in self.starved.iter() {
             let granted = Granted::default();

@@ -82,8 +82,8 @@ impl Nemesis for Transfer {
         })
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let old = &aim.nodes[0];
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let old = &target.nodes[0];
         self.requested = true;
         let began = tokio::time::Instant::now();
         // A refused request has no effect, so it is not part of the outage.
@@ -91,7 +91,7 @@ impl Nemesis for Transfer {
             let at = ctx.clock.now();
             match ctx
                 .admin()?
-                .try_transfer(aim.heir.as_ref(), REQUEST_TIMEOUT)
+                .try_transfer(target.heir.as_ref(), REQUEST_TIMEOUT)
                 .await?
             {
                 None => break at,

@@ -96,16 +96,16 @@ impl Nemesis for Upgrade {
         Kind::Upgrade
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let releases = ctx
             .servers()?
             .releases()
             .ok_or_else(|| Error::Refused("there is no other release".into()))?;
-        self.restart.killed = Servers::on_nodes(ctx, &aim.nodes)?;
+        self.restart.killed = Servers::on_nodes(ctx, &target.nodes)?;
         // The signal may affect clients immediately.
         let at = ctx.clock.now();
         try_join_all(self.restart.killed.iter().map(|server| stop(ctx, server))).await?;
-        for node in &aim.nodes {
+        for node in &target.nodes {
             releases.choose(node, self.direction == Direction::ToNew);
         }
         let release = match releases

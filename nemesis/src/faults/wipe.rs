@@ -75,8 +75,8 @@ impl Nemesis for Wipe {
         Ok(servers::aim_at(nodes, view))
     }
 
-    async fn inject(&mut self, ctx: &Context, aim: &FaultTarget) -> Result<Effect> {
-        let id = &aim.nodes[0];
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let id = &target.nodes[0];
         // With another server down or empty, this could destroy the last copy of a write.
         let is_whole = |view: &View| {
             view.why_unhealthy().map_or(Ok(()), |why| {
@@ -92,7 +92,7 @@ impl Nemesis for Wipe {
             is_whole,
         )
         .await?;
-        let mut effect = self.kill.inject(ctx, aim).await?;
+        let mut effect = self.kill.inject(ctx, target).await?;
         let absent = self
             .absent
             .insert(AbsentServer::new(id.clone(), &ServerStatus::default()));

@@ -50,13 +50,17 @@ impl Run<'_> {
     }
 
     /// Resumes the disks that a fault at a crash point has left armed or frozen, however its injection ended.
-    pub(super) async fn resume_disks(&self, fault: &PlannedFault, aim: &FaultTarget) -> Result<()> {
+    pub(super) async fn resume_disks(
+        &self,
+        fault: &PlannedFault,
+        target: &FaultTarget,
+    ) -> Result<()> {
         if fault.crash_point().is_none() {
             return Ok(());
         }
         let resume = |node| disks::act(self.ctx, node, PointAction::Resume);
-        let reached_by = aim.reached_by();
-        let results = join_all(aim.nodes.iter().chain(&reached_by).map(resume)).await;
+        let reached_by = target.reached_by();
+        let results = join_all(target.nodes.iter().chain(&reached_by).map(resume)).await;
         results.into_iter().collect()
     }
 

@@ -175,8 +175,8 @@ impl<'a> Group<'a> {
 
     /// Assigns a fault its nodes. It also counts as hitting the leader or the majority if it does so in combination
     /// with the other active faults.
-    pub fn begin(&self, fault_index: usize, began: Instant, aim: &mut FaultTarget) {
-        let leader = aim.leader.clone();
+    pub fn begin(&self, fault_index: usize, began: Instant, target: &mut FaultTarget) {
+        let leader = target.leader.clone();
         let impact = || {
             let down = self.down();
             let states = self.states.lock();
@@ -196,12 +196,12 @@ impl<'a> Group<'a> {
             fault: &self.faults[fault_index],
             stage: Stage::Injecting,
             began,
-            aim: aim.clone(),
+            aim: target.clone(),
             is_unarmed: false,
         };
         let with = impact();
-        aim.hit_leader |= with.leader && !without.leader;
-        aim.hit_majority |= with.majority
-            && (self.faults[fault_index].kind.stops_servers() || !aim.cuts.is_empty());
+        target.hit_leader |= with.leader && !without.leader;
+        target.hit_majority |= with.majority
+            && (self.faults[fault_index].kind.stops_servers() || !target.cuts.is_empty());
     }
 }

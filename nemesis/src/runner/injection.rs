@@ -30,11 +30,11 @@ impl Run<'_> {
         fault_index: usize,
     ) -> Result<Option<(Injection, Error)>> {
         let fault = &group.faults[fault_index];
-        let Some(aim) = self.aim(group, fault_index).await? else {
+        let Some(target) = self.aim(group, fault_index).await? else {
             return Ok(None);
         };
         let in_force = || group.reach(fault_index, Stage::InForce);
-        let Some((begun, end)) = self.start(fault, aim, in_force).await? else {
+        let Some((begun, end)) = self.start(fault, target, in_force).await? else {
             return Ok(None);
         };
         self.write_filler(&begun).await;
@@ -53,14 +53,14 @@ impl Run<'_> {
     pub(super) async fn start(
         &self,
         fault: &PlannedFault,
-        aim: FaultTarget,
+        target: FaultTarget,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
-        let intention = Effect::now(self.ctx, aim.shape.clone());
+        let intention = Effect::now(self.ctx, target.shape.clone());
         let mut begun = Injection {
             nemesis: crate::create(fault),
             fault: fault.clone(),
-            aim,
+            aim: target,
         };
         self.note(&begun.record(Step::Intend, intention)).await?;
 
@@ -69,13 +69,13 @@ impl Run<'_> {
         let mut effect = match injected.and_then(|effect| resumed.map(|()| effect)) {
             Ok(effect) => effect,
             Err(error) => {
-                let (mut error, aim) = (error.to_string(), begun.aim.clone());
+                let (mut error, target) = (error.to_string(), begun.aim.clone());
                 // Undo a partial injection first, because the `failed` record implies that nothing remains of it.
                 if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
                     error = format!("{error}; and {NOT_UNDONE}: {unhealed}");
                     self.unhealed.lock().push(begun);
                 }
-                return self.fail(fault, &aim, error).await.map(|()| None);
+                return self.fail(fault, &target, error).await.map(|()| None);
             }
         };
         self.summary.lock().effective += 1;
@@ -137,9 +137,9 @@ impl Run<'_> {
     }
 
     /// Injects a fault with a timeout. The stop signal cancels the injection.
-    async fn inject(&self, nemesis: &mut dyn Nemesis, aim: &FaultTarget) -> Result<Effect> {
+    async fn inject(&self, nemesis: &mut dyn Nemesis, target: &FaultTarget) -> Result<Effect> {
         let limit = nemesis.limit();
-        let injection = timeout(limit, nemesis.inject(self.ctx, aim));
+        let injection = timeout(limit, nemesis.inject(self.ctx, target));
         tokio::select! {
             biased;
             () = stopped(self.stop.clone()) => Err(Error::Failed(RUN_STOPPED.into())),
@@ -164,7 +164,7 @@ impl Run<'_> {
     pub(super) async fn fail(
         &self,
         fault: &PlannedFault,
-        aim: &FaultTarget,
+        target: &FaultTarget,
         error: String,
     ) -> Result<()> {
         let error = systems::last_words::one_line(&error);
@@ -174,13 +174,13 @@ impl Run<'_> {
             .push((fault.number, error.clone()));
         let record = FaultRecord {
             error: Some(error),
-            ..record(fault, aim, Step::Failed, Effect::nothing(self.ctx))
+            ..record(fault, target, Step::Failed, Effect::nothing(self.ctx))
         };
         self.note(&record).await
     }
 }
 
-fn record(fault: &PlannedFault, aim: &FaultTarget, step: Step, effect: Effect) -> FaultRecord {
+fn record(fault: &PlannedFault, target: &FaultTarget, step: Step, effect: Effect) -> FaultRecord {
     FaultRecord {
         fault: fault.number,
         step,
@@ -192,10 +192,10 @@ fn record(fault: &PlannedFault, aim: &FaultTarget, step: Step, effect: Effect) -
             .map(|v| v.to_string())
             .or(fault.target.helper().map(str::to_owned))
             .unwrap_or_default(),
-        targets: aim.nodes.iter().map(NodeId::to_string).collect(),
-        leader: aim.leader.as_ref().map(NodeId::to_string),
-        hit_leader: aim.hit_leader,
-        hit_majority: aim.hit_majority,
+        targets: target.nodes.iter().map(NodeId::to_string).collect(),
+        leader: target.leader.as_ref().map(NodeId::to_string),
+        hit_leader: target.hit_leader,
+        hit_majority: target.hit_majority,
         proof: effect.proof,
         error: None,
     }

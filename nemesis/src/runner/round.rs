@@ -65,11 +65,11 @@ struct Victim {
 
 impl<'r, 'a> Round<'r, 'a> {
     pub fn new(run: &'r Run<'a>, explorer: &'r Explorer) -> Self {
-        let surroundings = Capabilities::from_environment(run.ctx.env.as_ref());
+        let capabilities = Capabilities::from_environment(run.ctx.env.as_ref());
         let is_available =
-            |kind| crate::check_at(&[kind], &surroundings, run.ctx.system.as_ref()).is_ok();
+            |kind| crate::check_at(&[kind], &capabilities, run.ctx.system.as_ref()).is_ok();
         let is_possible = |action: &Action| {
-            surroundings.nodes >= action.min_nodes() && is_available(action.kind())
+            capabilities.nodes >= action.min_nodes() && is_available(action.kind())
         };
         let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
         actions.retain(|action| !explorer.state().masking.excluded.contains(&action.kind()));
@@ -211,13 +211,13 @@ impl<'r, 'a> Round<'r, 'a> {
         fault: PlannedFault,
         view: &View,
     ) -> Result<Option<(NodeId, Injection)>> {
-        let Ok(aim) = crate::create(&fault).aim(&fault, view, &mut self.stream.lock()) else {
+        let Ok(target) = crate::create(&fault).aim(&fault, view, &mut self.stream.lock()) else {
             return Ok(None);
         };
-        let node = aim.nodes[0].clone();
+        let node = target.nodes[0].clone();
         let started = self
             .run
-            .start(&self.schedule(fault, false), aim, || ())
+            .start(&self.schedule(fault, false), target, || ())
             .await?;
         Ok(started.map(|(injection, _)| (node, injection)))
     }

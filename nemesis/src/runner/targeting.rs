@@ -86,13 +86,13 @@ impl Run<'_> {
         // The first fault of a group has already waited for a leader.
         let is_settled = fault_index == 0 && seen.is_none();
         let mut end = began + LEADER_TIMEOUT;
-        let mut aim = loop {
+        let mut target = loop {
             if group.is_busy() {
                 end = Instant::now() + LEADER_TIMEOUT;
             }
             let (named, ordered) = self.name_targets(group, fault_index, &view, matched.as_ref());
             match self.draw(group, fault_index, &named, &ordered) {
-                Ok(aim) => break aim,
+                Ok(target) => break target,
                 Err(error) if is_settled || Instant::now() >= end => {
                     return fail(error.to_string()).await;
                 }
@@ -100,8 +100,8 @@ impl Run<'_> {
                 Err(_) => (began, view) = (Instant::now(), query().await),
             }
         };
-        self.begin(group, fault_index, began, &view, &mut aim, seen);
-        Ok(Some(aim))
+        self.begin(group, fault_index, began, &view, &mut target, seen);
+        Ok(Some(target))
     }
 
     /// Assigns the fault its nodes, and records the state of the cluster. `seen` describes the condition that it waited
@@ -112,16 +112,17 @@ impl Run<'_> {
         fault_index: usize,
         began: Instant,
         view: &View,
-        aim: &mut FaultTarget,
+        target: &mut FaultTarget,
         seen: Option<String>,
     ) {
         self.note_state(&group.faults[fault_index], view, group.is_busy());
         let cluster = view.why_unhealthy().unwrap_or_else(|| "whole".into());
-        aim.shape.insert("cluster".into(), json!(cluster));
-        aim.shape
+        target.shape.insert("cluster".into(), json!(cluster));
+        target
+            .shape
             .extend(seen.map(|seen| (WHEN.into(), json!(seen))));
-        self.last_hit.lock().clone_from(&aim.nodes);
-        group.begin(fault_index, began, aim);
+        self.last_hit.lock().clone_from(&target.nodes);
+        group.begin(fault_index, began, target);
     }
 
     /// Returns the fault with real nodes in place of names and relative targets, and the view in the order of the names.
@@ -176,8 +177,8 @@ impl Run<'_> {
         let mut stage = Stage::Blocked;
         for _ in 0..MAX_DRAWS {
             match nemesis.aim(fault, view, &mut stream) {
-                Ok(aim) => match group.conflicting_stage(fault_index, &aim.nodes) {
-                    None => return Ok(aim),
+                Ok(target) => match group.conflicting_stage(fault_index, &target.nodes) {
+                    None => return Ok(target),
                     Some(Stage::Healing) => stage = Stage::Planned,
                     Some(_) => {}
                 },

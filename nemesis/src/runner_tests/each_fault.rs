@@ -545,25 +545,25 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
     }
 }
 
-fn archive(mishap: ArchiveVariant) -> PlannedFault {
+fn archive(variant: ArchiveVariant) -> PlannedFault {
     PlannedFault {
-        variant: Some(Variant::Archive(mishap)),
+        variant: Some(Variant::Archive(variant)),
         ..fault(1, Kind::Archive, Target::All)
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_archive_fault_affects_no_server() {
-    for (mishap, expected_text) in [
+    for (variant, expected_text) in [
         (ArchiveVariant::Unreachable, "no file can be synced: "),
         (ArchiveVariant::Full, "no file can be created: "),
         (ArchiveVariant::Slow, "a file was synced after 50 ms"),
     ] {
-        let plan = plan(vec![archive(mishap)]);
+        let plan = plan(vec![archive(variant)]);
         let outcome = trial(&plan, &[], None).await;
         assert!(
             outcome.proof(Step::Effective).contains(expected_text),
-            "{mishap}"
+            "{variant}"
         );
         assert!(!outcome.script.records[1].hit_leader && !outcome.cluster.done().contains("Kill"));
         assert_eq!(
@@ -572,10 +572,10 @@ async fn an_archive_fault_affects_no_server() {
         );
         let without = trial(&plan, &[Fault::GoodDisks], None).await;
         let why = &without.summary.failed[0].1;
-        assert!(why.contains("no effect: the archive"), "{mishap}: {why}");
+        assert!(why.contains("no effect: the archive"), "{variant}: {why}");
         let stale = trial(&plan, &[Fault::StaleArchive], None).await;
         let why = &stale.summary.failed[0].1;
-        assert!(why.contains("still lags by 60000 ms"), "{mishap}: {why}");
+        assert!(why.contains("still lags by 60000 ms"), "{variant}: {why}");
         assert!(
             !stale.cluster.done().contains("disk"),
             "nothing was touched"
@@ -585,15 +585,15 @@ async fn an_archive_fault_affects_no_server() {
 
 #[tokio::test(start_paused = true)]
 async fn data_lost_during_an_archive_fault_is_restored() {
-    for (mishap, first) in [
+    for (variant, first) in [
         (ArchiveVariant::LostWhileUnreachable, "disk None archive"),
         (ArchiveVariant::LostWhileSlow, "restore n1"),
     ] {
-        let trial = trial(&plan(vec![archive(mishap)]), &[], None).await;
+        let trial = trial(&plan(vec![archive(variant)]), &[], None).await;
         let done = trial.cluster.done();
         let (lost, back) = done.split_once("[journal: 1 heal]\n").unwrap();
         assert!(lost.contains("archive\nKill n1 101\n"), "{lost}");
-        assert!(back.starts_with(first), "{mishap}: {back}");
+        assert!(back.starts_with(first), "{variant}: {back}");
         assert!(trial.script.records[1].hit_leader && trial.cluster.is_whole());
         // The data is lost two seconds after the archive fault.
         let hit = trial.script.records[1].time - trial.script.records[0].time;

@@ -176,11 +176,11 @@ async fn a_failed_healing_is_retried_before_the_next_fault() {
     let mut second = fault(2, Kind::Pause, Target::Follower);
     second.start_ms = first.start_ms + first.duration_ms + 2_000;
     let plan = plan(vec![first, second]);
-    let mending = async {
+    let healing = async {
         tokio::time::sleep(end).await;
         cluster.disable_flaw(Fault::NoUnblocking);
     };
-    let (summary, ()) = tokio::join!(run(&plan, &ctx, &journal, stop, &mut script), mending);
+    let (summary, ()) = tokio::join!(run(&plan, &ctx, &journal, stop, &mut script), healing);
     let lines = script.lines.join("\n");
     let at = |text: &str| {
         lines
@@ -257,10 +257,10 @@ async fn healing_twice_does_nothing_the_second_time() {
         let mut nemesis = crate::create(&fault(1, kind, Target::Follower));
         let view = View::take(&ctx).await;
         let planned = fault(1, kind, Target::Follower);
-        let aim = nemesis
+        let target = nemesis
             .aim(&planned, &view, &mut Stream::derive(42, "twice"))
             .unwrap();
-        nemesis.inject(&ctx, &aim).await.unwrap();
+        nemesis.inject(&ctx, &target).await.unwrap();
         nemesis.heal(&ctx).await.unwrap();
         let done = cluster.done();
         nemesis.heal(&ctx).await.unwrap();

@@ -42,7 +42,7 @@ impl BackupMetrics {
 
     /// Returns the metrics of a run that has taken backups.
     pub fn from_checks(checks: &BTreeMap<String, Verdict>) -> Option<Self> {
-        let figures = checks.get(Self::DETAIL)?.details.get(Self::DETAIL)?;
-        Self::deserialize(figures).ok()
+        let metrics = checks.get(Self::DETAIL)?.details.get(Self::DETAIL)?;
+        Self::deserialize(metrics).ok()
     }
 }

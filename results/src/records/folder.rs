@@ -75,12 +75,16 @@ impl RunDir {
     /// Opens the directory of an existing run. `path` may be the `latest` link.
     pub fn open(path: &Path) -> Result<Self> {
         let path = fs::canonicalize(path).map_err(io_error("open", path))?;
-        let folder = Self { path };
-        let known = [folder.spec(), folder.history(), folder.history_compressed()];
-        if known.iter().any(|file| file.exists()) && !holds_suite_runs(&folder.path) {
-            Ok(folder)
+        let directory = Self { path };
+        let known = [
+            directory.spec(),
+            directory.history(),
+            directory.history_compressed(),
+        ];
+        if known.iter().any(|file| file.exists()) && !holds_suite_runs(&directory.path) {
+            Ok(directory)
         } else {
-            Err(Error::NotARun(folder.path))
+            Err(Error::NotARun(directory.path))
         }
     }
 
@@ -319,17 +323,21 @@ mod tests {
     #[test]
     fn a_torn_last_line_does_not_affect_other_lines() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "cut", 1).unwrap();
-        let lines = folder.append_probes().unwrap();
+        let directory = RunDir::create(root.path(), "cut", 1).unwrap();
+        let lines = directory.append_probes().unwrap();
         lines.append(&probe(1)).unwrap();
         lines.append(&probe(2)).unwrap();
-        let whole = fs::read(folder.probes()).unwrap();
-        fs::write(folder.probes(), &whole[..whole.len() - 3]).unwrap();
-        let read = folder.read_probes().unwrap();
+        let whole = fs::read(directory.probes()).unwrap();
+        fs::write(directory.probes(), &whole[..whole.len() - 3]).unwrap();
+        let read = directory.read_probes().unwrap();
         assert_eq!(read.items, vec![probe(1)]);
         assert!(read.truncated);
-        folder.append_probes().unwrap().append(&probe(3)).unwrap();
-        let read = folder.read_probes().unwrap();
+        directory
+            .append_probes()
+            .unwrap()
+            .append(&probe(3))
+            .unwrap();
+        let read = directory.read_probes().unwrap();
         assert_eq!(read.items, vec![probe(1), probe(3)]);
         assert!(!read.truncated);
     }
@@ -337,29 +345,29 @@ mod tests {
     #[test]
     fn a_broken_line_in_the_middle_is_named() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "broken", 1).unwrap();
-        fs::write(folder.faults(), "{\"fault\":1\n{}\n").unwrap();
-        let error = folder.read_faults().unwrap_err().to_string();
+        let directory = RunDir::create(root.path(), "broken", 1).unwrap();
+        fs::write(directory.faults(), "{\"fault\":1\n{}\n").unwrap();
+        let error = directory.read_faults().unwrap_err().to_string();
         assert!(error.contains("faults.jsonl, line 1"), "{error}");
     }
 
     #[test]
     fn a_missing_record_is_an_empty_one() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "none", 1).unwrap();
-        assert_eq!(folder.read_status().unwrap().items, vec![]);
+        let directory = RunDir::create(root.path(), "none", 1).unwrap();
+        assert_eq!(directory.read_status().unwrap().items, vec![]);
     }
 
     #[test]
     fn a_failed_write_names_the_file_and_keeps_what_was_there() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "full", 1).unwrap();
-        folder.write_report("old").unwrap();
+        let directory = RunDir::create(root.path(), "full", 1).unwrap();
+        directory.write_report("old").unwrap();
         // A directory in place of the temporary file makes the write fail on any machine, even for root.
-        fs::create_dir(folder.path().join("report.html.tmp")).unwrap();
-        let error = folder.write_report("new").unwrap_err().to_string();
+        fs::create_dir(directory.path().join("report.html.tmp")).unwrap();
+        let error = directory.write_report("new").unwrap_err().to_string();
         assert!(error.contains("report.html"), "{error}");
-        assert_eq!(fs::read_to_string(folder.report()).unwrap(), "old");
+        assert_eq!(fs::read_to_string(directory.report()).unwrap(), "old");
     }
 
     #[test]

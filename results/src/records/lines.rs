@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 pub struct Lines<T> {
     path: PathBuf,
     file: Mutex<File>,
-    of: PhantomData<fn(&T)>,
+    item_type: PhantomData<fn(&T)>,
 }
 
 /// The contents of a JSON Lines file.
@@ -38,7 +38,7 @@ impl<T: Serialize> Lines<T> {
         Ok(Self {
             path,
             file: Mutex::new(file),
-            of: PhantomData,
+            item_type: PhantomData,
         })
     }
 

@@ -59,7 +59,7 @@ pub fn render(results: &Results) -> String {
             Validity::Invalid => Some(Severity::Failure),
             Validity::Unknown => Some(Severity::Error),
         };
-        let mut case = Case::of("check", name, severity, verdict.first_line());
+        let mut case = Case::new("check", name, severity, verdict.first_line());
         if let Some((problem, details)) = case.problem.as_mut().zip(verdict.second_line()) {
             problem.text = format!("{}\n{details}", problem.message);
         }
@@ -67,7 +67,7 @@ pub fn render(results: &Results) -> String {
     });
     let gates = results.gates.iter().map(|(name, gate)| {
         let severity = (!gate.passed).then_some(Severity::Error);
-        Case::of("gate", name, severity, &gate.reason)
+        Case::new("gate", name, severity, &gate.reason)
     });
     Document {
         name: results.run.name.clone(),
@@ -86,7 +86,7 @@ pub fn render(results: &Results) -> String {
 }
 
 impl Case {
-    pub(crate) fn of(class: &str, name: &str, severity: Option<Severity>, reason: &str) -> Self {
+    pub(crate) fn new(class: &str, name: &str, severity: Option<Severity>, reason: &str) -> Self {
         Self {
             class: class.to_owned(),
             name: name.to_owned(),

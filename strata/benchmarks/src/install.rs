@@ -131,24 +131,24 @@ impl<'a> Pair<'a> {
                     self.leader.tick(self.now_ms)?;
                 }
             }
-            self.carry_out()?;
+            self.process_ready()?;
         }
         bail!("the transfer did not finish")
     }
 
     /// Processes the `Ready` output of both cores until only messages remain.
-    fn carry_out(&mut self) -> Result<()> {
+    fn process_ready(&mut self) -> Result<()> {
         loop {
             let (leader, follower) = (self.leader.ready(), self.follower.ready());
             if leader == Ready::default() && follower == Ready::default() {
                 return Ok(());
             }
-            self.leader_does(leader)?;
-            self.follower_does(follower)?;
+            self.process_leader(leader)?;
+            self.process_follower(follower)?;
         }
     }
 
-    fn leader_does(&mut self, ready: Ready) -> Result<()> {
+    fn process_leader(&mut self, ready: Ready) -> Result<()> {
         let send = ready.send.into_iter().filter(|(to, _)| *to == FOLLOWER);
         self.wire.extend(send);
         for to in ready.offers {
@@ -166,7 +166,7 @@ impl<'a> Pair<'a> {
         Ok(())
     }
 
-    fn follower_does(&mut self, ready: Ready) -> Result<()> {
+    fn process_follower(&mut self, ready: Ready) -> Result<()> {
         let send = ready.send.into_iter().filter(|(to, _)| *to == LEADER);
         self.wire.extend(send);
         for chunk in ready.stage {

@@ -19,8 +19,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Serializes the tests, because a child process holds this process's file locks between fork and exec.
 fn serialize_tests() -> MutexGuard<'static, ()> {
-    static TURN: Mutex<()> = Mutex::new(());
-    TURN.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+    static SERIAL: Mutex<()> = Mutex::new(());
+    SERIAL
+        .lock()
+        .unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
 /// Makes a writable copy of a stored data directory.
@@ -132,8 +134,8 @@ fn a_cluster_continues_from_old_directories_and_has_an_id() {
 fn assert_continues(release: &str) {
     let dir = tempfile::tempdir().unwrap();
     let peers = [(); 3].map(|()| free_address());
-    let folders = [1, 2, 3].map(|id| copy(&format!("{release}three{id}"), dir.path()));
-    let start = |id: usize| Server::start(id as u64, &folders[id - 1], &peers);
+    let directories = [1, 2, 3].map(|id| copy(&format!("{release}three{id}"), dir.path()));
+    let start = |id: usize| Server::start(id as u64, &directories[id - 1], &peers);
     let mut name = None;
     for _ in 0..2 {
         let servers = [1, 2, 3].map(start);

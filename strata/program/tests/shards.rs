@@ -44,8 +44,8 @@ fn requests_are_routed_to_their_shard_and_cross_shard_transactions_are_rejected(
     let mut servers = Server::cluster(3, None, &SHARDS);
     servers.iter_mut().for_each(Server::start);
     await_leaders(&servers);
-    for (place, key) in KEYS.iter().enumerate() {
-        let (status, response) = put(&servers[place % 3], key, key);
+    for (position, key) in KEYS.iter().enumerate() {
+        let (status, response) = put(&servers[position % 3], key, key);
         assert_eq!(status, 200, "{response}");
     }
     for server in &servers {
@@ -156,10 +156,10 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
     }
     let addresses: Vec<_> = servers.iter().map(|server| server.addr).collect();
     let is_over = AtomicBool::new(false);
-    let made = AtomicU64::new(0);
+    let applied = AtomicU64::new(0);
     std::thread::scope(|scope| {
         for client in 0..3usize {
-            let (addresses, is_over, made) = (&addresses, &is_over, &made);
+            let (addresses, is_over, applied) = (&addresses, &is_over, &applied);
             scope.spawn(move || {
                 for count in client.. {
                     if is_over.load(Ordering::Relaxed) {
@@ -174,7 +174,7 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
                         .ok()
                         .and_then(|stream| exchange(stream, "POST", "/v1/kv", body.as_bytes()));
                     if response.is_some_and(|(status, _)| status == 200) {
-                        made.fetch_add(1, Ordering::Relaxed);
+                        applied.fetch_add(1, Ordering::Relaxed);
                     }
                 }
             });
@@ -187,7 +187,7 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
         }
         is_over.store(true, Ordering::Relaxed);
     });
-    assert!(made.load(Ordering::Relaxed) > 50);
+    assert!(applied.load(Ordering::Relaxed) > 50);
     await_leaders(&servers);
     await_true("nothing is missing", || {
         let held = KEYS.map(|key| get(&servers[0], key));

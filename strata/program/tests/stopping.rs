@@ -15,9 +15,9 @@ fn leads(server: &Server) -> bool {
 
 #[test]
 fn while_a_leader_stops_no_request_at_another_server_fails() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let peers = [free_address(), free_address(), free_address()];
-    let start = |id| Server::start(id, &folder.path().join(format!("n{id}")), &peers);
+    let start = |id| Server::start(id, &directory.path().join(format!("n{id}")), &peers);
     let mut servers: Vec<Server> = (1..=3).map(start).collect();
     for server in &servers {
         server.put("before");

@@ -116,14 +116,14 @@ impl Accounts {
             .filter_map(|number| machine.get(&account(number)))
             .collect();
         let total = total(balances.iter().map(|balance| &**balance));
-        let made = machine
+        let applied = machine
             .get(COUNT)
             .map_or(Some(0), |count| count.parse().ok());
         // Some transfers are still pending, and some will never get a response.
         let possible = self.acknowledged..=self.requested - self.refused;
-        if total != Some(0) || !made.is_some_and(|made: i64| possible.contains(&made)) {
+        if total != Some(0) || !applied.is_some_and(|applied: i64| possible.contains(&applied)) {
             return Err(Violation(format!(
-                "the accounts total {total:?} after {made:?} transfers; {} were requested, {} acknowledged and {} rejected",
+                "the accounts total {total:?} after {applied:?} transfers; {} were requested, {} acknowledged and {} rejected",
                 self.requested, self.acknowledged, self.refused
             )));
         }

@@ -55,7 +55,7 @@ impl Catalog {
             }
             let last = list_chunks(objects, &shard)?
                 .pop()
-                .map(|piece| shard.chunk(piece));
+                .map(|chunk| shard.chunk(chunk));
             let why = match damaged.into_iter().next() {
                 Some(why) => why,
                 None if last.is_some() => "it has a log and no manifest".into(),
@@ -63,7 +63,7 @@ impl Catalog {
             };
             let last =
                 last.and_then(|name| Entries::decode(&name, &objects.read(&name).ok()?).ok());
-            let time_ms = last.map(|piece| piece.time_ms);
+            let time_ms = last.map(|chunk| chunk.time_ms);
             found.unreadable.push(Unreadable {
                 cluster,
                 why,

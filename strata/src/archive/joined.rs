@@ -52,7 +52,7 @@ impl LogObject {
     /// Decodes the chunks in this object, in order.
     pub fn decode(&self, bytes: &[u8]) -> Result<Vec<(LogChunk, Entries)>> {
         let corrupt = |what| ArchiveError::corrupt(&self.name, what);
-        let piece = |term, snapshot, bytes| {
+        let chunk = |term, snapshot, bytes| {
             let read = Entries::decode(&self.name, bytes)?;
             let ends = read.entries.first().zip(read.entries.last());
             let (first, last) = ends.ok_or_else(|| corrupt("it has no entries"))?;
@@ -66,9 +66,9 @@ impl LogObject {
                 read,
             ))
         };
-        let mut pieces = Vec::new();
+        let mut chunks = Vec::new();
         if self.latest_ms.is_none() {
-            pieces.push(piece(self.span.term, self.span.snapshot, bytes)?);
+            chunks.push(chunk(self.span.term, self.span.snapshot, bytes)?);
         } else {
             let mut rest = unseal(&self.name, bytes, MAGIC, HEADER)?;
             while !rest.is_empty() {
@@ -78,12 +78,12 @@ impl LogObject {
                 let (bytes, after) = after
                     .split_at_checked(head.get_u32_le() as usize)
                     .ok_or_else(cut)?;
-                pieces.push(piece(term, snapshot, bytes)?);
+                chunks.push(chunk(term, snapshot, bytes)?);
                 rest = after;
             }
         }
-        if pieces.iter().map(|(piece, _)| *piece).reduce(span) == Some(self.span) {
-            Ok(pieces)
+        if chunks.iter().map(|(chunk, _)| *chunk).reduce(span) == Some(self.span) {
+            Ok(chunks)
         } else {
             Err(corrupt("its entries do not match its name"))
         }
@@ -99,13 +99,13 @@ fn span(a: LogChunk, b: LogChunk) -> LogChunk {
     }
 }
 
-fn encode(pieces: &[(LogChunk, Entries)]) -> Bytes {
+fn encode(chunks: &[(LogChunk, Entries)]) -> Bytes {
     let mut out = MAGIC.to_vec();
     out.put_u32_le(VERSION);
-    for (piece, entries) in pieces {
+    for (chunk, entries) in chunks {
         let bytes = entries.encode();
-        out.put_u64_le(piece.term);
-        out.put_u64_le(piece.snapshot);
+        out.put_u64_le(chunk.term);
+        out.put_u64_le(chunk.snapshot);
         out.put_u32_le(bytes.len() as u32);
         out.put(bytes);
     }
@@ -129,24 +129,24 @@ pub(super) fn list(objects: &dyn Objects, directory: &str) -> Result<Vec<LogObje
 }
 
 impl MergeSettings {
-    /// Merges the older chunks that end at or before `tip`. `pieces` is sorted and includes each chunk's size.
+    /// Merges the older chunks that end at or before `tip`. `chunks` is sorted and includes each chunk's size.
     pub(super) fn join(
         self,
         objects: &dyn Objects,
         shard: &Shard,
-        pieces: &[(LogChunk, u64)],
+        chunks: &[(LogChunk, u64)],
         tip: Index,
     ) -> Result<()> {
-        let aged = pieces
+        let aged = chunks
             .len()
             .saturating_sub(self.pieces)
             .min(MAX_MERGED_CHUNKS);
-        let aged = pieces[..aged]
+        let aged = chunks[..aged]
             .iter()
-            .take_while(|(piece, _)| piece.last <= tip);
+            .take_while(|(chunk, _)| chunk.last <= tip);
         let (mut group, mut bytes) = (Vec::new(), 0);
-        for (piece, length) in aged {
-            group.push(shard.object(*piece));
+        for (chunk, length) in aged {
+            group.push(shard.object(*chunk));
             bytes += length;
             if group.len() >= self.pieces || bytes >= PART_BYTES as u64 {
                 self.join_group(objects, shard, &group)?;
@@ -169,8 +169,8 @@ impl MergeSettings {
         })?;
         let read: Vec<_> = read.into_iter().flatten().collect();
         for run in read.chunk_by(|(before, _), (next, _)| next.first <= before.last + 1) {
-            let all = run.iter().map(|(piece, _)| *piece).fold(run[0].0, span);
-            let latest_ms = run.iter().map(|(_, piece)| piece.time_ms).fold(0, u64::max);
+            let all = run.iter().map(|(chunk, _)| *chunk).fold(run[0].0, span);
+            let latest_ms = run.iter().map(|(_, chunk)| chunk.time_ms).fold(0, u64::max);
             let directory = match folders(objects, shard)?.pop() {
                 Some(newest) if objects.list(&newest)?.len() < self.per_folder => newest,
                 _ => format!("{}/{:020}", shard.joined(), all.first),
@@ -179,8 +179,8 @@ impl MergeSettings {
                 &LogObject::joined(&directory, all, latest_ms).name,
                 encode(run),
             )?;
-            in_parallel(run, self.at_once, |(piece, _)| {
-                objects.remove(&shard.chunk(*piece))
+            in_parallel(run, self.at_once, |(chunk, _)| {
+                objects.remove(&shard.chunk(*chunk))
             })?;
         }
         Ok(())

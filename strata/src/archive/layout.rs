@@ -92,17 +92,17 @@ impl Shard {
         format!("{}/joined", self.0)
     }
 
-    pub fn object(&self, piece: LogChunk) -> LogObject {
+    pub fn object(&self, chunk: LogChunk) -> LogObject {
         LogObject {
-            span: piece,
+            span: chunk,
             latest_ms: None,
-            name: self.chunk(piece),
+            name: self.chunk(chunk),
         }
     }
 
-    pub fn chunk(&self, piece: LogChunk) -> String {
-        let name = format!("{}/{}", self.log(), piece.stem());
-        match piece.snapshot {
+    pub fn chunk(&self, chunk: LogChunk) -> String {
+        let name = format!("{}/{}", self.log(), chunk.stem());
+        match chunk.snapshot {
             0 => name,
             snapshot => format!("{name}.{snapshot}"),
         }
@@ -151,23 +151,23 @@ pub fn number(name: &str) -> Option<u64> {
 }
 
 /// Returns the chunks that continue from a state at `tip`, in order, up to the first gap. Redundant chunks are omitted.
-pub fn run(tip: Index, mut pieces: Vec<LogChunk>) -> Vec<LogChunk> {
+pub fn run(tip: Index, mut chunks: Vec<LogChunk>) -> Vec<LogChunk> {
     // Among chunks with the same first entry, the longest sorts last and replaces the others.
-    pieces.sort();
+    chunks.sort();
     let mut run: Vec<LogChunk> = Vec::new();
     let mut end = tip;
-    for piece in pieces {
-        if piece.last <= end {
+    for chunk in chunks {
+        if chunk.last <= end {
             continue;
         }
-        if piece.first > end + 1 {
+        if chunk.first > end + 1 {
             break;
         }
-        if run.last().is_some_and(|before| before.first == piece.first) {
+        if run.last().is_some_and(|before| before.first == chunk.first) {
             run.pop();
         }
-        end = piece.last;
-        run.push(piece);
+        end = chunk.last;
+        run.push(chunk);
     }
     run
 }
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_run_of_chunks_ends_at_the_first_gap_and_omits_redundant_ones() {
-        let pieces = vec![
+        let chunks = vec![
             piece(31, 40),
             piece(1, 10),
             piece(11, 12),
@@ -220,12 +220,12 @@ mod tests {
             piece(15, 25),
             piece(16, 18),
         ];
-        assert_eq!(run(10, pieces.clone()), [piece(11, 20), piece(15, 25)]);
+        assert_eq!(run(10, chunks.clone()), [piece(11, 20), piece(15, 25)]);
         assert_eq!(
-            run(4, pieces.clone()),
+            run(4, chunks.clone()),
             [piece(1, 10), piece(11, 20), piece(15, 25)]
         );
-        assert_eq!(run(30, pieces.clone()), [piece(31, 40)]);
-        assert_eq!(run(40, pieces), []);
+        assert_eq!(run(30, chunks.clone()), [piece(31, 40)]);
+        assert_eq!(run(40, chunks), []);
     }
 }

@@ -19,7 +19,7 @@ use std::hash::{BuildHasher, RandomState};
 #[doc(hidden)]
 pub use crate::compat::archive_named::*;
 
-const FOLDER: &str = "kept";
+const DIR: &str = "kept";
 const VERSION: u32 = 1;
 const MAX_NAME_LEN: usize = 100;
 
@@ -43,7 +43,7 @@ fn folder(name: &str) -> Result<String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
     if begins && name.len() <= MAX_NAME_LEN && name.chars().all(allowed) {
-        Ok(format!("{FOLDER}/{name}"))
+        Ok(format!("{DIR}/{name}"))
     } else {
         Err(ArchiveError::Refused(format!(
             "{name:?}: a name has up to {MAX_NAME_LEN} of a-z, A-Z, 0-9, `-`, `_` and `.`, and begins with a letter or a digit"
@@ -52,7 +52,7 @@ fn folder(name: &str) -> Result<String> {
 }
 
 pub fn names(objects: &dyn Objects) -> Result<Vec<String>> {
-    objects.folders(FOLDER)
+    objects.folders(DIR)
 }
 
 fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
@@ -74,9 +74,9 @@ pub fn save(
     wanted: &RestoreTarget,
     time_ms: u64,
 ) -> Result<(NamedPoint, Vec<String>)> {
-    let folder = folder(name)?;
+    let directory = folder(name)?;
     let taken = || ArchiveError::Refused(format!("restore point {name} already exists"));
-    if !objects.list(&folder)?.is_empty() {
+    if !objects.list(&directory)?.is_empty() {
         return Err(taken());
     }
     plan::follow(objects, wanted, |plan| {
@@ -93,21 +93,21 @@ pub fn save(
         let copied = copy(objects, plan, &point.archive(objects));
         // If the response to an earlier attempt was lost, our own object may already exist.
         if copied.is_ok()
-            && (objects.create(&format!("{folder}/point"), line::seal(&json).into())?
+            && (objects.create(&format!("{directory}/point"), line::seal(&json).into())?
                 || NamedPoint::read(objects, name)? == point)
         {
             return Ok(point);
         }
         // Anything left behind is removed when the name is released.
-        let _ = remove_all(objects, &format!("{folder}/{}", point.copy));
-        let _ = objects.remove_folder(&folder);
+        let _ = remove_all(objects, &format!("{directory}/{}", point.copy));
+        let _ = objects.remove_folder(&directory);
         Err(copied.err().unwrap_or_else(taken))
     })
 }
 
 fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
     for source in &plan.shards {
-        let (stock, shard) = (&source.stock, &source.stock.shard);
+        let (inventory, shard) = (&source.stock, &source.stock.shard);
         let parts = source
             .chain
             .iter()
@@ -120,7 +120,7 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
         let mut log = source.log.clone();
         if plan.snapshot > 0 {
             // The chunk after a snapshot is needed too, because it records the snapshot's cut.
-            let mut after = stock.log();
+            let mut after = inventory.log();
             after.retain(|object| {
                 object.span.snapshot >= plan.snapshot && object.span.first <= source.index + 1
             });
@@ -138,12 +138,12 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
             );
         }
         in_parallel(&log, MAX_CONCURRENT_FETCHES, |object| {
-            to.put(&object.name, stock.fetch(from, object)?.1)
+            to.put(&object.name, inventory.fetch(from, object)?.1)
         })?;
         let manifest = Manifest {
             files: source.chain.clone(),
             missing: Vec::new(),
-            ..stock.manifest.clone()
+            ..inventory.manifest.clone()
         };
         to.put(&shard.manifest(manifest.number), manifest.encode())?;
     }
@@ -151,20 +151,20 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
 }
 
 pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
-    let folder = folder(name)?;
+    let directory = folder(name)?;
     ensure_exists(objects, name)?;
-    remove_all(objects, &folder)
+    remove_all(objects, &directory)
 }
 
 /// Removes a directory top down, so that a point is removed before the objects that it needs.
-fn remove_all(objects: &dyn Objects, folder: &str) -> Result<()> {
-    in_parallel(&objects.list(folder)?, MAX_CONCURRENT_FETCHES, |one| {
-        objects.remove(&format!("{folder}/{}", one.name))
+fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
+    in_parallel(&objects.list(directory)?, MAX_CONCURRENT_FETCHES, |one| {
+        objects.remove(&format!("{directory}/{}", one.name))
     })?;
-    for inner in objects.folders(folder)? {
-        remove_all(objects, &format!("{folder}/{inner}"))?;
+    for inner in objects.folders(directory)? {
+        remove_all(objects, &format!("{directory}/{inner}"))?;
     }
-    objects.remove_folder(folder)
+    objects.remove_folder(directory)
 }
 
 impl NamedPoint {
@@ -190,7 +190,7 @@ impl NamedPoint {
 
     /// Returns a view of this point as an archive with one cluster.
     pub fn archive<'a>(&self, objects: &'a dyn Objects) -> impl Objects + use<'a> {
-        Within(objects, format!("{FOLDER}/{}/{}", self.name, self.copy))
+        Within(objects, format!("{DIR}/{}/{}", self.name, self.copy))
     }
 
     /// Returns the restore target within that archive. Fails if its objects only reach an earlier state.
@@ -211,7 +211,7 @@ impl NamedPoint {
             Err(error) => return Err(error),
         };
         Err(ArchiveError::corrupt(
-            &format!("{FOLDER}/{}/{}", self.name, self.copy),
+            &format!("{DIR}/{}/{}", self.name, self.copy),
             what,
         ))
     }
@@ -241,12 +241,12 @@ impl Objects for Within<'_> {
         self.0.read(&self.path(name))
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        self.0.list(&self.path(folder))
+    fn list(&self, directory: &str) -> Result<Vec<Listed>> {
+        self.0.list(&self.path(directory))
     }
 
-    fn folders(&self, folder: &str) -> Result<Vec<String>> {
-        self.0.folders(&self.path(folder))
+    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+        self.0.folders(&self.path(directory))
     }
 
     fn remove(&self, name: &str) -> Result<()> {

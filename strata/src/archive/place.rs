@@ -100,9 +100,9 @@ mod tests {
 
     #[test]
     fn a_url_names_a_directory_a_bucket_or_hdfs() {
-        let folder = |path: &str| Ok(Location::Folder(path.into()));
-        assert_eq!(parse("backup/a", &[]), folder("backup/a"));
-        assert_eq!(parse("file:///var/backup", &[]), folder("/var/backup"));
+        let directory = |path: &str| Ok(Location::Folder(path.into()));
+        assert_eq!(parse("backup/a", &[]), directory("backup/a"));
+        assert_eq!(parse("file:///var/backup", &[]), directory("/var/backup"));
         let Ok(Location::S3(bucket)) = parse("s3://cellar/strata/a/", &KEYS) else {
             panic!("no bucket");
         };

@@ -54,21 +54,21 @@ pub fn follow<T>(
     let mut damaged: BTreeMap<String, String> = BTreeMap::new();
     loop {
         // List the objects again on each attempt, because a running cluster adds and removes some.
-        let mut stocks = inventories(objects, *cluster, first).map_err(or_earlier)?;
+        let mut shard_inventories = inventories(objects, *cluster, first).map_err(or_earlier)?;
         let mut left_out: Vec<String> = damaged.values().cloned().collect();
         let mut ends = Vec::new();
-        for stock in &mut stocks {
-            stock.list_merged(objects)?;
-            ends.push(stock.end());
-            stock.leave_out(|name| damaged.contains_key(name));
-            left_out.append(&mut stock.damaged);
+        for inventory in &mut shard_inventories {
+            inventory.list_merged(objects)?;
+            ends.push(inventory.end());
+            inventory.leave_out(|name| damaged.contains_key(name));
+            left_out.append(&mut inventory.damaged);
         }
-        let found = match &mut stocks[..] {
+        let found = match &mut shard_inventories[..] {
             [only] => index(objects, wanted, only, ends[0]).map(|index| (0, vec![index])),
             all => snapshot(objects, wanted, all, &ends),
         };
         let fetched = found.map_err(or_earlier).and_then(|(snapshot, indices)| {
-            let shards = stocks
+            let shards = shard_inventories
                 .into_iter()
                 .zip(indices)
                 .map(Source::select)
@@ -103,8 +103,8 @@ pub fn follow<T>(
 }
 
 /// Describes the gap after `reached` in a log that extended to `end`.
-fn missing(stock: &Inventory, reached: Index, end: Index) -> String {
-    let last = stock
+fn missing(inventory: &Inventory, reached: Index, end: Index) -> String {
+    let last = inventory
         .gaps_after(reached)
         .first()
         .map_or(end, |(_, last)| *last);
@@ -115,16 +115,16 @@ fn missing(stock: &Inventory, reached: Index, end: Index) -> String {
 fn index(
     objects: &dyn Objects,
     wanted: &RestoreTarget,
-    stock: &Inventory,
+    inventory: &Inventory,
     end: Index,
 ) -> Result<Index> {
     let index = match wanted.point {
         Point::Latest => end,
         Point::Index(index) => index,
-        Point::Time(time_ms) => index_at(objects, stock, time_ms)?,
+        Point::Time(time_ms) => index_at(objects, inventory, time_ms)?,
     };
-    let checkpoint = stock.checkpoint_for(index).ok_or_else(|| {
-        ArchiveError::Refused(match stock.manifest.files.first() {
+    let checkpoint = inventory.checkpoint_for(index).ok_or_else(|| {
+        ArchiveError::Refused(match inventory.manifest.files.first() {
             Some(Archived { file, .. }) => format!(
                 "no state that old is kept: the oldest restore point is {}, from @{}",
                 file.meta.index, file.time_ms
@@ -137,8 +137,8 @@ fn index(
             "{index} can't be reached: the archive ends at {end}"
         )));
     }
-    let reached = stock.reach(checkpoint);
-    let gap = || missing(stock, reached, end);
+    let reached = inventory.reach(checkpoint);
+    let gap = || missing(inventory, reached, end);
     let what = match wanted.point {
         _ if reached < index => format!("{index} can't be reached: {}", gap()),
         Point::Time(_) if reached == index && index < end => {
@@ -151,8 +151,8 @@ fn index(
 
 /// Returns the last entry archived by the given time, or 0 if there is no restorable one. Clocks can go backwards, so
 /// the search stops at the first chunk or checkpoint in log order that is too late.
-fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<Index> {
-    let files = &stock.manifest.files;
+fn index_at(objects: &dyn Objects, inventory: &Inventory, time_ms: u64) -> Result<Index> {
+    let files = &inventory.manifest.files;
     let early = files
         .iter()
         .take_while(|one| one.file.time_ms <= time_ms)
@@ -163,7 +163,7 @@ fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<In
     let limit = files
         .get(early)
         .map_or(Index::MAX, |one| one.file.meta.index);
-    let mut log = stock.log();
+    let mut log = inventory.log();
     log.retain(|object| object.span.first <= limit);
     let near = log
         .partition_point(|object| object.span.first <= newest)
@@ -181,12 +181,12 @@ fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<In
             .take((1 + done / EARLY_CHUNKS_PER_EXTRA_READ).min(MAX_CONCURRENT_FETCHES));
         let batch: Vec<usize> = batch.copied().collect();
         let read = in_parallel(&batch, MAX_CONCURRENT_FETCHES, |at| {
-            stock.fetch(objects, &log[*at])
+            inventory.fetch(objects, &log[*at])
         })?;
-        for (at, (pieces, _)) in batch.into_iter().zip(read) {
-            let late = pieces
+        for (at, (chunks, _)) in batch.into_iter().zip(read) {
+            let late = chunks
                 .iter()
-                .position(|(piece, read)| read.time_ms > time_ms || piece.last > limit);
+                .position(|(chunk, read)| read.time_ms > time_ms || chunk.last > limit);
             let Some(late) = late else {
                 done += 1;
                 continue;
@@ -196,15 +196,15 @@ fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<In
                 let after = done
                     .checked_sub(1)
                     .map_or(0, |before| candidates[before] + 1);
-                let pieces = (after..=at).filter(|at| log[*at].latest_ms.is_none());
-                (candidates, done, narrowed) = (pieces.collect(), 0, true);
+                let chunks = (after..=at).filter(|at| log[*at].latest_ms.is_none());
+                (candidates, done, narrowed) = (chunks.collect(), 0, true);
                 break;
             }
-            let logged = pieces[..late]
+            let logged = chunks[..late]
                 .iter()
-                .map(|(piece, _)| piece.last)
+                .map(|(chunk, _)| chunk.last)
                 .fold(end_of(&log[..at]), u64::max);
-            let checkpoint = stock.checkpoint_for(newest.min(pieces[late].0.last));
+            let checkpoint = inventory.checkpoint_for(newest.min(chunks[late].0.last));
             return Ok(checkpoint.map_or(0, |checkpoint| checkpoint.max(logged)));
         }
     }
@@ -215,7 +215,7 @@ fn index_at(objects: &dyn Objects, stock: &Inventory, time_ms: u64) -> Result<In
 fn snapshot(
     objects: &dyn Objects,
     wanted: &RestoreTarget,
-    stocks: &mut [Inventory],
+    inventories: &mut [Inventory],
     ends: &[Index],
 ) -> Result<(u64, Vec<Index>)> {
     let refused = |what| ArchiveError::Refused(format!("it has several shards, and {what}"));
@@ -228,23 +228,23 @@ fn snapshot(
             ));
         }
     };
-    let found = seek_snapshot(objects, stocks, until)?;
+    let found = seek_snapshot(objects, inventories, until)?;
     let (number, cuts) =
         found.ok_or_else(|| refused("no complete global snapshot that old is kept"))?;
-    let known = stocks
+    let known = inventories
         .iter()
-        .filter_map(|stock| stock.cuts.range(..=until).next_back());
+        .filter_map(|inventory| inventory.cuts.range(..=until).next_back());
     let newest = known.map(|(number, _)| *number).fold(0, u64::max);
     // A shard that is merely behind the others has lost nothing.
-    for (shard, stock) in stocks.iter().enumerate().filter(|_| newest > number) {
-        let needed = stock
+    for (shard, inventory) in inventories.iter().enumerate().filter(|_| newest > number) {
+        let needed = inventory
             .cuts
             .range(newest..)
             .next()
             .map_or(ends[shard], |(_, cut)| *cut);
-        let reached = stock.reach(cuts[shard]);
+        let reached = inventory.reach(cuts[shard]);
         if reached < needed {
-            let gap = missing(stock, reached, ends[shard]);
+            let gap = missing(inventory, reached, ends[shard]);
             let what = format!("snapshot @{newest} can't be reached: in shard {shard} {gap}");
             return Err(wanted.incomplete(what, wanted.cluster, Point::Time(number)));
         }
@@ -256,28 +256,31 @@ fn snapshot(
 /// snapshot.
 fn seek_snapshot(
     objects: &dyn Objects,
-    stocks: &mut [Inventory],
+    inventories: &mut [Inventory],
     until: u64,
 ) -> Result<Option<(u64, Vec<Index>)>> {
     let mut read = BTreeSet::new();
     loop {
-        let found = newest_snapshot(stocks, until);
+        let found = newest_snapshot(inventories, until);
         let (number, before) = (found.as_ref().map_or(0, |(number, _)| *number), read.len());
-        for stock in stocks.iter_mut() {
-            let late = stock
+        for inventory in inventories.iter_mut() {
+            let late = inventory
                 .joined
                 .iter()
                 .find(|object| object.span.snapshot > until);
             let limit = late.map_or(Index::MAX, |object| object.span.last);
-            let next = stock.joined.iter().rfind(|LogObject { span, name, .. }| {
-                span.first <= limit && span.snapshot > number && !read.contains(name)
-            });
+            let next = inventory
+                .joined
+                .iter()
+                .rfind(|LogObject { span, name, .. }| {
+                    span.first <= limit && span.snapshot > number && !read.contains(name)
+                });
             if let Some(object) = next {
                 read.insert(object.name.clone());
-                let (pieces, _) = stock.fetch(objects, object)?;
-                stock
+                let (chunks, _) = inventory.fetch(objects, object)?;
+                inventory
                     .cuts
-                    .extend(pieces.iter().filter_map(|(piece, _)| piece.cut()));
+                    .extend(chunks.iter().filter_map(|(chunk, _)| chunk.cut()));
             }
         }
         if read.len() == before {

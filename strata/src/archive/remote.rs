@@ -47,7 +47,7 @@ impl Bucket {
     /// Reads the region, endpoint and keys from the standard AWS environment variables.
     pub fn of(
         name: &str,
-        folder: &str,
+        directory: &str,
         environment: &dyn Fn(&str) -> Option<String>,
     ) -> std::result::Result<Self, String> {
         let value = |name: &str| environment(name).filter(|value| !value.is_empty());
@@ -73,7 +73,7 @@ impl Bucket {
         };
         Ok(Self {
             name: name.to_owned(),
-            folder: folder.to_owned(),
+            folder: directory.to_owned(),
             region: value("AWS_REGION").or_else(|| value("AWS_DEFAULT_REGION")),
             endpoint: value("AWS_ENDPOINT_URL_S3").or_else(|| value("AWS_ENDPOINT_URL")),
             keys,
@@ -121,19 +121,20 @@ pub struct Remote {
 }
 
 impl Remote {
-    pub fn folder(folder: &std::path::Path, make: bool) -> Result<Self> {
-        let failed =
-            |error: String| ArchiveError::Refused(format!("archive {}: {error}", folder.display()));
+    pub fn folder(directory: &std::path::Path, make: bool) -> Result<Self> {
+        let failed = |error: String| {
+            ArchiveError::Refused(format!("archive {}: {error}", directory.display()))
+        };
         if make {
-            std::fs::create_dir_all(folder).map_err(|error| failed(error.to_string()))?;
+            std::fs::create_dir_all(directory).map_err(|error| failed(error.to_string()))?;
         }
-        let store = LocalFileSystem::new_with_prefix(folder)
+        let store = LocalFileSystem::new_with_prefix(directory)
             .map_err(|error| failed(error.to_string()))?
             .with_fsync(true);
         Ok(Self {
             store: Box::new(store),
             folder: Path::default(),
-            root: Some(folder.to_owned()),
+            root: Some(directory.to_owned()),
             requests: Requests::new()?,
         })
     }
@@ -245,14 +246,14 @@ impl Objects for Remote {
         ))
     }
 
-    fn remove_folder(&self, folder: &str) -> Result<()> {
+    fn remove_folder(&self, directory: &str) -> Result<()> {
         match self
             .root
             .as_ref()
-            .map(|root| std::fs::remove_dir(root.join(folder)))
+            .map(|root| std::fs::remove_dir(root.join(directory)))
         {
             Some(Err(error)) if ![NotFound, DirectoryNotEmpty].contains(&error.kind()) => {
-                Err(ArchiveError::failed(folder, error))
+                Err(ArchiveError::failed(directory, error))
             }
             _ => Ok(()),
         }
@@ -264,10 +265,10 @@ impl Objects for Remote {
         self.run(name, read)
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        let path = self.path(folder);
+    fn list(&self, directory: &str) -> Result<Vec<Listed>> {
+        let path = self.path(directory);
         let listed = self.store.list(Some(&path)).try_collect::<Vec<_>>();
-        let listed = self.run(folder, listed)?;
+        let listed = self.run(directory, listed)?;
         let mut found: Vec<Listed> = listed
             .into_iter()
             .filter_map(|meta| {
@@ -281,10 +282,10 @@ impl Objects for Remote {
         Ok(found)
     }
 
-    fn folders(&self, folder: &str) -> Result<Vec<String>> {
-        let path = self.path(folder);
+    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+        let path = self.path(directory);
         let listed = self.store.list_with_delimiter(Some(&path));
-        let listed = self.run(folder, listed)?;
+        let listed = self.run(directory, listed)?;
         let names = listed.common_prefixes.iter();
         let mut names: Vec<String> = names
             .filter_map(|path| path.filename().map(str::to_owned))

@@ -220,7 +220,7 @@ impl Source {
                 .iter()
                 .map(|(_, bytes)| bytes.len() as u64)
                 .sum::<u64>();
-            for (_, mut chunk) in read.into_iter().flat_map(|(pieces, _)| pieces) {
+            for (_, mut chunk) in read.into_iter().flat_map(|(chunks, _)| chunks) {
                 let wanted = end.0 + 1..=self.index;
                 chunk.entries.retain(|entry| wanted.contains(&entry.index));
                 for entry in &chunk.entries {

@@ -37,11 +37,11 @@ pub fn sweep(
         }
     }
     let oldest = manifest.oldest();
-    let pieces = objects.list(&shard.log())?.into_iter();
-    let pieces = pieces.filter_map(|one| Some((LogChunk::parse(&one.name)?, one.bytes)));
-    let (past, pieces): (Vec<_>, Vec<_>) = pieces.partition(|(piece, _)| piece.last <= oldest);
-    in_parallel(&past, joining.at_once, |(piece, _)| {
-        objects.remove(&shard.chunk(*piece))
+    let chunks = objects.list(&shard.log())?.into_iter();
+    let chunks = chunks.filter_map(|one| Some((LogChunk::parse(&one.name)?, one.bytes)));
+    let (past, chunks): (Vec<_>, Vec<_>) = chunks.partition(|(chunk, _)| chunk.last <= oldest);
+    in_parallel(&past, joining.at_once, |(chunk, _)| {
+        objects.remove(&shard.chunk(*chunk))
     })?;
     for directory in joined::folders(objects, shard)? {
         let all = joined::list(objects, &directory)?.into_iter();
@@ -59,6 +59,6 @@ pub fn sweep(
             objects.remove(&shard.manifest(number))?;
         }
     }
-    joining.join(objects, shard, &pieces, manifest.tip())?;
+    joining.join(objects, shard, &chunks, manifest.tip())?;
     objects.tidy()
 }

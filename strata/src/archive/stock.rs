@@ -40,13 +40,13 @@ pub fn inventories(
 }
 
 /// Returns the newest global snapshot up to `until_ms` that all shards can restore, with each shard's last entry in it.
-pub fn newest_snapshot(stocks: &[Inventory], until_ms: u64) -> Option<(u64, Vec<Index>)> {
-    let spans: Vec<_> = stocks.iter().map(Inventory::spans).collect();
-    let mut known = stocks.first()?.cuts.range(..=until_ms).rev();
+pub fn newest_snapshot(inventories: &[Inventory], until_ms: u64) -> Option<(u64, Vec<Index>)> {
+    let spans: Vec<_> = inventories.iter().map(Inventory::spans).collect();
+    let mut known = inventories.first()?.cuts.range(..=until_ms).rev();
     known.find_map(|(number, _)| {
-        let cuts = stocks.iter().zip(&spans).map(|(stock, spans)| {
-            let cut = *stock.cuts.get(number)?;
-            (reach(spans, stock.checkpoint_for(cut)?) >= cut).then_some(cut)
+        let cuts = inventories.iter().zip(&spans).map(|(inventory, spans)| {
+            let cut = *inventory.cuts.get(number)?;
+            (reach(spans, inventory.checkpoint_for(cut)?) >= cut).then_some(cut)
         });
         Some((*number, cuts.collect::<Option<_>>()?))
     })
@@ -54,11 +54,11 @@ pub fn newest_snapshot(stocks: &[Inventory], until_ms: u64) -> Option<(u64, Vec<
 
 /// Returns the newest restorable index or, with several shards, the newest restorable global snapshot.
 pub fn durable(objects: &dyn Objects, cluster: ClusterId) -> Result<u64> {
-    let mut stocks = vec![Inventory::read(objects, cluster, FIRST_SHARD)?];
-    for number in 1..=stocks[0].manifest.bounds.len() as u32 {
-        stocks.push(Inventory::read(objects, cluster, number)?);
+    let mut inventories = vec![Inventory::read(objects, cluster, FIRST_SHARD)?];
+    for number in 1..=inventories[0].manifest.bounds.len() as u32 {
+        inventories.push(Inventory::read(objects, cluster, number)?);
     }
-    Ok(match &stocks[..] {
+    Ok(match &inventories[..] {
         [only] => only.reach(only.manifest.tip()),
         all => newest_snapshot(all, u64::MAX).map_or(0, |(number, _)| number),
     })
@@ -79,12 +79,12 @@ impl Inventory {
             let none = || format!("shard {number} was not archived yet");
             ArchiveError::Refused(damaged.first().cloned().unwrap_or_else(none))
         })?;
-        let pieces = list_chunks(objects, &shard)?;
+        let chunks = list_chunks(objects, &shard)?;
         Ok(Self {
-            cuts: pieces.iter().filter_map(LogChunk::cut).collect(),
+            cuts: chunks.iter().filter_map(LogChunk::cut).collect(),
             shard,
             manifest,
-            pieces,
+            pieces: chunks,
             joined: Vec::new(),
             damaged,
         })
@@ -93,8 +93,8 @@ impl Inventory {
     /// Lists the merged objects. This happens after listing the chunks, so that a concurrently merged chunk is not
     /// missed.
     pub fn list_merged(&mut self, objects: &dyn Objects) -> Result<()> {
-        let folders = joined::folders(objects, &self.shard)?;
-        let listed = in_parallel(&folders, MAX_CONCURRENT_FETCHES, |directory| {
+        let directories = joined::folders(objects, &self.shard)?;
+        let listed = in_parallel(&directories, MAX_CONCURRENT_FETCHES, |directory| {
             joined::list(objects, directory)
         })?;
         self.joined = listed.into_iter().flatten().collect();
@@ -106,14 +106,14 @@ impl Inventory {
     pub(super) fn leave_out(&mut self, is_damaged: impl Fn(&str) -> bool) {
         self.manifest.forget(&self.shard, &is_damaged);
         self.pieces
-            .retain(|piece| !is_damaged(&self.shard.chunk(*piece)));
+            .retain(|chunk| !is_damaged(&self.shard.chunk(*chunk)));
         self.joined.retain(|object| !is_damaged(&object.name));
     }
 
     /// Returns all log objects in log order.
     pub(super) fn log(&self) -> Vec<LogObject> {
-        let pieces = self.pieces.iter().map(|piece| self.shard.object(*piece));
-        let mut all: Vec<_> = self.joined.iter().cloned().chain(pieces).collect();
+        let chunks = self.pieces.iter().map(|chunk| self.shard.object(*chunk));
+        let mut all: Vec<_> = self.joined.iter().cloned().chain(chunks).collect();
         all.sort();
         all
     }
@@ -125,12 +125,12 @@ impl Inventory {
         object: &LogObject,
     ) -> Result<(Vec<(LogChunk, Entries)>, bytes::Bytes)> {
         let bytes = objects.read(&object.name)?;
-        let pieces = object.decode(&bytes)?;
-        if pieces
+        let chunks = object.decode(&bytes)?;
+        if chunks
             .iter()
-            .all(|(_, piece)| piece.lineage.fits(self.manifest.lineage))
+            .all(|(_, chunk)| chunk.lineage.fits(self.manifest.lineage))
         {
-            Ok((pieces, bytes))
+            Ok((chunks, bytes))
         } else {
             Err(ArchiveError::corrupt(
                 &object.name,
@@ -146,7 +146,7 @@ impl Inventory {
             .iter()
             .map(|object| &object.span)
             .chain(&self.pieces);
-        let mut spans: Vec<_> = all.map(|piece| (piece.first, piece.last)).collect();
+        let mut spans: Vec<_> = all.map(|chunk| (chunk.first, chunk.last)).collect();
         spans.sort_unstable();
         spans.dedup_by(|next, before| {
             let touches = next.0 <= before.1 + 1;

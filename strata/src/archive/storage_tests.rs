@@ -16,8 +16,8 @@ use tokio::runtime::Runtime;
 
 /// Asserts the behaviour that every backend must have.
 fn conforms(objects: &dyn Objects) {
-    let names = |folder: &str| -> Vec<(String, u64)> {
-        let listed = objects.list(folder).unwrap().into_iter();
+    let names = |directory: &str| -> Vec<(String, u64)> {
+        let listed = objects.list(directory).unwrap().into_iter();
         listed.map(|Listed { name, bytes }| (name, bytes)).collect()
     };
     assert_eq!(names("a/log"), []);
@@ -32,10 +32,10 @@ fn conforms(objects: &dyn Objects) {
     assert_eq!(&objects.read("a/log/2.x").unwrap()[..], b"second");
     assert_eq!(names("a/log"), [("10.x".into(), 0), ("2.x".into(), 6)]);
     assert_eq!(names("a"), []);
-    let folders = objects.folders("").unwrap();
+    let directories = objects.folders("").unwrap();
     assert!(
-        folders.contains(&"a".into()) && folders.contains(&"b".into()),
-        "{folders:?}"
+        directories.contains(&"a".into()) && directories.contains(&"b".into()),
+        "{directories:?}"
     );
     objects.remove("a/log/2.x").unwrap();
     objects.remove("a/log/2.x").unwrap();
@@ -48,20 +48,20 @@ fn conforms(objects: &dyn Objects) {
 }
 
 fn open(url: &str) -> Arc<dyn Objects> {
-    let place = Location::parse(url, &|_| None).unwrap();
-    place.open(true).unwrap()
+    let location = Location::parse(url, &|_| None).unwrap();
+    location.open(true).unwrap()
 }
 
 #[test]
 fn memory_and_local_directories_conform() {
     conforms(&MemoryObjects::default());
     let dir = tempfile::tempdir().unwrap();
-    let folder = dir.path().join("deep/archive");
-    conforms(open(folder.to_str().unwrap()).as_ref());
+    let directory = dir.path().join("deep/archive");
+    conforms(open(directory.to_str().unwrap()).as_ref());
     // Opening for reading does not create the directory.
     let none = dir.path().join("none");
-    let place = Location::parse(none.to_str().unwrap(), &|_| None).unwrap();
-    assert!(place.open(false).is_err() && !none.exists());
+    let location = Location::parse(none.to_str().unwrap(), &|_| None).unwrap();
+    assert!(location.open(false).is_err() && !none.exists());
 }
 
 /// Serves `app` on loopback for the lifetime of the runtime.
@@ -239,23 +239,23 @@ impl Hdfs {
         self.folders.extend(above.chain([path.to_owned()]));
     }
 
-    fn list(&self, folder: &str, after: &str) -> Option<Response> {
-        if !self.folders.contains(folder) {
+    fn list(&self, directory: &str, after: &str) -> Option<Response> {
+        if !self.folders.contains(directory) {
             return None;
         }
         let inside = |path: &str| -> Option<String> {
-            let name = path.strip_prefix(folder)?.strip_prefix('/')?;
+            let name = path.strip_prefix(directory)?.strip_prefix('/')?;
             (!name.contains('/') && name > after).then(|| name.to_owned())
         };
         let files = self.files.iter().filter_map(|(path, bytes)| {
             let name = inside(path)?;
             Some(json!({"pathSuffix": name, "type": "FILE", "length": bytes.len(), "modificationTime": self.time_ms}))
         });
-        let folders = self.folders.iter().filter_map(|path| {
+        let directories = self.folders.iter().filter_map(|path| {
             let name = inside(path)?;
             Some(json!({"pathSuffix": name, "type": "DIRECTORY", "length": 0}))
         });
-        let mut all: Vec<_> = files.chain(folders).collect();
+        let mut all: Vec<_> = files.chain(directories).collect();
         all.sort_by_key(|one| one["pathSuffix"].to_string());
         let rest = all.split_off(if self.is_old {
             all.len()
@@ -309,8 +309,8 @@ async fn respond(
                 StatusCode::BAD_REQUEST.into_response()
             }
             Method::PUT => {
-                let (folder, _) = path.rsplit_once('/').unwrap();
-                hdfs.make_folder(folder);
+                let (directory, _) = path.rsplit_once('/').unwrap();
+                hdfs.make_folder(directory);
                 hdfs.written.push(path.to_owned());
                 hdfs.files.insert(path.to_owned(), body);
                 if hdfs.is_full {

@@ -92,13 +92,13 @@ impl VerifyReport {
                 } else {
                     format!("{}, shard {shard}", name(cluster))
                 };
-                let stock = || {
-                    let mut stock = Inventory::read(objects, cluster, shard)?;
-                    stock.list_merged(objects).map(|()| stock)
+                let inventory = || {
+                    let mut inventory = Inventory::read(objects, cluster, shard)?;
+                    inventory.list_merged(objects).map(|()| inventory)
                 };
-                let read = self.files(objects, &label, &stock);
+                let read = self.files(objects, &label, &inventory);
                 if let Err(error) =
-                    read.and_then(|()| self.log(objects, &label, &stock, named.is_some()))
+                    read.and_then(|()| self.log(objects, &label, &inventory, named.is_some()))
                 {
                     self.note(&label, 0, Err(error));
                 }
@@ -161,10 +161,10 @@ impl VerifyReport {
         list: &dyn Fn() -> Result<Inventory>,
         is_named: bool,
     ) -> Result<()> {
-        let (what, stock) = (format!("{label}: log"), list()?);
-        let log = stock.log();
+        let (what, inventory) = (format!("{label}: log"), list()?);
+        let log = inventory.log();
         let read = in_parallel(&log, MAX_CONCURRENT_FETCHES, |object| {
-            match stock.fetch(objects, object) {
+            match inventory.fetch(objects, object) {
                 Err(error @ ArchiveError::Failed { .. }) => Err(error),
                 read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
             }
@@ -179,14 +179,14 @@ impl VerifyReport {
                 Err(error) => self.note(&format!("{what} from {first} to {last}"), 0, Err(error)),
             }
         }
-        let mut state = format!("{} objects, up to entry {}", log.len(), stock.end());
+        let mut state = format!("{} objects, up to entry {}", log.len(), inventory.end());
         let from = if is_named {
             now.manifest.tip()
         } else {
             now.manifest.oldest()
         };
         let still = now.gaps_after(from);
-        for (first, last) in stock
+        for (first, last) in inventory
             .gaps_after(from)
             .into_iter()
             .filter(|gap| still.contains(gap))
@@ -205,8 +205,12 @@ impl VerifyReport {
 }
 
 /// Returns whether a leader skipped these entries and a checkpoint closed the gap.
-fn was_never_archived(stock: &Inventory, log: &[LogObject], (first, last): (Index, Index)) -> bool {
-    let mut noted = stock.manifest.missing.clone();
+fn was_never_archived(
+    inventory: &Inventory,
+    log: &[LogObject],
+    (first, last): (Index, Index),
+) -> bool {
+    let mut noted = inventory.manifest.missing.clone();
     noted.sort_unstable();
     let unexplained = noted.iter().fold(first, |next, (from, to)| {
         if *from <= next {
@@ -217,7 +221,7 @@ fn was_never_archived(stock: &Inventory, log: &[LogObject], (first, last): (Inde
     });
     // A new leader continues from a checkpoint that is ahead of the log. Earlier versions did not record that gap.
     let next = log.iter().find(|object| object.span.first == last + 1);
-    let mut files = stock.manifest.files.iter();
+    let mut files = inventory.manifest.files.iter();
     unexplained > last
         || files.any(|one| {
             one.file.meta.index == last && next.is_some_and(|next| next.span.term > one.term)

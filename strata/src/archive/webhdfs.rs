@@ -94,7 +94,7 @@ struct Page {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct ResponseBody {
     boolean: bool,
 }
 
@@ -158,11 +158,11 @@ impl WebHdfs {
 
     /// The path of an object in HDFS.
     fn path(&self, name: &str) -> String {
-        let folder = &self.address.folder;
-        match (folder.is_empty(), name.is_empty()) {
+        let directory = &self.address.folder;
+        match (directory.is_empty(), name.is_empty()) {
             (true, _) => format!("/{name}"),
-            (false, true) => format!("/{folder}"),
-            (false, false) => format!("/{folder}/{name}"),
+            (false, true) => format!("/{directory}"),
+            (false, false) => format!("/{directory}/{name}"),
         }
     }
 
@@ -289,8 +289,8 @@ impl WebHdfs {
     /// Writes a temporary file and renames it to `name`. Returns false if the object exists and `replace` is not set.
     async fn write_atomically(&self, name: &str, bytes: Bytes, replace: bool) -> Result<bool> {
         // Do this first, because it finds the active name node. A standby would accept the write.
-        let folder = name.rsplit_once('/').map_or("", |(folder, _)| folder);
-        self.call("MKDIRS", folder, &[]).await?;
+        let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
+        self.call("MKDIRS", directory, &[]).await?;
         let unfinished = format!("{UNFINISHED}/{:016x}", RandomState::new().hash_one(name));
         let block = bytes
             .len()
@@ -330,7 +330,7 @@ impl WebHdfs {
             let response_body = self.call("RENAME", from, more).await?;
             // With options, success has no body.
             Ok::<_, ArchiveError>(
-                response_body.is_empty() || parse::<Answer>(to, &response_body)?.boolean,
+                response_body.is_empty() || parse::<ResponseBody>(to, &response_body)?.boolean,
             )
         };
         if moved(&more[..1]).await? || (replace && moved(&more[..]).await?) {
@@ -356,22 +356,23 @@ impl WebHdfs {
         }
     }
 
-    async fn statuses(&self, folder: &str) -> Result<Vec<Status>> {
+    async fn statuses(&self, directory: &str) -> Result<Vec<Status>> {
         let mut found: Vec<Status> = Vec::new();
         loop {
             // Hadoop silently ignores this parameter unless its name is in lower case.
             let after = found.last().map(|last| ("startafter", &*last.path_suffix));
             let page = match self
-                .call("LISTSTATUS_BATCH", folder, after.as_slice())
+                .call("LISTSTATUS_BATCH", directory, after.as_slice())
                 .await
             {
                 Ok(response_body) => {
-                    parse::<Batch>(folder, &response_body).map(|batch| batch.directory_listing)
+                    parse::<Batch>(directory, &response_body).map(|batch| batch.directory_listing)
                 }
                 // Hadoop before 2.8 has no batched listing.
                 Err(ArchiveError::Failed { .. }) if found.is_empty() => {
-                    let response_body = self.call("LISTSTATUS", folder, &[]).await;
-                    let all = response_body.and_then(|response_body| parse(folder, &response_body));
+                    let response_body = self.call("LISTSTATUS", directory, &[]).await;
+                    let all =
+                        response_body.and_then(|response_body| parse(directory, &response_body));
                     all.map(|partial_listing| Page {
                         partial_listing,
                         remaining_entries: 0,
@@ -390,7 +391,7 @@ impl WebHdfs {
                 .is_some_and(|(now, first)| now.path_suffix <= first.path_suffix)
             {
                 return Err(ArchiveError::failed(
-                    folder,
+                    directory,
                     "the listing restarted instead of continuing",
                 ));
             }
@@ -492,9 +493,9 @@ impl Objects for WebHdfs {
         self.requests.wait(self.transfer(open, None))
     }
 
-    fn remove_folder(&self, folder: &str) -> Result<()> {
-        if self.requests.wait(self.statuses(folder))?.is_empty() {
-            self.remove(folder)
+    fn remove_folder(&self, directory: &str) -> Result<()> {
+        if self.requests.wait(self.statuses(directory))?.is_empty() {
+            self.remove(directory)
         } else {
             Ok(())
         }
@@ -513,8 +514,8 @@ impl Objects for WebHdfs {
         Ok(())
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        let found = self.requests.wait(self.statuses(folder))?.into_iter();
+    fn list(&self, directory: &str) -> Result<Vec<Listed>> {
+        let found = self.requests.wait(self.statuses(directory))?.into_iter();
         let files = found.filter(|status| status.kind == "FILE");
         Ok(files
             .map(|status| Listed {
@@ -524,10 +525,10 @@ impl Objects for WebHdfs {
             .collect())
     }
 
-    fn folders(&self, folder: &str) -> Result<Vec<String>> {
-        let found = self.requests.wait(self.statuses(folder))?.into_iter();
-        let folders = found.filter(|status| status.kind == "DIRECTORY");
-        Ok(folders.map(|status| status.path_suffix).collect())
+    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+        let found = self.requests.wait(self.statuses(directory))?.into_iter();
+        let directories = found.filter(|status| status.kind == "DIRECTORY");
+        Ok(directories.map(|status| status.path_suffix).collect())
     }
 
     fn remove(&self, name: &str) -> Result<()> {

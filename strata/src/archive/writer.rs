@@ -215,18 +215,18 @@ impl Writer {
             let meta = &newest.file.meta;
             position.tip = meta.index;
             position.end = (meta.index, meta.term);
-            let pieces = list_chunks(objects, shard)?;
-            let logged = pieces
+            let chunks = list_chunks(objects, shard)?;
+            let logged = chunks
                 .iter()
-                .map(|piece| piece.last)
+                .map(|chunk| chunk.last)
                 .fold(manifest.oldest(), u64::max);
             if logged < meta.index {
                 // The checkpoint was ahead of the log, which will continue after it.
                 manifest.missing.push((logged + 1, meta.index));
             }
             // Skip damaged chunks at the end, so that their entries are archived again.
-            for piece in layout::run(meta.index, pieces).into_iter().rev() {
-                let name = shard.chunk(piece);
+            for chunk in layout::run(meta.index, chunks).into_iter().rev() {
+                let name = shard.chunk(chunk);
                 let read = Entries::decode(&name, &objects.read(&name)?);
                 if let Some(last) = read.ok().and_then(|mut read| read.entries.pop()) {
                     position.end = (last.index, last.term);
@@ -279,7 +279,7 @@ impl Writer {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Err(ArchiveError::Refused("no entries to archive".into()));
         };
-        let piece = LogChunk {
+        let chunk = LogChunk {
             first: first.index,
             last: last.index,
             term: claim.term,
@@ -291,10 +291,10 @@ impl Writer {
             entries,
         }
         .encode();
-        self.put(&shard.chunk(piece), bytes.clone())?;
+        self.put(&shard.chunk(chunk), bytes.clone())?;
         Ok(ArchiveOutcome::Logged {
-            first: piece.first,
-            last: piece.last,
+            first: chunk.first,
+            last: chunk.last,
             bytes: bytes.len() as u64,
         })
     }
@@ -380,7 +380,7 @@ impl Writer {
         if !self.bounds.is_empty() && self.snapshot_cut < pruned.oldest() {
             let objects = self.objects.as_ref();
             self.snapshot_cut = match restore::inventories(objects, claim.cluster, next) {
-                Ok(stocks) => restore::newest_snapshot(&stocks, u64::MAX)
+                Ok(inventories) => restore::newest_snapshot(&inventories, u64::MAX)
                     .and_then(|(_, cuts)| cuts.get(self.shard as usize).copied())
                     .unwrap_or_default(),
                 // Another shard has not been archived yet.
@@ -436,9 +436,9 @@ impl Writer {
         let objects = self.objects.as_ref();
         let name = shard.manifest(next.number);
         let bytes = next.encode();
-        let made = with_retries(self.retry_timeout, || objects.create(&name, bytes.clone()))?;
+        let created = with_retries(self.retry_timeout, || objects.create(&name, bytes.clone()))?;
         // If the response to an earlier attempt was lost, our own manifest may already exist.
-        if !made && objects.read(&name)? != bytes {
+        if !created && objects.read(&name)? != bytes {
             let other = Manifest::read(objects, shard, next.number)?;
             let why = format!(
                 "an earlier leader, {}, created it in the meantime",
@@ -471,6 +471,6 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
 /// Lists all unmerged log chunks.
 pub fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
     let listed = objects.list(&shard.log())?;
-    let pieces = listed.iter().filter_map(|one| LogChunk::parse(&one.name));
-    Ok(pieces.collect())
+    let chunks = listed.iter().filter_map(|one| LogChunk::parse(&one.name));
+    Ok(chunks.collect())
 }

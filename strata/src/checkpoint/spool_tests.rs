@@ -12,10 +12,10 @@ fn send(
     state: &Capture,
     base: Index,
     have: &[(Vec<u8>, Index)],
-    pieces: usize,
+    chunks: usize,
 ) -> Option<Vec<u8>> {
     let mut reached = None;
-    for read in transfer::tests::pieces(state, base, have, 2_000, pieces) {
+    for read in transfer::tests::pieces(state, base, have, 2_000, chunks) {
         let chunk = SnapshotChunk {
             meta: meta(state.applied),
             base,

@@ -46,11 +46,15 @@ pub struct Place {
 }
 
 pub(super) fn run(args: &Archive) -> Result<(), Failure> {
-    let (Archive::Ls(place)
-    | Archive::Verify(place)
-    | Archive::Keep { place, .. }
-    | Archive::Release { place, .. }) = args;
-    let url = &place.url;
+    let (Archive::Ls(location)
+    | Archive::Verify(location)
+    | Archive::Keep {
+        place: location, ..
+    }
+    | Archive::Release {
+        place: location, ..
+    }) = args;
+    let url = &location.url;
     let about = |error: ArchiveError| match error {
         ArchiveError::Incomplete { what, left } => format!(
             "{url}: {what}. What is left can be kept with {}",
@@ -138,40 +142,41 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
         text += &format!("{unreadable}\n");
     }
     for (cluster, manifest) in &catalog.clusters {
-        let mut stocks = match inventories(objects, *cluster, manifest) {
+        let mut shard_inventories = match inventories(objects, *cluster, manifest) {
             Err(ArchiveError::Refused(why)) => {
                 text += &format!("cluster {cluster} can't be restored: {why}\n");
                 continue;
             }
-            stocks => stocks?,
+            shard_inventories => shard_inventories?,
         };
         // The merged part of the log is only needed in these cases.
-        let is_behind = stocks.len() > 1 && newest_snapshot(&stocks, u64::MAX).is_none();
-        for stock in stocks
+        let is_behind =
+            shard_inventories.len() > 1 && newest_snapshot(&shard_inventories, u64::MAX).is_none();
+        for inventory in shard_inventories
             .iter_mut()
-            .filter(|stock| is_behind || !stock.damaged.is_empty())
+            .filter(|inventory| is_behind || !inventory.damaged.is_empty())
         {
-            stock.list_merged(objects)?;
+            inventory.list_merged(objects)?;
         }
         text += &format!("cluster {cluster}:");
-        if stocks.len() > 1 {
-            text += &match newest_snapshot(&stocks, u64::MAX) {
+        if shard_inventories.len() > 1 {
+            text += &match newest_snapshot(&shard_inventories, u64::MAX) {
                 Some((number, _)) => format!(
                     " {} shards, up to the snapshot of {} (@{number})\n",
-                    stocks.len(),
+                    shard_inventories.len(),
                     humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(number))
                 ),
                 None => format!(
                     " {} shards, no complete global snapshot yet\n",
-                    stocks.len()
+                    shard_inventories.len()
                 ),
             };
         }
-        for (number, stock) in stocks.iter().enumerate() {
-            if stocks.len() > 1 {
+        for (number, inventory) in shard_inventories.iter().enumerate() {
+            if shard_inventories.len() > 1 {
                 text += &format!("shard {number}:");
             }
-            describe(stock, &mut text);
+            describe(inventory, &mut text);
         }
     }
     for name in named::names(objects)? {
@@ -183,9 +188,9 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
     Ok(text)
 }
 
-fn describe(stock: &Inventory, text: &mut String) {
-    let manifest = &stock.manifest;
-    let end = stock.reach(manifest.tip());
+fn describe(inventory: &Inventory, text: &mut String) {
+    let manifest = &inventory.manifest;
+    let end = inventory.reach(manifest.tip());
     *text += &format!(
         " up to {end}, archived by {} in term {}, lineage {}\n  {:>12} {:<22} {:>14}  restore point\n",
         manifest.server, manifest.term, manifest.lineage, "index", "time", "bytes"
@@ -204,12 +209,12 @@ fn describe(stock: &Inventory, text: &mut String) {
             "  the log from {first} to {last} is missing: no state between these can be restored\n"
         );
     }
-    for (first, last) in stock.gaps_after(manifest.tip()) {
+    for (first, last) in inventory.gaps_after(manifest.tip()) {
         *text += &format!(
             "  the log from {first} to {last} is missing: nothing after {end} can be restored\n"
         );
     }
-    for why in &stock.damaged {
+    for why in &inventory.damaged {
         *text += &format!("  left out: {why}\n");
     }
 }

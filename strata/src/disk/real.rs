@@ -25,8 +25,8 @@ impl RealDisk {
 
     /// Opens a directory for a server, creating it if necessary. Fails if another process is using it.
     pub fn open_exclusive(root: &Path) -> io::Result<Self> {
-        let made = create_durably(root, &sync)?;
-        if !made && lock::is_new(root) {
+        let created = create_durably(root, &sync)?;
+        if !created && lock::is_new(root) {
             // The directory's creator may not have synced its entry. Ignore errors, since this server may lack
             // permission.
             let _ = sync(&parent(root)?);

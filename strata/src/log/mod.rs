@@ -84,7 +84,7 @@ pub enum LogError {
 }
 
 impl LogError {
-    fn of(file: &str) -> impl Fn(io::Error) -> Self + Copy {
+    fn in_file(file: &str) -> impl Fn(io::Error) -> Self + Copy {
         move |source| LogError::Io {
             file: file.to_owned(),
             source,
@@ -92,7 +92,7 @@ impl LogError {
     }
 
     fn for_segment(number: u64) -> impl Fn(io::Error) -> Self + Copy {
-        move |source| Self::of(&name(number))(source)
+        move |source| Self::in_file(&name(number))(source)
     }
 }
 
@@ -151,7 +151,7 @@ impl DeltaLog {
     ) -> Result<(Self, Vec<Replayed>), LogError> {
         for directory in [DIR, ARCHIVE] {
             disk.create_folder(directory)
-                .map_err(LogError::of(directory))?;
+                .map_err(LogError::in_file(directory))?;
         }
         let mut replayed = replay::replay_shards(disk.as_ref(), &[DIR], shards, threads)?;
         if let Some(lost) = replayed[0].lost.take() {
@@ -317,7 +317,7 @@ impl DeltaLog {
             } else {
                 self.disk.remove(&file)
             }
-            .map_err(LogError::of(&file))?;
+            .map_err(LogError::in_file(&file))?;
         }
         let changed = !removed.is_empty();
         if self.segments.archive {
@@ -328,15 +328,15 @@ impl DeltaLog {
         });
         for segment in &outdated {
             let file = archived_name(segment.number);
-            self.disk.remove(&file).map_err(LogError::of(&file))?;
+            self.disk.remove(&file).map_err(LogError::in_file(&file))?;
         }
         if !outdated.is_empty() || (changed && self.segments.archive) {
             self.disk
                 .sync_folder(ARCHIVE)
-                .map_err(LogError::of(ARCHIVE))?;
+                .map_err(LogError::in_file(ARCHIVE))?;
         }
         if changed {
-            self.disk.sync_folder(DIR).map_err(LogError::of(DIR))?;
+            self.disk.sync_folder(DIR).map_err(LogError::in_file(DIR))?;
         }
         Ok(())
     }
@@ -462,7 +462,7 @@ fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), Log
 /// Returns whether there are no segments, other than ones whose creation was interrupted by a crash. Every start
 /// creates a segment before removing older ones, so this should only hold for a new directory.
 pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
-    let failed = LogError::of(DIR);
+    let failed = LogError::in_file(DIR);
     let files = found(disk.list(DIR)).map_err(failed)?;
     for file in files.unwrap_or_default() {
         let opened = disk.open(&format!("{DIR}/{file}"));

@@ -32,7 +32,7 @@ pub struct DurableEnd {
 impl DurableEnd {
     /// Reads the marker. Returns `None` if it is missing or torn.
     pub fn read(disk: &dyn Disk) -> Result<Option<Self>, LogError> {
-        let bytes = found(read_all(disk, NAME)).map_err(LogError::of(NAME))?;
+        let bytes = found(read_all(disk, NAME)).map_err(LogError::in_file(NAME))?;
         Ok(bytes.and_then(|bytes| Self::decode(bytes.first_chunk()?)))
     }
 
@@ -72,7 +72,7 @@ impl EndMarker {
             other => other,
         };
         Ok(Self {
-            file: file.map_err(LogError::of(NAME))?,
+            file: file.map_err(LogError::in_file(NAME))?,
             written_end: None,
         })
     }
@@ -80,7 +80,7 @@ impl EndMarker {
     pub fn write(&mut self, reach: DurableEnd) -> Result<(), LogError> {
         if self.written_end != Some(reach) {
             let written = self.file.write_at(0, &reach.encode());
-            written.map_err(LogError::of(NAME))?;
+            written.map_err(LogError::in_file(NAME))?;
             self.written_end = Some(reach);
         }
         Ok(())

@@ -89,10 +89,10 @@ pub struct SegmentInfo {
 }
 
 /// Lists the segment files in these directories in order. Fails if their numbers have a gap.
-fn files(disk: &dyn Disk, folders: &[&str]) -> Result<Vec<File>, LogError> {
+fn files(disk: &dyn Disk, directories: &[&str]) -> Result<Vec<File>, LogError> {
     let mut files = Vec::new();
-    for directory in folders {
-        let names = disk.list(directory).map_err(LogError::of(directory))?;
+    for directory in directories {
+        let names = disk.list(directory).map_err(LogError::in_file(directory))?;
         for file in names {
             let number = file
                 .strip_suffix(".seg")
@@ -115,20 +115,20 @@ fn files(disk: &dyn Disk, folders: &[&str]) -> Result<Vec<File>, LogError> {
 }
 
 /// Replays a single-shard log from these directories.
-pub fn replay(disk: &dyn Disk, folders: &[&str], threads: usize) -> Result<Replayed, LogError> {
-    replay_shards(disk, folders, 1, threads).map(|mut shards| shards.swap_remove(0))
+pub fn replay(disk: &dyn Disk, directories: &[&str], threads: usize) -> Result<Replayed, LogError> {
+    replay_shards(disk, directories, 1, threads).map(|mut shards| shards.swap_remove(0))
 }
 
 /// Replays the log in these directories and returns each shard's contents. Information about the log as a whole is
 /// returned with the first shard.
 pub fn replay_shards(
     disk: &dyn Disk,
-    folders: &[&str],
+    directories: &[&str],
     shards: usize,
     threads: usize,
 ) -> Result<Vec<Replayed>, LogError> {
-    let files = files(disk, folders)?;
-    let reach = DurableEnd::read(disk)?.filter(|_| folders.contains(&DIR));
+    let files = files(disk, directories)?;
+    let reach = DurableEnd::read(disk)?.filter(|_| directories.contains(&DIR));
     let mut all: Vec<Replayed> = (0..shards).map(|_| Replayed::default()).collect();
     // The last segment that ended in an invalid record, and that record's offset.
     let mut broken: Option<(&str, usize)> = None;
@@ -246,7 +246,7 @@ pub fn inspect(disk: &dyn Disk, directory: &str) -> Result<Vec<SegmentInfo>, Log
 }
 
 fn decode(disk: &dyn Disk, file: &File) -> Result<Decoded, LogError> {
-    let bytes = read_all(disk, &file.name).map_err(LogError::of(&file.name))?;
+    let bytes = read_all(disk, &file.name).map_err(LogError::in_file(&file.name))?;
     let mut decoded = Decoded {
         records: Vec::new(),
         torn_at: None,

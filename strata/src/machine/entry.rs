@@ -12,7 +12,7 @@ pub struct ReplayError {
 }
 
 impl ReplayError {
-    pub(super) fn of(index: Index, error: impl std::fmt::Display) -> Self {
+    pub(super) fn new(index: Index, error: impl std::fmt::Display) -> Self {
         let what = error.to_string();
         Self { index, what }
     }
@@ -42,13 +42,13 @@ impl Machine {
             }
             EntryKind::Config => {
                 let members: Membership =
-                    postcard::from_bytes(data).map_err(|error| ReplayError::of(index, error))?;
+                    postcard::from_bytes(data).map_err(|error| ReplayError::new(index, error))?;
                 self.apply_members(index, &members);
                 EntryOutcome::Members
             }
             EntryKind::Command => {
                 let command =
-                    Command::decode(data).map_err(|error| ReplayError::of(index, error))?;
+                    Command::decode(data).map_err(|error| ReplayError::new(index, error))?;
                 let applied = self.apply(index, &command);
                 EntryOutcome::Command(command, applied)
             }

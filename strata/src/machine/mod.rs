@@ -281,8 +281,8 @@ impl Machine {
             self.write(index, writes);
             return applied;
         }
-        let foreseen = self.evaluate(index, op);
-        match (&foreseen, op) {
+        let predicted = self.evaluate(index, op);
+        match (&predicted, op) {
             (Applied::Done { .. }, KvOp::Put { key, value } | KvOp::Cas { key, to: value, .. }) => {
                 self.set(index, key, value.as_bytes());
             }
@@ -321,7 +321,7 @@ impl Machine {
             }
             _ => {}
         }
-        foreseen
+        predicted
     }
 
     fn remove(&mut self, index: Index, key: &str) {

@@ -65,7 +65,7 @@ impl Hasher for SeededHasher {
 fn read(entry: &Entry) -> Result<Option<BlindWrite<'_>>, ReplayError> {
     match entry.kind {
         EntryKind::Command => {
-            BlindWrite::read(&entry.data).map_err(|error| ReplayError::of(entry.index, error))
+            BlindWrite::read(&entry.data).map_err(|error| ReplayError::new(entry.index, error))
         }
         EntryKind::Noop | EntryKind::Config => Ok(None),
     }
@@ -116,7 +116,7 @@ impl Machine {
                     }
                 } else {
                     let command = Command::decode(&entry.data)
-                        .map_err(|error| ReplayError::of(index, error))?;
+                        .map_err(|error| ReplayError::new(index, error))?;
                     self.flush_touched(index, &command.op, &mut waiting, threads);
                     self.apply(index, &command);
                     if let KvOp::Channel(op) = command.op {

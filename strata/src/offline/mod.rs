@@ -68,16 +68,16 @@ pub struct Contents {
 }
 
 /// Opens a stopped server's data directory for reading.
-pub fn open(folder: &Path) -> io::Result<RealDisk> {
-    if !folder.is_dir() {
-        let what = if folder.exists() {
+pub fn open(directory: &Path) -> io::Result<RealDisk> {
+    if !directory.is_dir() {
+        let what = if directory.exists() {
             "not a directory"
         } else {
             "no such directory"
         };
         return Err(io::Error::new(io::ErrorKind::NotFound, what));
     }
-    RealDisk::open_shared(folder)
+    RealDisk::open_shared(directory)
 }
 
 /// Reads the manifest, and fails if there is none.
@@ -127,8 +127,8 @@ fn inspect_shard(disk: &dyn Disk) -> Result<Contents, OfflineError> {
 }
 
 /// Summarizes the segments in a directory. A missing directory has none.
-fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError> {
-    match log::inspect(disk, folder) {
+fn segments(disk: &dyn Disk, directory: &str) -> Result<Vec<SegmentInfo>, LogError> {
+    match log::inspect(disk, directory) {
         Err(LogError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
             Ok(Vec::new())
         }
@@ -138,9 +138,9 @@ fn segments(disk: &dyn Disk, folder: &str) -> Result<Vec<SegmentInfo>, LogError>
 
 /// Replays the whole log, including archived segments.
 fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Replayed>, LogError> {
-    let mut folders = vec![log::ARCHIVE, log::DIR];
-    folders.retain(|folder| disk.list(folder).is_ok());
-    log::replay_shards(disk, &folders, shards, threads)
+    let mut directories = vec![log::ARCHIVE, log::DIR];
+    directories.retain(|directory| disk.list(directory).is_ok());
+    log::replay_shards(disk, &directories, shards, threads)
 }
 
 /// Joins the items with commas, or returns `none` if there are none.

@@ -58,10 +58,10 @@ pub fn restore_dir(
     point: Point,
     threads: usize,
 ) -> Result<Restored, OfflineError> {
-    let about = |folder: &Path| {
-        let folder = folder.display().to_string();
+    let about = |directory: &Path| {
+        let directory = directory.display().to_string();
         move |error: OfflineError| OfflineError::In {
-            folder,
+            folder: directory,
             source: Box::new(error),
         }
     };
@@ -329,11 +329,11 @@ fn write_all(
         }
         Ok(rebuilt)
     };
-    let mut made = store::make(&into, layout, rebuilt, log, write)?;
-    let other_shards = made.split_off(1);
+    let mut created = store::make(&into, layout, rebuilt, log, write)?;
+    let other_shards = created.split_off(1);
     Ok(Restored {
         other_shards,
-        ..made.remove(0)
+        ..created.remove(0)
     })
 }
 

@@ -117,8 +117,8 @@ fn log(
     threads: usize,
     findings: &mut Vec<Finding>,
 ) -> Result<(), OfflineError> {
-    for folder in [log::ARCHIVE, log::DIR] {
-        match segments(disk, folder) {
+    for directory in [log::ARCHIVE, log::DIR] {
+        match segments(disk, directory) {
             Ok(infos) => findings.extend(infos.into_iter().map(|info| Finding {
                 state: Ok(match info.torn_bytes {
                     0 => format!("{} records", info.records),
@@ -127,7 +127,7 @@ fn log(
                 what: info.name,
                 bytes: info.bytes,
             })),
-            Err(error) => findings.push(broken(folder, error.to_string())),
+            Err(error) => findings.push(broken(directory, error.to_string())),
         }
     }
     let replayed = match whole_log(disk, tips.len(), threads) {

@@ -58,11 +58,11 @@ impl CheckpointState {
         self.backlog += bytes;
     }
 
-    pub fn received(&mut self, piece: &SnapshotChunk) {
-        let bytes = piece.data.len() as u64;
+    pub fn received(&mut self, chunk: &SnapshotChunk) {
+        let bytes = chunk.data.len() as u64;
         self.status.bytes_received += bytes;
         self.receiving_bytes += bytes;
-        self.receiving_base = piece.base;
+        self.receiving_base = chunk.base;
     }
 
     /// Returns whether a capture of the state is held. Evicting pages would free no memory in that case.

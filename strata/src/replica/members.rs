@@ -83,7 +83,7 @@ impl Replica {
                     index,
                     ..ApiResponse::default()
                 };
-                self.answer(ticket, Ok(answer));
+                self.send_response(ticket, Ok(answer));
             }
             ChangeOutcome::LeadershipLost => {
                 let why =

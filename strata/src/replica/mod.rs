@@ -278,9 +278,9 @@ impl Replica {
         self.report_peers();
         self.effects
             .extend(ready.chunks.into_iter().map(Effect::ReadChunk));
-        for piece in ready.stage {
-            self.checkpointing.received(&piece);
-            self.effects.push(Effect::Stage(piece));
+        for chunk in ready.stage {
+            self.checkpointing.received(&chunk);
+            self.effects.push(Effect::Stage(chunk));
         }
         let caught_up = self.raft.role() == Role::Leader
             && self.raft.term_at(self.raft.commit()) == Some(self.raft.term());

@@ -145,8 +145,8 @@ impl Replica {
                     }
                     Proposed::Appended(index) if self.config.ack == Ack::Leader => {
                         self.requests.last_write = sequence;
-                        let foreseen = self.machine.evaluate(index, &command.op);
-                        self.answer(ticket, result(&command.op, foreseen));
+                        let predicted = self.machine.evaluate(index, &command.op);
+                        self.send_response(ticket, result(&command.op, predicted));
                     }
                     _ => {
                         let sent = is_sent(proposed);
@@ -177,7 +177,7 @@ impl Replica {
             && (origin.server, origin.boot) == (self.raft.id(), self.boot)
             && let Some(pending) = self.requests.writes.remove(&origin.sequence)
         {
-            self.answer(pending.ticket, result(&command.op, applied.clone()));
+            self.send_response(pending.ticket, result(&command.op, applied.clone()));
         }
     }
 
@@ -203,7 +203,7 @@ impl Replica {
                 )),
                 applied => result(&command.op, applied),
             };
-            self.answer(pending.ticket, answer);
+            self.send_response(pending.ticket, answer);
         }
         Ok(())
     }
@@ -252,7 +252,7 @@ impl Replica {
             // A read-only transaction.
             op => result(op, self.machine.evaluate(index, op)),
         };
-        self.answer(ticket, answer);
+        self.send_response(ticket, answer);
     }
 
     pub(super) fn expire_requests(&mut self) {
@@ -334,10 +334,14 @@ impl Replica {
 
     pub(super) fn fail(&mut self, ticket: Ticket, code: &str, definite: bool, message: &str) {
         let error = self.error(code, definite, message);
-        self.answer(ticket, Err(error));
+        self.send_response(ticket, Err(error));
     }
 
-    pub(super) fn answer(&mut self, ticket: Ticket, mut result: Result<ApiResponse, ApiError>) {
+    pub(super) fn send_response(
+        &mut self,
+        ticket: Ticket,
+        mut result: Result<ApiResponse, ApiError>,
+    ) {
         if let Ok(answer) = &mut result {
             answer.snapshot = self.machine.cut().snapshot;
         }

@@ -373,14 +373,14 @@ fn abandoned_requests_are_dropped() {
     assert_eq!(waiting(&replica), 1);
     // Only the remaining request gets a response at its deadline.
     let effects = replica.step(Input::Tick { now_ms: 10_000 }).unwrap();
-    let answered: Vec<Ticket> = effects
+    let responded: Vec<Ticket> = effects
         .iter()
         .filter_map(|effect| match effect {
             Effect::Answer { ticket, .. } => Some(*ticket),
             _ => None,
         })
         .collect();
-    assert_eq!(answered, [2]);
+    assert_eq!(responded, [2]);
 }
 
 #[test]

@@ -51,14 +51,14 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
         return Ok(ArchiveThreads::default());
     };
     let refused = |error: crate::archive::ArchiveError| ServerError::Stopped(error.to_string());
-    let place =
+    let location =
         Location::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
-    if matches!(&place, Location::WebHdfs(address) if address.user.is_none()) {
+    if matches!(&location, Location::WebHdfs(address) if address.user.is_none()) {
         tracing::warn!(
             "HADOOP_USER_NAME is not set: HDFS will treat this server as user dr.who, which usually has no write permission"
         );
     }
-    let objects = place.open(true).map_err(refused)?;
+    let objects = location.open(true).map_err(refused)?;
     shared.archive.get_or_init(|| objects.clone());
     let mut servers = config.peers.clone();
     servers.extend(config.own_address().map(|address| (config.id, address)));

@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn a_request_is_for_the_shard_of_all_its_keys_or_for_none() {
         let layout = layout(&["g", "p"]);
-        for (json, place) in [
+        for (json, route) in [
             (r#"{"op":"get","key":"h"}"#, Route::One(ShardId(1))),
             (r#"{"op":"register"}"#, Route::All),
             (r#"{"op":"scan","from":"q"}"#, Route::One(ShardId(2))),
@@ -205,7 +205,7 @@ mod tests {
                 Route::Apart(ShardId(0), ShardId(2)),
             ),
         ] {
-            assert_eq!(layout.route(&op(json)), place, "{json}");
+            assert_eq!(layout.route(&op(json)), route, "{json}");
         }
     }
 
@@ -238,8 +238,8 @@ mod tests {
             layout(&["a", "b"]),
             layout(&["ab"]),
         ];
-        for (place, one) in all.iter().enumerate() {
-            for other in &all[place + 1..] {
+        for (route, one) in all.iter().enumerate() {
+            for other in &all[route + 1..] {
                 assert_ne!(one.fingerprint(), other.fingerprint());
             }
         }

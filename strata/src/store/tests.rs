@@ -157,9 +157,9 @@ fn folder() -> SimDisk {
 /// Returns the name and contents of every file.
 fn content(disk: &SimDisk) -> Vec<(String, Vec<u8>)> {
     let mut all = Vec::new();
-    for folder in ["", "checkpoint", "log", "archive"] {
-        for file in disk.list(folder).unwrap() {
-            let name = format!("{folder}/{file}")
+    for directory in ["", "checkpoint", "log", "archive"] {
+        for file in disk.list(directory).unwrap() {
+            let name = format!("{directory}/{file}")
                 .trim_start_matches('/')
                 .to_owned();
             let file = disk.open(&name).unwrap();

@@ -41,12 +41,16 @@ fn clear(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, "", |file| [log::REACH, folder::NAME].contains(&file))
 }
 
-fn remove(disk: &dyn Disk, folder: &str, should_remove: impl Fn(&str) -> bool) -> io::Result<()> {
-    let Some(files) = found(disk.list(folder))? else {
+fn remove(
+    disk: &dyn Disk,
+    directory: &str,
+    should_remove: impl Fn(&str) -> bool,
+) -> io::Result<()> {
+    let Some(files) = found(disk.list(directory))? else {
         return Ok(());
     };
     for file in files.iter().filter(|file| should_remove(file)) {
-        disk.remove(format!("{folder}/{file}").trim_start_matches('/'))?;
+        disk.remove(format!("{directory}/{file}").trim_start_matches('/'))?;
     }
-    disk.sync_folder(folder)
+    disk.sync_folder(directory)
 }

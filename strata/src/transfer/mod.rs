@@ -27,11 +27,11 @@ impl Captures {
     /// Returns the next pages that the receiver is missing, or `None` if the capture was released.
     pub fn read(&self, request: &ChunkRequest) -> Option<ChunkData> {
         let capture = self.0.get(&request.transfer)?;
-        Some(piece(capture, request))
+        Some(chunk(capture, request))
     }
 }
 
-fn piece(capture: &Capture, request: &ChunkRequest) -> ChunkData {
+fn chunk(capture: &Capture, request: &ChunkRequest) -> ChunkData {
     let known = ReceiverState {
         base: request.base,
         have: &request.have,
@@ -113,8 +113,8 @@ pub(crate) mod tests {
     ) -> Vec<ChunkData> {
         let mut captures = Captures::default();
         captures.hold(1, capture.clone());
-        let (mut pieces, mut from) = (Vec::new(), Some(Vec::new()));
-        while pieces.len() < max_chunks
+        let (mut chunks, mut from) = (Vec::new(), Some(Vec::new()));
+        while chunks.len() < max_chunks
             && let Some(begin) = from
         {
             let request = ChunkRequest {
@@ -125,11 +125,11 @@ pub(crate) mod tests {
                 from: begin,
                 bytes,
             };
-            let piece = captures.read(&request).unwrap();
-            from = piece.reached.clone();
-            pieces.push(piece);
+            let chunk = captures.read(&request).unwrap();
+            from = chunk.reached.clone();
+            chunks.push(chunk);
         }
-        pieces
+        chunks
     }
 
     /// Returns the pages of a transfer and the key at which it stopped.
@@ -140,9 +140,9 @@ pub(crate) mod tests {
         stop_after: usize,
     ) -> (Vec<crate::pages::Page>, Option<Vec<u8>>) {
         let (mut pages, mut reached) = (Vec::new(), None);
-        for piece in pieces(capture, base, have, 20_000, stop_after) {
-            pages.extend(decode_pages(Arc::new(piece.data), 0).unwrap());
-            reached = piece.reached;
+        for chunk in pieces(capture, base, have, 20_000, stop_after) {
+            pages.extend(decode_pages(Arc::new(chunk.data), 0).unwrap());
+            reached = chunk.reached;
         }
         (pages, reached)
     }

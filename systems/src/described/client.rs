@@ -115,8 +115,9 @@ impl Client for RequestClient {
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
-        let ask = operations::name(op).and_then(|name| self.description.operations.get(name));
-        let request = ask.and_then(|ask| ask.describe(&names_of(op, &self.node, deadline)).ok());
+        let template = operations::name(op).and_then(|name| self.description.operations.get(name));
+        let request = template
+            .and_then(|template| template.describe(&names_of(op, &self.node, deadline)).ok());
         let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;

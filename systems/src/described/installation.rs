@@ -101,11 +101,10 @@ impl Installation {
                     "the image's own program is tested; --binary is only for stores without an image",
                 ));
             }
-            if let Some(processor) = foreign_arch(image).filter(|_| !elsewhere) {
+            if let Some(arch) = foreign_arch(image).filter(|_| !elsewhere) {
                 let own = std::env::consts::ARCH;
-                return Err(description.image_error(format!(
-                    "it is built for {processor}, but this machine is {own}"
-                )));
+                return Err(description
+                    .image_error(format!("it is built for {arch}, but this machine is {own}")));
             }
             check_programs(description, image)?;
         }
@@ -357,7 +356,7 @@ fn foreign_arch(image: &Image) -> Option<&str> {
     image
         .processor
         .as_deref()
-        .filter(|processor| *processor != std::env::consts::ARCH)
+        .filter(|arch| *arch != std::env::consts::ARCH)
 }
 
 fn check_programs(description: &Description, image: &Image) -> Result<()> {

@@ -80,8 +80,8 @@ fn a_missing_source_file_is_reported_with_its_directory() {
     let path = dir.path().join("my.yaml");
     let text = format!("{HEAD}operations: {{read: {{get: /}}}}\n");
     std::fs::write(&path, text.replace("start: [a]", "start: [sh, stroe.sh]")).unwrap();
-    let made = by_name(&path.display().to_string(), Options::default());
-    let error = made.err().expect("it is refused").to_string();
+    let created = by_name(&path.display().to_string(), Options::default());
+    let error = created.err().expect("it is refused").to_string();
     assert!(
         error.starts_with("a: there is no file stroe.sh in "),
         "{error}"

@@ -113,8 +113,8 @@ fn cache_dir() -> io::Result<PathBuf> {
         .filter(|path| path.is_absolute());
     let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
     let dir = std::path::absolute(caches.unwrap_or_default().join("shakedown/images"))?;
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
-    made.map_err(|error| {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
+    created.map_err(|error| {
         io::Error::other(format!(
             "{}: {error}; set XDG_CACHE_HOME to cache images elsewhere",
             dir.display()

@@ -190,9 +190,9 @@ impl Image {
 }
 
 /// Converts an OCI architecture name to its Linux name.
-fn processor(architecture: &str) -> &str {
+fn linux_arch(architecture: &str) -> &str {
     let known = ARCHITECTURES.iter().find(|(name, _)| *name == architecture);
-    known.map_or(architecture, |(_, processor)| processor)
+    known.map_or(architecture, |(_, arch)| arch)
 }
 
 #[cfg(test)]

@@ -153,8 +153,11 @@ mod tests {
         ));
         let nil = Outcome::Ok(Ret::Value(Value::Nil));
         assert_eq!(lin_kv.outcome(&read, &error(20)), nil);
-        let rubbish = json!({"type": "written"});
-        assert!(matches!(lin_kv.outcome(&write, &rubbish), Outcome::Info(_)));
+        let malformed = json!({"type": "written"});
+        assert!(matches!(
+            lin_kv.outcome(&write, &malformed),
+            Outcome::Info(_)
+        ));
         let value = json!({"type": "read_ok", "value": 5});
         assert_eq!(
             lin_kv.outcome(&read, &value),

@@ -324,7 +324,7 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
 
 #[test]
 fn malformed_responses_are_rejected() {
-    let answered = |op: Op, value: &str| {
+    let responded = |op: Op, value: &str| {
         let (mut exchange, _) = Exchange::begin(&op).unwrap();
         let response = ApiResponse {
             value: Some(value.into()),
@@ -338,24 +338,24 @@ fn malformed_responses_are_rejected() {
         }
     };
     let list = Op::List { key: key(1) };
-    assert_eq!(answered(list.clone(), "1 2 -3 "), "ok List([1, 2, -3])");
+    assert_eq!(responded(list.clone(), "1 2 -3 "), "ok List([1, 2, -3])");
     assert_eq!(
-        answered(list, "1 x "),
+        responded(list, "1 x "),
         "fail bad-answer: not a list: \"1 x \""
     );
     assert_eq!(
-        answered(Op::Generate { key: key(1) }, "x"),
+        responded(Op::Generate { key: key(1) }, "x"),
         "info bad-answer: no id: \"\\\"x\\\"\""
     );
     assert_eq!(
-        answered(Op::Dequeue { key: key(1) }, "4"),
+        responded(Op::Dequeue { key: key(1) }, "4"),
         "fail bad-answer: no values: \"4\""
     );
     let reads = Op::ReadAll {
         keys: [key(1), key(2)].into(),
     };
     assert_eq!(
-        answered(reads, ""),
+        responded(reads, ""),
         "fail bad-answer: not all steps: \"0 of 2\""
     );
 }

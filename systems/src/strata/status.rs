@@ -18,13 +18,13 @@ type ShardStatuses = std::result::Result<Vec<ServerStatus>, String>;
 impl Strata {
     pub(super) async fn poll_all(&self) -> Result<Vec<(NodeId, ShardStatuses)>> {
         let env = self.env()?;
-        let asking = env.nodes().iter().map(|node| async {
+        let requests = env.nodes().iter().map(|node| async {
             Ok((
                 node.id().clone(),
                 self.statuses(node.id(), STATUS_TIMEOUT).await?,
             ))
         });
-        join_all(asking).await.into_iter().collect()
+        join_all(requests).await.into_iter().collect()
     }
 
     /// Fetches the status of a node's server. The outer result is an error only if the node does not exist.

@@ -153,18 +153,21 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
                 return;
             }
         };
-        let (id, ask) = match &request {
+        let (id, command) = match &request {
             AnyRequest::Ask(request) => (request.id, Some(&request.ask)),
             other => (other.id(), None),
         };
-        daemon.record_request(connection, matches!(ask, Some(AgentCommand::Hello { .. })));
-        let leave = matches!(ask, Some(AgentCommand::Leave));
+        daemon.record_request(
+            connection,
+            matches!(command, Some(AgentCommand::Hello { .. })),
+        );
+        let leave = matches!(command, Some(AgentCommand::Leave));
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
             let answer = match request {
                 AnyRequest::Ask(request) => match request.ask {
                     AgentCommand::Controllers => Ok(AgentResponse::Number(daemon.controllers())),
-                    ask => daemon.host.answer(ask).await,
+                    command => daemon.host.answer(command).await,
                 },
                 AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
                 _ => Err(Error::Unsupported(

@@ -57,8 +57,8 @@ impl Host {
         blocking(move || disk.execute(request).map(AgentResponse::Disk)).await
     }
 
-    pub async fn answer(&self, ask: AgentCommand) -> Result<AgentResponse> {
-        match ask {
+    pub async fn answer(&self, command: AgentCommand) -> Result<AgentResponse> {
+        match command {
             AgentCommand::Hello { .. } => {
                 let (dir, is_first) = (self.dir.clone(), self.journal.is_new);
                 blocking(move || Ok(AgentResponse::Hello(facts::collect(&dir, is_first)?))).await
@@ -175,14 +175,14 @@ impl Host {
         if let Some(process) = started.get(&start.key) {
             return Ok(AgentResponse::Process(process.clone()));
         }
-        let workplace = LaunchContext::open(start.node, start.dir);
+        let context = LaunchContext::open(start.node, start.dir);
         let program = Program {
             path: start.path,
             args: start.args,
             env: start.env,
             log: start.log,
         };
-        let process = self.spawner.spawn(&workplace, &program).await?;
+        let process = self.spawner.spawn(&context, &program).await?;
         if let Err(error) = self.journal.started(&process) {
             // A process that is missing from the journal could not be cleaned up later.
             self.spawner.signal(&process, Signal::Kill)?;

@@ -75,8 +75,8 @@ pub fn create_and_lock_host(base: &Path, run: &str) -> Result<Flock<File>> {
 
 /// Creates a directory and its parents, accessible only to their owner.
 pub fn create_private_dir(dir: &Path) -> Result<()> {
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    made.with_context(|| dir.display().to_string())
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created.with_context(|| dir.display().to_string())
 }
 
 fn is_not_found(error: &anyhow::Error) -> bool {
@@ -257,8 +257,11 @@ impl Agent {
         })
     }
 
-    fn ask(&mut self, ask: AgentCommand) -> Result<AgentResponse> {
-        let mut line = serde_json::to_vec(&Request { id: 0, ask })?;
+    fn send_command(&mut self, command: AgentCommand) -> Result<AgentResponse> {
+        let mut line = serde_json::to_vec(&Request {
+            id: 0,
+            ask: command,
+        })?;
         line.push(b'\n');
         self.lines.get_mut().write_all(&line)?;
         let mut line = String::new();
@@ -275,9 +278,9 @@ impl Agent {
     fn leave(mut self, dir: &Path) -> Result<bool> {
         let pid = getsockopt(self.lines.get_ref(), PeerCredentials)?.pid();
         let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has exited")?;
-        let accepted = match self.ask(AgentCommand::Controllers) {
+        let accepted = match self.send_command(AgentCommand::Controllers) {
             Ok(AgentResponse::Number(1..)) => return Ok(false),
-            Ok(_) => self.ask(AgentCommand::Leave).is_ok(),
+            Ok(_) => self.send_command(AgentCommand::Leave).is_ok(),
             // It does not respond, or its response is malformed.
             Err(_) => false,
         };

@@ -50,7 +50,7 @@ impl Connection {
             next: 1,
         };
         let hello = connection
-            .ask(AgentCommand::Hello { version: VERSION })
+            .send_command(AgentCommand::Hello { version: VERSION })
             .unwrap();
         let AgentResponse::Hello(facts) = hello else {
             panic!("{hello:?}")
@@ -59,10 +59,10 @@ impl Connection {
         connection
     }
 
-    fn ask(&mut self, ask: AgentCommand) -> Result<AgentResponse, ErrorResponse> {
+    fn send_command(&mut self, command: AgentCommand) -> Result<AgentResponse, ErrorResponse> {
         let id = self.next;
         self.next += 1;
-        let mut line = serde_json::to_vec(&Request { id, ask }).unwrap();
+        let mut line = serde_json::to_vec(&Request { id, ask: command }).unwrap();
         line.push(b'\n');
         self.to.write_all(&line).unwrap();
         let mut line = String::new();
@@ -74,8 +74,9 @@ impl Connection {
 
     /// Returns the daemon's process.
     fn agent(&mut self) -> Process {
-        let AgentResponse::Hello(facts) =
-            self.ask(AgentCommand::Hello { version: VERSION }).unwrap()
+        let AgentResponse::Hello(facts) = self
+            .send_command(AgentCommand::Hello { version: VERSION })
+            .unwrap()
         else {
             panic!("no facts")
         };
@@ -96,7 +97,7 @@ impl Connection {
             dir: dir.to_owned(),
             log: dir.join("sleep.log"),
         };
-        match self.ask(AgentCommand::Spawn(start)).unwrap() {
+        match self.send_command(AgentCommand::Spawn(start)).unwrap() {
             AgentResponse::Process(process) => process,
             other => panic!("{other:?}"),
         }
@@ -132,21 +133,23 @@ fn servers_outlive_a_connection_and_are_killed_on_request() {
     let process = first.sleeper(base.path());
     first.cut();
     let mut second = Connection::open(base.path(), "60s");
-    let asked = process.clone();
-    let state = second.ask(AgentCommand::State { process: asked }).unwrap();
+    let requested = process.clone();
+    let state = second
+        .send_command(AgentCommand::State { process: requested })
+        .unwrap();
     assert!(matches!(state, AgentResponse::State(ProcessState::Running)));
     let signal = |signal| AgentCommand::Signal {
         process: process.clone(),
         signal,
     };
-    second.ask(signal(Signal::Stop)).unwrap();
+    second.send_command(signal(Signal::Stop)).unwrap();
     let stopped = AgentCommand::AwaitState {
         process: process.clone(),
         state: ProcessState::Stopped,
         limit: TIMEOUT,
     };
-    second.ask(stopped).unwrap();
-    second.ask(AgentCommand::Leave).unwrap();
+    second.send_command(stopped).unwrap();
+    second.send_command(AgentCommand::Leave).unwrap();
     assert!(gone_within(&process, TIMEOUT));
     let socket = base.path().join("runs/a-run/agent.sock");
     assert!(
@@ -155,12 +158,12 @@ fn servers_outlive_a_connection_and_are_killed_on_request() {
     );
     // A new agent starts with no state.
     let mut third = Connection::open(base.path(), "60s");
-    let refused = third.ask(signal(Signal::Kill));
+    let refused = third.send_command(signal(Signal::Kill));
     assert!(
         matches!(refused, Err(ErrorResponse::Gone(_))),
         "{refused:?}"
     );
-    third.ask(AgentCommand::Leave).unwrap();
+    third.send_command(AgentCommand::Leave).unwrap();
 }
 
 #[test]
@@ -218,7 +221,7 @@ fn a_host_serves_only_one_run() {
     let stderr = String::from_utf8(other.stderr).unwrap();
     assert!(!other.status.success());
     assert!(stderr.contains("run a-run is using this host"), "{stderr}");
-    connection.ask(AgentCommand::Leave).unwrap();
+    connection.send_command(AgentCommand::Leave).unwrap();
 }
 
 #[test]
@@ -229,14 +232,14 @@ fn files_are_read_in_chunks_that_fit_into_a_line() {
     let mut connection = Connection::open(base.path(), "60s");
     let path = base.path().join("log");
     std::fs::write(&path, vec![b'x'; 2 * MAX_READ_BYTES as usize]).unwrap();
-    let ask = AgentCommand::Read {
+    let command = AgentCommand::Read {
         path,
         offset: Some(5),
         most: u64::MAX,
     };
-    let AgentResponse::Bytes(text) = connection.ask(ask).unwrap() else {
+    let AgentResponse::Bytes(text) = connection.send_command(command).unwrap() else {
         panic!("no bytes")
     };
     assert_eq!(text.len(), (MAX_READ_BYTES as usize).div_ceil(3) * 4);
-    connection.ask(AgentCommand::Leave).unwrap();
+    connection.send_command(AgentCommand::Leave).unwrap();
 }

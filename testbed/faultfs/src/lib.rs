@@ -130,8 +130,8 @@ impl Disk {
     }
 
     /// Sets the disk fault, which lasts until the next call.
-    pub fn set_trouble(&self, trouble: DiskFault) {
-        self.state.set_fault(trouble);
+    pub fn set_trouble(&self, fault: DiskFault) {
+        self.state.set_fault(fault);
     }
 
     /// Limits reads and writes to a combined bandwidth, and delays each read and sync by `latency`.

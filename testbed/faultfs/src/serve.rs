@@ -323,14 +323,14 @@ impl DiskState {
     ) -> io::Result<(FileAttr, T)> {
         self.check_space()?;
         let path = self.entry(dir, name)?;
-        let made = make(path.as_ref())?;
+        let created = make(path.as_ref())?;
         let found = fs::symlink_metadata(&path)?;
         if (found.uid(), found.gid()) != (owner.uid, owner.gid) {
             lchown(&path, Some(owner.uid), Some(owner.gid))?;
         }
         let found = self.lookup_entry(dir, name)?;
         self.record_creation((dir, name), &found);
-        Ok((found, made))
+        Ok((found, created))
     }
 
     fn create(

@@ -59,7 +59,7 @@ struct Block {
 
 struct Host {
     endpoint: Endpoint,
-    workplace: LaunchContext,
+    context: LaunchContext,
     fabric: Arc<Fabric>,
     spawner: Arc<Spawner>,
 }
@@ -76,7 +76,7 @@ impl Loopback {
             let node_dir = crate::create_node_dir(dir, &node)?;
             hosts.push(Arc::new(Host {
                 endpoint,
-                workplace: LaunchContext::open(node, node_dir),
+                context: LaunchContext::open(node, node_dir),
                 fabric: fabric.clone(),
                 spawner: spawner.clone(),
             }));
@@ -116,7 +116,7 @@ impl Environment for Loopback {
 #[async_trait]
 impl Node for Host {
     fn id(&self) -> &NodeId {
-        &self.workplace.node
+        &self.context.node
     }
 
     fn addr(&self) -> IpAddr {
@@ -124,7 +124,7 @@ impl Node for Host {
     }
 
     fn dir(&self) -> &Path {
-        &self.workplace.dir
+        &self.context.dir
     }
 
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr {
@@ -132,7 +132,7 @@ impl Node for Host {
     }
 
     async fn spawn(&self, program: &Program) -> Result<Process> {
-        self.spawner.spawn(&self.workplace, program).await
+        self.spawner.spawn(&self.context, program).await
     }
 
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()> {
@@ -213,14 +213,14 @@ impl Fabric {
     /// Returns the address that `from` dials, and creates its proxy on first use. If that fails (unknown peer, no file
     /// descriptors left), logs the reason and returns an address that refuses connections.
     fn route(&self, from: Endpoint, peer: &NodeId, port: u16) -> SocketAddr {
-        let made = self.endpoints.find(peer).and_then(|to| {
+        let connection = self.endpoints.find(peer).and_then(|to| {
             if to == from {
                 Ok(SocketAddr::new(self.block.node(to), port))
             } else {
                 self.bind_route(from, to, port)
             }
         });
-        made.unwrap_or_else(|error| {
+        connection.unwrap_or_else(|error| {
             tracing::error!(from = %self.endpoints.name(from), to = %peer, port, %error, "no route");
             SocketAddr::new(self.block.address(0, 0), port)
         })
@@ -277,8 +277,8 @@ impl Block {
         let count = u32::from(BLOCKS.end() - BLOCKS.start()) + 1;
         let mut reason = None;
         for step in 0..count {
-            let workplace = (std::process::id() + step) % count;
-            let octet = BLOCKS.start() + u8::try_from(workplace).expect("count is below 256");
+            let block = (std::process::id() + step) % count;
+            let octet = BLOCKS.start() + u8::try_from(block).expect("count is below 256");
             let address = IpAddr::V4(Ipv4Addr::new(127, octet, 0, 253));
             match std::net::TcpListener::bind((address, CLAIM_PORT)) {
                 Ok(claim) => {

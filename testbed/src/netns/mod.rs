@@ -71,7 +71,7 @@ struct Fabric {
 
 struct Host {
     endpoint: Endpoint,
-    workplace: LaunchContext,
+    context: LaunchContext,
     spawner: Arc<Spawner>,
     endpoints: Endpoints,
     disk: Slot,
@@ -104,7 +104,7 @@ impl Netns {
             disks.push(disk.clone());
             hosts.push(Arc::new(Host {
                 endpoint,
-                workplace: workplace(&endpoints, endpoint, &namespaces, dir)?,
+                context: context(&endpoints, endpoint, &namespaces, dir)?,
                 spawner: spawner.clone(),
                 endpoints: endpoints.clone(),
                 disk,
@@ -128,7 +128,7 @@ impl Netns {
 }
 
 /// Creates a node's directory and the confinement of its programs.
-fn workplace(
+fn context(
     endpoints: &Endpoints,
     endpoint: Endpoint,
     namespaces: &Namespaces,
@@ -228,7 +228,7 @@ impl Environment for Netns {
 #[async_trait]
 impl Node for Host {
     fn id(&self) -> &NodeId {
-        &self.workplace.node
+        &self.context.node
     }
 
     fn addr(&self) -> IpAddr {
@@ -236,7 +236,7 @@ impl Node for Host {
     }
 
     fn dir(&self) -> &Path {
-        &self.workplace.dir
+        &self.context.dir
     }
 
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr {
@@ -251,7 +251,7 @@ impl Node for Host {
                 .into_iter()
                 .flat_map(|clock| clock.variables.clone()),
         );
-        self.spawner.spawn(&self.workplace, &program).await
+        self.spawner.spawn(&self.context, &program).await
     }
 
     fn prepare_clock(&self) -> Result<()> {

@@ -107,7 +107,7 @@ mod tests {
     /// Starts a program with a child in a new session and an orphaned grandchild.
     async fn family() -> (Spawner, Process, Vec<Process>, tempfile::TempDir) {
         let dir = tempfile::tempdir().unwrap();
-        let workplace = LaunchContext::open(NodeId::new("n1"), dir.path().to_owned());
+        let context = LaunchContext::open(NodeId::new("n1"), dir.path().to_owned());
         let script = "setsid sleep 61 & sh -c 'setsid sleep 62 &'; echo up; wait; sleep 63";
         let program = Program {
             path: "/bin/sh".into(),
@@ -116,7 +116,7 @@ mod tests {
             log: dir.path().join("sh.log"),
         };
         let spawner = Spawner::new().unwrap();
-        let root = spawner.spawn(&workplace, &program).await.unwrap();
+        let root = spawner.spawn(&context, &program).await.unwrap();
         let end = Instant::now() + TIMEOUT;
         let sleeping = |pid: &i32| {
             fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "sleep")

@@ -77,7 +77,7 @@ struct Children {
 }
 
 impl LaunchContext {
-    /// Creates a workplace on this machine, without confinement.
+    /// Creates a launch context on this machine, without confinement.
     pub fn open(node: NodeId, dir: PathBuf) -> Self {
         Self {
             node,
@@ -116,21 +116,21 @@ impl Spawner {
         Ok(spawner)
     }
 
-    pub async fn spawn(&self, workplace: &LaunchContext, program: &Program) -> Result<Process> {
-        let mut command = command(workplace, program)?;
+    pub async fn spawn(&self, context: &LaunchContext, program: &Program) -> Result<Process> {
+        let mut command = command(context, program)?;
         if let Some(orphans) = &self.orphans {
             orphans.mark(&mut command);
         }
         let (reply, started) = oneshot::channel();
         let job = Job {
-            node: workplace.node.clone(),
+            node: context.node.clone(),
             command,
             reply,
         };
         let ended = || {
             Error::Failed(format!(
                 "{}: the environment has been torn down",
-                workplace.node
+                context.node
             ))
         };
         let sender = lock(&self.jobs).clone().ok_or_else(ended)?;
@@ -276,8 +276,8 @@ pub fn within(limit: Duration, pause: Duration, mut condition: impl FnMut() -> b
     true
 }
 
-fn command(workplace: &LaunchContext, program: &Program) -> Result<Command> {
-    create_dir(&workplace.dir)?;
+fn command(context: &LaunchContext, program: &Program) -> Result<Command> {
+    create_dir(&context.dir)?;
     // The program has a different working directory than this process.
     let path = std::path::absolute(&program.path).map_err(at(&program.path))?;
     let log = log_pipe(&program.log)?;
@@ -285,14 +285,14 @@ fn command(workplace: &LaunchContext, program: &Program) -> Result<Command> {
     let mut command = Command::new(path);
     command
         .args(&program.args)
-        .current_dir(&workplace.dir)
+        .current_dir(&context.dir)
         .stdin(Stdio::null())
         .stdout(log)
         .stderr(errors);
     command.env_remove(crate::STAGE_VARIABLE);
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     close_files_on_exec(&mut command);
-    child::tie_to_parent(&mut command, workplace.confinement.clone());
+    child::tie_to_parent(&mut command, context.confinement.clone());
     Ok(command)
 }
 
@@ -329,7 +329,7 @@ mod tests {
     #[tokio::test]
     async fn the_children_of_a_program_are_killed_when_it_exits() {
         let temp = tempfile::tempdir().unwrap();
-        let workplace = LaunchContext {
+        let context = LaunchContext {
             node: NodeId::new("n1"),
             dir: temp.path().to_owned(),
             confinement: None,
@@ -341,7 +341,7 @@ mod tests {
             log: temp.path().join("sh.log"),
         };
         let spawner = Spawner::new().unwrap();
-        let shell = spawner.spawn(&workplace, &program).await.unwrap();
+        let shell = spawner.spawn(&context, &program).await.unwrap();
         let limit = Duration::from_secs(5);
         await_state(&shell, ProcessState::Gone, limit)
             .await
@@ -357,6 +357,6 @@ mod tests {
             tokio::time::sleep(STATE_POLL).await;
         }
         spawner.kill_all(limit).await.unwrap();
-        assert!(spawner.spawn(&workplace, &program).await.is_err());
+        assert!(spawner.spawn(&context, &program).await.is_err());
     }
 }

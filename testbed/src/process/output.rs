@@ -90,7 +90,7 @@ mod tests {
     #[tokio::test]
     async fn redirecting_to_dev_stdout_keeps_the_log_of_earlier_starts() {
         let directory = tempfile::tempdir().unwrap();
-        let workplace = LaunchContext::open(NodeId::new("n1"), directory.path().to_owned());
+        let context = LaunchContext::open(NodeId::new("n1"), directory.path().to_owned());
         let script = "echo a; echo b > /dev/stdout; echo c > /dev/stderr; seq 30000; kill -9 $$";
         let program = Program {
             path: "/bin/sh".into(),
@@ -101,7 +101,7 @@ mod tests {
         let numbers = String::from_iter((1..=30_000).map(|number| format!("{number}\n")));
         let spawner = Spawner::new().unwrap();
         for starts in 1..=3 {
-            let process = spawner.spawn(&workplace, &program).await.unwrap();
+            let process = spawner.spawn(&context, &program).await.unwrap();
             await_state(&process, ProcessState::Gone, Duration::from_secs(60))
                 .await
                 .unwrap();

@@ -169,9 +169,9 @@ impl Channel {
     }
 
     /// Like [`Channel::ask`], for a request without a result. Returns its completion time on the controller's clock.
-    pub async fn done(&self, ask: AgentCommand, limit: Duration) -> Result<Instant> {
+    pub async fn done(&self, command: AgentCommand, limit: Duration) -> Result<Instant> {
         let sent_at = Instant::now();
-        match self.reply(Message::Ask(ask), limit).await? {
+        match self.reply(Message::Ask(command), limit).await? {
             (AgentResponse::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
@@ -207,8 +207,8 @@ impl Channel {
 
     /// Sends a request and waits up to `limit` for the response. If the connection is lost, waits up to `RECONNECT_TIMEOUT` from
     /// the loss and resends the request, which is safe because all requests are idempotent.
-    pub async fn ask(&self, ask: AgentCommand, limit: Duration) -> Result<AgentResponse> {
-        Ok(self.reply(Message::Ask(ask), limit).await?.0)
+    pub async fn ask(&self, command: AgentCommand, limit: Duration) -> Result<AgentResponse> {
+        Ok(self.reply(Message::Ask(command), limit).await?.0)
     }
 
     /// Sends a request to the node's disk, as [`Channel::ask`] does.
@@ -221,12 +221,12 @@ impl Channel {
     }
 
     /// Returns the response, and its time on the machine's monotonic clock.
-    async fn reply(&self, ask: Message, limit: Duration) -> Result<(AgentResponse, u64)> {
+    async fn reply(&self, command: Message, limit: Duration) -> Result<(AgentResponse, u64)> {
         let latest = Instant::now() + limit + RECONNECT_TIMEOUT;
         for attempt in 0.. {
             let began = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
-                && !matches!(ask, Message::Ask(AgentCommand::Leave))
+                && !matches!(command, Message::Ask(AgentCommand::Leave))
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
@@ -236,11 +236,11 @@ impl Channel {
             if left.is_zero() {
                 break;
             }
-            match tokio::time::timeout(limit.min(left), self.once(&ask)).await {
+            match tokio::time::timeout(limit.min(left), self.once(&command)).await {
                 Ok(Some(reply)) => {
                     let answer = match reply.answer {
                         // An earlier attempt, whose response was lost, has already killed the process.
-                        Err(ErrorResponse::Gone(_)) if attempt > 0 && ask.ends() => {
+                        Err(ErrorResponse::Gone(_)) if attempt > 0 && command.ends() => {
                             AgentResponse::Done
                         }
                         answer => answer.map_err(|refusal| refusal.at(&self.node))?,
@@ -272,8 +272,12 @@ impl Channel {
     }
 
     /// Sends a request once, without waiting beyond `limit` for a reconnect.
-    pub async fn try_request(&self, ask: AgentCommand, limit: Duration) -> Result<AgentResponse> {
-        match tokio::time::timeout(limit, self.once(&Message::Ask(ask))).await {
+    pub async fn try_request(
+        &self,
+        command: AgentCommand,
+        limit: Duration,
+    ) -> Result<AgentResponse> {
+        match tokio::time::timeout(limit, self.once(&Message::Ask(command))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
         }
@@ -302,8 +306,8 @@ impl Channel {
     }
 
     /// Sets the request that a replacement agent is sent first.
-    pub fn set_init_request(&self, ask: AgentCommand) {
-        *lock(&self.shared.first) = Some(ask);
+    pub fn set_init_request(&self, command: AgentCommand) {
+        *lock(&self.shared.first) = Some(command);
     }
 
     /// Returns the error for a response of the wrong type.
@@ -325,7 +329,7 @@ impl Channel {
     }
 
     /// Sends a request once. Returns `None` if the connection was lost before the reply arrived.
-    async fn once(&self, ask: &Message) -> Option<Reply> {
+    async fn once(&self, command: &Message) -> Option<Reply> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, replied) = oneshot::channel();
         let mut out = self.shared.out.subscribe();
@@ -335,7 +339,7 @@ impl Channel {
             id,
             shared: &self.shared,
         };
-        sender.send(request_line(id, ask)?).ok()?;
+        sender.send(request_line(id, command)?).ok()?;
         tokio::select! {
             biased;
             reply = replied => reply.ok(),
@@ -428,14 +432,22 @@ async fn greet(
     stream: Stream,
     shared: &Shared,
 ) -> std::result::Result<(Connection, Facts), String> {
-    let Stream { from, to, said } = stream;
+    let Stream {
+        from,
+        to,
+        said: stderr,
+    } = stream;
     let limit = if lock(&shared.agent).is_some() {
         HANDSHAKE_TIMEOUT
     } else {
         FIRST_HANDSHAKE_TIMEOUT
     };
     let lines = Lines(BufReader::new(from));
-    let mut connection = Connection { lines, to, said };
+    let mut connection = Connection {
+        lines,
+        to,
+        said: stderr,
+    };
     let greeting = async {
         let hello = AgentCommand::Hello { version: VERSION };
         let facts = match handshake_request(&mut connection, &hello, shared, limit).await? {
@@ -457,8 +469,8 @@ async fn greet(
                 lock(&shared.clocks).new_boot();
             }
             let again = lock(&shared.first).clone();
-            if let Some(ask) = again {
-                handshake_request(&mut connection, &ask, shared, limit).await?;
+            if let Some(command) = again {
+                handshake_request(&mut connection, &command, shared, limit).await?;
             }
             let mut why = AGENT_REPLACED;
             if facts.is_first {
@@ -491,11 +503,12 @@ fn add_to_gap(shared: &Shared, what: &str) {
 /// Sends a request during the handshake, while no other request is in flight.
 async fn handshake_request(
     connection: &mut Connection,
-    ask: &AgentCommand,
+    command: &AgentCommand,
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentResponse, String> {
-    let line = request_line(0, &Message::Ask(ask.clone())).ok_or("cannot serialize the request")?;
+    let line =
+        request_line(0, &Message::Ask(command.clone())).ok_or("cannot serialize the request")?;
     // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
@@ -507,11 +520,11 @@ async fn handshake_request(
 }
 
 /// Returns the agent's standard error if there is any, since it is more informative than `why`.
-fn prefer_stderr(why: String, said: &RemoteStderr) -> String {
-    let said = lock(said);
-    match said.trim() {
+fn prefer_stderr(why: String, stderr: &RemoteStderr) -> String {
+    let stderr = lock(stderr);
+    match stderr.trim() {
         "" => why,
-        said => said.to_owned(),
+        stderr => stderr.to_owned(),
     }
 }
 

@@ -100,7 +100,7 @@ async fn replies_are_matched_to_requests_in_any_order() {
     let opening = Channel::open(NodeId::numbered(1), fake);
     let (channel, ()) = tokio::join!(opening, agent.greet(7));
     let channel = channel.unwrap();
-    let answering = async {
+    let responding = async {
         // The two requests may be sent in either order.
         let (mut clock, mut counters) = (agent.request().await, agent.request().await);
         if matches!(clock.ask, AgentCommand::Counters) {
@@ -113,7 +113,7 @@ async fn replies_are_matched_to_requests_in_any_order() {
     let (one, two, ()) = tokio::join!(
         channel.ask(AgentCommand::Clock, LIMIT),
         channel.ask(AgentCommand::Counters, LIMIT),
-        answering
+        responding
     );
     assert_eq!(one.unwrap_err().to_string(), "n1: no room");
     assert!(matches!(two.unwrap(), AgentResponse::Number(2)));
@@ -170,11 +170,11 @@ async fn closing_a_closed_channel_returns_immediately() {
     let opening = Channel::open(NodeId::numbered(1), Arc::new(Fake { streams }));
     let (channel, ()) = tokio::join!(opening, agent.greet(7));
     let channel = channel.unwrap();
-    let answering = async {
+    let responding = async {
         let last = agent.request().await;
         agent.reply(last.id, Ok(AgentResponse::Done)).await;
     };
-    let (closed, ()) = tokio::join!(channel.close(AgentCommand::HealLinks, LIMIT), answering);
+    let (closed, ()) = tokio::join!(channel.close(AgentCommand::HealLinks, LIMIT), responding);
     closed.unwrap();
     // The agent no longer responds, so this succeeds only if it sends no request.
     channel.close(AgentCommand::HealLinks, LIMIT).await.unwrap();
@@ -235,10 +235,10 @@ async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
     assert_eq!(error.to_string(), format!("n1: {RUN_DISCARDED}"));
     assert!(channel.gaps()[0].why.ends_with(RUN_DISCARDED));
     // The request to shut down is still allowed.
-    let answering = async {
+    let responding = async {
         let last = second.request().await;
         second.reply(last.id, Ok(AgentResponse::Done)).await;
     };
-    let (closed, ()) = tokio::join!(channel.close(AgentCommand::Leave, LIMIT), answering);
+    let (closed, ()) = tokio::join!(channel.close(AgentCommand::Leave, LIMIT), responding);
     closed.unwrap();
 }

@@ -127,10 +127,10 @@ mod tests {
     use super::*;
 
     /// Returns a round trip of `took_ms`, at whose midpoint the remote clock showed `there_ms`.
-    fn reading(start: Instant, asked_ms: u64, took_ms: u64, there_ms: u64) -> Monotonic {
+    fn reading(start: Instant, sent_ms: u64, took_ms: u64, there_ms: u64) -> Monotonic {
         let half = Duration::from_millis(took_ms) / 2;
         Monotonic {
-            middle: start + Duration::from_millis(asked_ms) + half,
+            middle: start + Duration::from_millis(sent_ms) + half,
             half,
             remote_ns: there_ms * 1_000_000,
         }

@@ -99,8 +99,13 @@ impl AgentDisk {
     }
 
     /// Mounts the disk over the directory if necessary, and executes the request. Blocks.
-    pub fn execute_command(&self, folder: PathBuf, key: u64, order: DiskCommand) -> Result<Json> {
-        let disk = self.mounted(folder)?;
+    pub fn execute_command(
+        &self,
+        directory: PathBuf,
+        key: u64,
+        order: DiskCommand,
+    ) -> Result<Json> {
+        let disk = self.mounted(directory)?;
         if let DiskCommand::Probe = order {
             return Ok(json!(
                 disk.probe()
@@ -156,7 +161,7 @@ impl AgentDisk {
         })
     }
 
-    fn mounted(&self, folder: PathBuf) -> Result<Arc<dyn Disk>> {
+    fn mounted(&self, directory: PathBuf) -> Result<Arc<dyn Disk>> {
         if let Some(why) = &self.obstacle {
             return Err(Error::Unsupported(why.clone()));
         }
@@ -164,9 +169,9 @@ impl AgentDisk {
         if let Some((_, disk)) = mounted.as_ref() {
             return Ok(disk.clone());
         }
-        files::create_dir(&folder)?;
-        let disk = crate::disk::mount(&folder)?;
-        *mounted = Some((folder, disk.clone()));
+        files::create_dir(&directory)?;
+        let disk = crate::disk::mount(&directory)?;
+        *mounted = Some((directory, disk.clone()));
         Ok(disk)
     }
 
@@ -178,10 +183,10 @@ impl AgentDisk {
     }
 
     pub fn unmount(&self) {
-        if let Some((folder, disk)) = lock(&self.mounted).take() {
+        if let Some((directory, disk)) = lock(&self.mounted).take() {
             drop(disk);
             // This fails unless the mount was still busy.
-            let _ = umount2(&folder, MntFlags::MNT_DETACH);
+            let _ = umount2(&directory, MntFlags::MNT_DETACH);
         }
     }
 }
@@ -197,9 +202,9 @@ pub(super) struct RemoteDisk {
 }
 
 impl RemoteDisk {
-    pub fn new(folder: PathBuf, channel: Arc<Channel>) -> Self {
+    pub fn new(directory: PathBuf, channel: Arc<Channel>) -> Self {
         Self {
-            folder,
+            folder: directory,
             channel,
             runtime: Handle::current(),
             next_key: AtomicU64::new(0),
@@ -209,40 +214,55 @@ impl RemoteDisk {
 
     /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
     pub async fn mount(&self) -> Result<()> {
-        self.ask(DiskCommand::Met).await?;
+        self.send_command(DiskCommand::Met).await?;
         let filesystem = lock(&self.filesystem).clone();
         if let Some(method) = filesystem {
-            let folder = self.folder.clone();
+            let directory = self.folder.clone();
             self.channel
-                .request_disk(DiskRequest { folder, method }, TIMEOUT)
+                .request_disk(
+                    DiskRequest {
+                        folder: directory,
+                        method,
+                    },
+                    TIMEOUT,
+                )
                 .await?;
         }
         Ok(())
     }
 
-    async fn ask(&self, order: DiskCommand) -> Result<Json> {
-        let (folder, key) = (
+    async fn send_command(&self, order: DiskCommand) -> Result<Json> {
+        let (directory, key) = (
             self.folder.clone(),
             self.next_key.fetch_add(1, Ordering::Relaxed),
         );
         request_as!(
             AgentResponse::Disk,
             self.channel,
-            AgentCommand::Disk { folder, key, order },
+            AgentCommand::Disk {
+                folder: directory,
+                key,
+                order
+            },
             TIMEOUT
         )
     }
 
     fn order<T: DeserializeOwned>(&self, order: DiskCommand) -> Result<T> {
-        let answer = tokio::task::block_in_place(|| self.runtime.block_on(self.ask(order)))?;
+        let answer =
+            tokio::task::block_in_place(|| self.runtime.block_on(self.send_command(order)))?;
         serde_json::from_value(answer).map_err(|_| self.channel.unexpected_response())
     }
 
     fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
-        let folder = self.folder.clone();
-        let response = self
-            .channel
-            .request_disk(DiskRequest { folder, method }, TIMEOUT);
+        let directory = self.folder.clone();
+        let response = self.channel.request_disk(
+            DiskRequest {
+                folder: directory,
+                method,
+            },
+            TIMEOUT,
+        );
         match tokio::task::block_in_place(|| self.runtime.block_on(response))? {
             AgentResponse::Disk(value) => serde_json::from_value(value).ok(),
             _ => None,
@@ -252,10 +272,10 @@ impl RemoteDisk {
 }
 
 impl Disk for RemoteDisk {
-    fn set_trouble(&self, trouble: DiskFault) {
+    fn set_trouble(&self, fault: DiskFault) {
         // The probe that follows detects a failure.
-        if let Err(error) = self.order::<()>(DiskCommand::Trouble(trouble)) {
-            tracing::warn!(%error, ?trouble, "cannot set the fault of a remote disk");
+        if let Err(error) = self.order::<()>(DiskCommand::Trouble(fault)) {
+            tracing::warn!(%error, ?fault, "cannot set the fault of a remote disk");
         }
     }
 

@@ -111,7 +111,7 @@ impl RemoteNetwork {
     async fn change(
         &self,
         links: &[Link],
-        ask: fn(Peers) -> AgentCommand,
+        command: fn(Peers) -> AgentCommand,
     ) -> Result<Option<Instant>> {
         let mut changes: BTreeMap<&NodeId, Peers> = BTreeMap::new();
         for link in links {
@@ -125,16 +125,16 @@ impl RemoteNetwork {
         let changing = changes.into_iter().map(|(node, peers)| async move {
             self.end(node)?
                 .channel
-                .done(ask(peers), RULES_TIMEOUT)
+                .done(command(peers), RULES_TIMEOUT)
                 .await
         });
         Ok(try_join_all(changing).await?.into_iter().max())
     }
 
-    async fn done(&self, at: &NodeId, ask: AgentCommand) -> Result<()> {
+    async fn done(&self, at: &NodeId, command: AgentCommand) -> Result<()> {
         self.end(at)?
             .channel
-            .done(ask, RULES_TIMEOUT)
+            .done(command, RULES_TIMEOUT)
             .await
             .map(drop)
     }
@@ -261,7 +261,7 @@ impl Network for RemoteNetwork {
             return Ok(self.probes.arrival(token).within(limit).await);
         }
         let channel = &self.end(to)?.channel;
-        let ask = AgentCommand::Arrived { token, limit };
-        request_as!(AgentResponse::Yes, channel, ask, limit + RULES_TIMEOUT)
+        let command = AgentCommand::Arrived { token, limit };
+        request_as!(AgentResponse::Yes, channel, command, limit + RULES_TIMEOUT)
     }
 }

@@ -48,12 +48,12 @@ impl RemoteNode {
         }
     }
 
-    async fn done(&self, ask: AgentCommand, limit: Duration) -> Result<()> {
-        self.channel.done(ask, limit).await.map(drop)
+    async fn done(&self, command: AgentCommand, limit: Duration) -> Result<()> {
+        self.channel.done(command, limit).await.map(drop)
     }
 
-    async fn number(&self, ask: AgentCommand, limit: Duration) -> Result<u64> {
-        request_as!(AgentResponse::Number, self.channel, ask, limit)
+    async fn number(&self, command: AgentCommand, limit: Duration) -> Result<u64> {
+        request_as!(AgentResponse::Number, self.channel, command, limit)
     }
 }
 
@@ -155,12 +155,12 @@ impl Node for RemoteNode {
         state: ProcessState,
         limit: Duration,
     ) -> Result<Instant> {
-        let ask = AgentCommand::AwaitState {
+        let command = AgentCommand::AwaitState {
             process: process.clone(),
             state,
             limit,
         };
-        self.channel.done(ask, limit + RESPONSE_TIMEOUT).await
+        self.channel.done(command, limit + RESPONSE_TIMEOUT).await
     }
 
     async fn clock_offset(&self) -> Result<ClockOffset> {
@@ -189,8 +189,8 @@ impl Node for RemoteNode {
             )));
         }
         self.channel.resetting(true);
-        let ask = AgentCommand::Reboot { boot: boot.into() };
-        self.done(ask, RESPONSE_TIMEOUT).await?;
+        let command = AgentCommand::Reboot { boot: boot.into() };
+        self.done(command, RESPONSE_TIMEOUT).await?;
         let end = Instant::now() + RESET_TIMEOUT;
         loop {
             match self
@@ -228,12 +228,12 @@ impl Node for RemoteNode {
         let mut bytes = Vec::new();
         loop {
             let left = max_bytes - bytes.len() as u64;
-            let ask = AgentCommand::Read {
+            let command = AgentCommand::Read {
                 path: path.to_owned(),
                 offset: offset.map(|offset| offset + bytes.len() as u64),
                 most: left.min(MAX_READ_BYTES),
             };
-            let text = request_as!(AgentResponse::Bytes, self.channel, ask, FILE_TIMEOUT)?;
+            let text = request_as!(AgentResponse::Bytes, self.channel, command, FILE_TIMEOUT)?;
             let chunk = BASE64_STANDARD
                 .decode(text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", self.member.node)))?;

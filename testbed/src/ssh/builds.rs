@@ -17,9 +17,9 @@ pub(super) struct BuildTarget {
 }
 
 impl BuildTarget {
-    pub fn of(processor: &str) -> Self {
+    pub fn for_arch(arch: &str) -> Self {
         Self {
-            processor: processor.to_owned(),
+            processor: arch.to_owned(),
             is_static: false,
         }
     }
@@ -51,16 +51,14 @@ impl BuildTarget {
     }
 
     fn how_to_build(&self) -> String {
-        let processor = &self.processor;
+        let arch = &self.processor;
         let build = "cargo build --release -p agent -p cluster --target";
-        if processor == std::env::consts::ARCH {
+        if arch == std::env::consts::ARCH {
             // The toolchain that produced the controller's own build can also produce this one.
-            format!(
-                "RUSTFLAGS='-C target-feature=+crt-static' {build} {processor}-unknown-linux-gnu"
-            )
+            format!("RUSTFLAGS='-C target-feature=+crt-static' {build} {arch}-unknown-linux-gnu")
         } else {
             format!(
-                "rustup target add {processor}-unknown-linux-musl && {build} {processor}-unknown-linux-musl"
+                "rustup target add {arch}-unknown-linux-musl && {build} {arch}-unknown-linux-musl"
             )
         }
     }
@@ -74,8 +72,8 @@ mod tests {
     fn a_machine_of_the_same_kind_gets_the_program_itself_and_another_a_static_build() {
         let root = tempfile::tempdir().unwrap();
         let program = root.path().join("release/strata");
-        let needs = |processor: &str, is_static| BuildTarget {
-            processor: processor.into(),
+        let needs = |arch: &str, is_static| BuildTarget {
+            processor: arch.into(),
             is_static,
         };
         let here = std::env::consts::ARCH;

@@ -17,7 +17,7 @@ pub(super) struct KnownKeys {
 
 impl KnownKeys {
     /// Parses the entries for `host`, which is `name` or `[name]:port`. Malformed lines are skipped.
-    pub fn of(text: &str, host: &str, session: &Session) -> Self {
+    pub fn parse(text: &str, host: &str, session: &Session) -> Self {
         let mut known = Self::default();
         for line in text.trim_start_matches('\u{feff}').lines() {
             let mut words = line.split_whitespace().peekable();
@@ -73,7 +73,7 @@ web.lab ssh-ed25519 not/base64!
 |1|AAECAwQFBgcICQoLDA0ODxAREhM=|wnuEyVNwLIbJJNdcuTFET3xTFkc= ssh-ed25519 BA==";
         let session = Session::new().unwrap();
         let of = |host| {
-            let known = KnownKeys::of(text, host, &session);
+            let known = KnownKeys::parse(text, host, &session);
             (
                 known.keys.concat(),
                 known.revoked.concat(),

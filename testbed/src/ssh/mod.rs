@@ -156,8 +156,8 @@ impl Host for SshHost {
             Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))
         });
         let (channel, shell) = attached.await?;
-        let said = RemoteStderr::default();
-        let stderr = said.clone();
+        let remote_stderr = RemoteStderr::default();
+        let stderr = remote_stderr.clone();
         std::thread::Builder::new()
             .name(format!("ssh-{}", self.login.node))
             .spawn(move || pump::run(&shell, channel, theirs, &stderr))
@@ -170,7 +170,7 @@ impl Host for SshHost {
         Ok(Stream {
             from: Box::new(from),
             to: Box::new(to),
-            said,
+            said: remote_stderr,
         })
     }
 
@@ -201,7 +201,10 @@ impl Host for SshHost {
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
         let agent = lock(&self.agent).clone();
-        let needs = agent.map_or_else(|| BuildTarget::of(&self.processor), |agent| agent.needs);
+        let needs = agent.map_or_else(
+            || BuildTarget::for_arch(&self.processor),
+            |agent| agent.needs,
+        );
         let build = build(&self.login, &needs, program);
         self.logged_in(|host, shell| host.upload_program(&shell, &build?))
             .await
@@ -225,7 +228,7 @@ impl SshHost {
     /// Uploads a build of the agent that runs on the machine. Blocks.
     fn upload_agent(&self, shell: &Shell) -> Result<Agent> {
         let (login, program) = (&self.login, &self.plan.agent);
-        let mut needs = BuildTarget::of(&self.processor);
+        let mut needs = BuildTarget::for_arch(&self.processor);
         let remote_path = self.upload_program(shell, &build(login, &needs, program)?)?;
         let Some(why) = shell.startup_error(&remote_path)? else {
             return Ok(Agent { remote_path, needs });

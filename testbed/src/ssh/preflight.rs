@@ -27,13 +27,9 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
     let shell = Shell::open(login)?;
     let outcome = shell.run("uname -sm; echo $SSH_CONNECTION")?;
     let mut lines = outcome.output.lines();
-    let processor = processor(login, lines.next().unwrap_or_default().trim())?;
-    if let Some(other) = required
-        .processor
-        .as_ref()
-        .filter(|other| **other != processor)
-    {
-        let what = format!("it runs Linux on {processor}, but the image is built for {other}");
+    let arch = linux_arch(login, lines.next().unwrap_or_default().trim())?;
+    if let Some(other) = required.processor.as_ref().filter(|other| **other != arch) {
+        let what = format!("it runs Linux on {arch}, but the image is built for {other}");
         return Err(lacks(
             login,
             &what,
@@ -41,7 +37,7 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
         ));
     }
     for program in plan.programs.iter().chain([&plan.agent]) {
-        build(login, &BuildTarget::of(&processor), program)?;
+        build(login, &BuildTarget::for_arch(&arch), program)?;
     }
     // The fields are the client's address and port, and the server's address and port.
     let port = lines
@@ -49,7 +45,7 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
         .and_then(|line| line.split(' ').nth(3)?.trim().parse().ok());
     let seen = MachineInfo {
         ssh_port: port.unwrap_or(login.port),
-        processor,
+        processor: arch,
     };
     if login.sudo {
         let outcome = shell.run("sudo -n true")?;
@@ -245,13 +241,13 @@ fn lacks(login: &Login, what: &str, remedy: &str) -> Error {
 }
 
 /// Parses the CPU architecture from the output of `uname -sm`.
-fn processor(login: &Login, kind: &str) -> Result<String> {
-    let processor = kind.strip_prefix("Linux ").map(str::to_owned);
+fn linux_arch(login: &Login, kind: &str) -> Result<String> {
+    let arch = kind.strip_prefix("Linux ").map(str::to_owned);
     let other = || {
         let what = format!("it runs {kind}, but shakedown's programs require Linux");
         lacks(login, &what, "use a machine with Linux")
     };
-    processor.ok_or_else(other)
+    arch.ok_or_else(other)
 }
 
 fn now_s() -> i64 {
@@ -323,9 +319,9 @@ mod tests {
 
     #[test]
     fn the_inspection_script_runs_in_a_shell() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (version, program) in [("9", "old"), ("15", "new")] {
-            let bin = folder.path().join("a b").join(version);
+            let bin = directory.path().join("a b").join(version);
             std::fs::create_dir_all(&bin).unwrap();
             std::os::unix::fs::symlink("/bin/sh", bin.join(program)).unwrap();
         }
@@ -333,7 +329,7 @@ mod tests {
             installed: ["old", "new", "/etc/passwd", "/no/it's.jar"]
                 .map(String::from)
                 .into(),
-            paths: vec![format!("{}/a b/*", folder.path().display())],
+            paths: vec![format!("{}/a b/*", directory.path().display())],
             one_of: vec!["/none/*".into(), "/etc/passwd*".into()],
             bytes: 1 << 60,
             ..Requirements::default()

@@ -241,7 +241,7 @@ fn known_hosts(login: &Login, session: &Session) -> Result<KnownKeys> {
     }
     let text =
         std::fs::read(file).map_err(|error| failed(login, &file.display().to_string(), error))?;
-    Ok(KnownKeys::of(
+    Ok(KnownKeys::parse(
         &String::from_utf8_lossy(&text),
         &known_name(login),
         session,
@@ -270,11 +270,11 @@ fn kind_of(key: &[u8]) -> Option<&str> {
 
 /// Appends a host key to the file in a single write, because other processes may append concurrently.
 fn append_host_key(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
-    if let Some(folder) = file.parent() {
+    if let Some(directory) = file.parent() {
         std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
-            .create(folder)?;
+            .create(directory)?;
     }
     let kind = kind_of(key).ok_or_else(|| std::io::Error::other("the host key has no type"))?;
     let is_unended =
@@ -377,10 +377,10 @@ mod tests {
 
     #[test]
     fn a_new_key_is_stored_and_a_changed_or_revoked_one_refused() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let home = Home {
             user: "me".into(),
-            folder: folder.path().into(),
+            folder: directory.path().into(),
         };
         let hosts = "hosts: [{host: a, known_hosts: ~/known}]";
         let login = inventory::parse(hosts, "hosts", &home).unwrap().remove(0);

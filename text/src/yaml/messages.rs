@@ -114,7 +114,7 @@ pub fn unicode_space(
                 _ => return None,
             };
             let before = &plain[..at];
-            let place = match before.split_whitespace().last() {
+            let location = match before.split_whitespace().last() {
                 None => "at the start of the line".to_owned(),
                 Some(word) if word == "-" || before.ends_with([':', ',']) => {
                     format!("after `{word}`")
@@ -122,7 +122,7 @@ pub fn unicode_space(
                 _ => return None,
             };
             let problem = format!(
-                "{what} (U+{:04X}) {place}; YAML allows only ASCII spaces there",
+                "{what} (U+{:04X}) {location}; YAML allows only ASCII spaces there",
                 u32::from(sign)
             );
             Some(((number, before.chars().count() + 1), problem))

@@ -204,12 +204,12 @@ const fn choice(
 }
 
 /// Returns the options for objects that several threads share for a while before they are replaced.
-const fn shared(ops: u64, most: u64, threads: u64) -> [WorkloadOption; 2] {
+const fn shared(ops: u64, max: u64, threads: u64) -> [WorkloadOption; 2] {
     [
         choice(
             "ops-per-key",
             ops,
-            [1, most],
+            [1, max],
             "operations after which an object is replaced",
         ),
         choice(

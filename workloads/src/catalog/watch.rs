@@ -67,12 +67,12 @@ impl Workload for WatchWorkload {
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
-        let finale = Finale {
+        let final_reads = Finale {
             due: Retries::new([publish(FINAL)]),
             last: FINAL,
             tries: TRIES,
         };
-        Box::new(TimeLimit::new(TIME, Box::new(finale)))
+        Box::new(TimeLimit::new(TIME, Box::new(final_reads)))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -162,8 +162,8 @@ impl Checker for Ledger {
             (None, Some(reason)) => Verdict::unknown(reason),
             (None, None) => Verdict::valid(),
         };
-        if let Ok(serde_json::Value::Object(figures)) = serde_json::to_value(&judgement.figures) {
-            verdict.details.extend(figures);
+        if let Ok(serde_json::Value::Object(metrics)) = serde_json::to_value(&judgement.figures) {
+            verdict.details.extend(metrics);
         }
         if !judgement.lost.is_empty() {
             let lost = serde_json::to_value(&judgement.lost).unwrap_or_default();

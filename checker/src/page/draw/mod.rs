@@ -410,12 +410,12 @@ mod tests {
 
     #[test]
     fn colors_are_css_classes_and_text_is_escaped() {
-        let picture = Plot::draw("p", "a < b & c", Frame::new(0, 100, 0), |canvas| {
+        let plot = Plot::draw("p", "a < b & c", Frame::new(0, 100, 0), |canvas| {
             canvas.bar((1, 5), (1, 5), Color::Blue, 0.5);
             canvas.path([(1, 1), (5, 5), (9, 1)], Color::Red, Line::Dashed(2));
             canvas.label("x < \"y\"", (1, 1), Font::NAME, Side::Left);
         });
-        let text = picture.inline();
+        let text = plot.inline();
         assert!(!text.contains('#'), "{text}");
         for written in [
             "aria-label=\"a &lt; b &amp; c\"",
@@ -425,6 +425,6 @@ mod tests {
         ] {
             assert!(text.contains(written), "{written}: {text}");
         }
-        assert!(picture.document().contains("prefers-color-scheme"));
+        assert!(plot.document().contains("prefers-color-scheme"));
     }
 }

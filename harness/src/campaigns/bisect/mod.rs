@@ -149,13 +149,14 @@ impl Bisection {
         let Some(build) = &self.build else {
             return Ok(Ok(std::path::absolute(&version.name)?));
         };
-        let folder = std::path::absolute(self.folder.join("builds").join(at.to_string()))?;
-        let [program, log, built] = ["program", "build.log", "built"].map(|name| folder.join(name));
+        let directory = std::path::absolute(self.folder.join("builds").join(at.to_string()))?;
+        let [program, log, built] =
+            ["program", "build.log", "built"].map(|name| directory.join(name));
         if built.exists() && program.is_file() {
             return Ok(Ok(program));
         }
         progress.note(&format!("building {}", version.name));
-        fs::create_dir_all(&folder).harness_at(&folder)?;
+        fs::create_dir_all(&directory).harness_at(&directory)?;
         let file = File::create(&log).harness_at(&log)?;
         let mut command = Command::new("sh");
         command

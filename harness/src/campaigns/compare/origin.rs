@@ -151,8 +151,8 @@ mod tests {
     fn reruns_of_a_suite_are_excluded() {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = SuiteDir::open(root.path(), "nightly").unwrap().unwrap();
-        let night = suite_dir.begin("n").unwrap();
-        night.write_header(&Plan::default()).unwrap();
+        let suite_run = suite_dir.begin("n").unwrap();
+        suite_run.write_header(&Plan::default()).unwrap();
         let mut origins = Origins::default();
         let runs = [RunReason::Planned, RunReason::Rerun].map(|because| {
             let run = format!("a/{because:?}");
@@ -161,8 +161,8 @@ mod tests {
                 run: run.clone(),
                 ..suite::Run::default()
             };
-            night.append(&created).unwrap();
-            dir(night.path().join(run))
+            suite_run.append(&created).unwrap();
+            dir(suite_run.path().join(run))
         });
         assert_eq!(origins.origin_of(&runs[0]).unwrap(), Origin::Own);
         assert!(matches!(

@@ -57,10 +57,10 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<LoadedSi
             continue;
         }
         let mut below = Vec::new();
-        for folder in run_store::walk(path) {
-            let (folder, contents) = folder?;
+        for directory in run_store::walk(path) {
+            let (directory, contents) = directory?;
             if contents == Contents::Run {
-                below.push(folder);
+                below.push(directory);
             }
         }
         if below.is_empty() {
@@ -107,7 +107,7 @@ pub fn compared(base: LoadedSide, new: LoadedSide, intended: bool) -> Comparison
 }
 
 fn is_finished(run: &Path) -> bool {
-    RunDir::open(run).is_ok_and(|folder| folder.results().exists())
+    RunDir::open(run).is_ok_and(|directory| directory.results().exists())
 }
 
 /// Returns one entry for the run, or one for each cell if it measured several.
@@ -116,8 +116,8 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
         return Ok(vec![entry(path, recoveries, origin)?]);
     };
     let whole = entry(path, false, &Origin::Own)?;
-    let folder = RunDir::open(path).map_err(Failure::usage)?;
-    let recorded = recorded(&folder, &whole.results)?;
+    let directory = RunDir::open(path).map_err(Failure::usage)?;
+    let recorded = recorded(&directory, &whole.results)?;
     let cell_entry = |served: &CellInterval| {
         let (part, mut results) = measure_interval(&served.stretch, &recorded, &whole.results);
         results.run.name = served.cell.scenario.to_string();
@@ -152,15 +152,15 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
 }
 
 fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
-    let folder = RunDir::open(path).map_err(Failure::usage)?;
-    if !folder.results().exists() {
+    let directory = RunDir::open(path).map_err(Failure::usage)?;
+    if !directory.results().exists() {
         let why = "the run did not finish; check it with: shakedown analyze";
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
-    let mut results = folder.read_results().map_err(Failure::usage)?;
-    let stored = StoredSpec::read(&folder)?;
-    let recoveries = if recoveries && !results.faults.is_empty() && folder.history().exists() {
-        aligned::recoveries(&recorded(&folder, &results)?)
+    let mut results = directory.read_results().map_err(Failure::usage)?;
+    let stored = StoredSpec::read(&directory)?;
+    let recoveries = if recoveries && !results.faults.is_empty() && directory.history().exists() {
+        aligned::recoveries(&recorded(&directory, &results)?)
     } else {
         Vec::new()
     };
@@ -179,9 +179,9 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     })
 }
 
-fn recorded(folder: &RunDir, results: &results::Results) -> Result<results::Recorded> {
-    let history = read_history(&folder.history())?;
-    folder.recorded(results, history).map_err(Failure::usage)
+fn recorded(directory: &RunDir, results: &results::Results) -> Result<results::Recorded> {
+    let history = read_history(&directory.history())?;
+    directory.recorded(results, history).map_err(Failure::usage)
 }
 
 fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
@@ -258,8 +258,8 @@ mod tests {
 
     #[test]
     fn a_directory_without_runs_is_a_usage_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let failure = side("base", &[folder.path().to_owned()], false)
+        let directory = tempfile::tempdir().unwrap();
+        let failure = side("base", &[directory.path().to_owned()], false)
             .err()
             .unwrap();
         assert_eq!(failure.code(), crate::exit::USAGE);
@@ -272,9 +272,9 @@ mod tests {
     #[test]
     fn the_error_for_an_unfinished_run_suggests_analyze() {
         let root = tempfile::tempdir().unwrap();
-        let folder = RunDir::create(root.path(), "cut", 1).unwrap();
-        folder.write_spec("spec: {}\n").unwrap();
-        let named = side("base", &[folder.path().to_owned()], false)
+        let directory = RunDir::create(root.path(), "cut", 1).unwrap();
+        directory.write_spec("spec: {}\n").unwrap();
+        let named = side("base", &[directory.path().to_owned()], false)
             .err()
             .unwrap();
         assert!(named.to_string().contains("shakedown analyze"), "{named}");

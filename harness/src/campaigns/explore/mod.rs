@@ -210,7 +210,7 @@ impl<'a> Search<'a> {
 
     /// Runs rounds until the time is up, and returns their summary.
     async fn run(mut self, is_done: &(dyn Fn(&Summary) -> bool + Sync)) -> Result<Summary> {
-        let mut unmade = ConsecutiveErrors::default();
+        let mut errors = ConsecutiveErrors::default();
         loop {
             let summary = self.summary();
             let left =
@@ -228,9 +228,9 @@ impl<'a> Search<'a> {
             let seed = variation::round_seed(&self.header, summary.rounds.len());
             let began = Instant::now();
             match self.round(seed, left, &summary).await {
-                Ok(()) => drop(unmade.should_stop(true)),
+                Ok(()) => drop(errors.should_stop(true)),
                 // A store that cannot be deployed at all is a usage error, not bad luck.
-                Err(failure) if summary.injections == 0 || unmade.should_stop(false) => {
+                Err(failure) if summary.injections == 0 || errors.should_stop(false) => {
                     return Err(failure);
                 }
                 Err(failure) => {
@@ -288,7 +288,7 @@ impl<'a> Search<'a> {
         );
         let overhead = began.elapsed().saturating_sub(load);
         if judged.results.valid != Validity::Invalid {
-            self.overhead = Some(self.overhead.map_or(overhead, |least| least.min(overhead)));
+            self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
         }
 
         let sites = outcome::sites(&log, &self.explorer);

@@ -102,10 +102,10 @@ pub(super) fn draw(
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
 
-    let (asked, usual) = (&spec.nemesis, Spec::default().nemesis);
-    let kinds = Vec::from_iter(asked.iter().filter_map(|name| name.parse().ok()));
+    let (requested, usual) = (&spec.nemesis, Spec::default().nemesis);
+    let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
     let kinds = checked.available(
-        if *asked == usual {
+        if *requested == usual {
             &OTHER_FAULTS
         } else {
             &kinds

@@ -113,8 +113,8 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 fn describe_machine(machine: &[(String, String)]) -> String {
     let fact = |name: &str| machine.iter().find(|(known, _)| known == name);
     let cores = fact("cores").map(|(_, cores)| format!("{cores} cores"));
-    let processor = fact("processor").map(|(_, processor)| processor.clone());
-    let description = cores.into_iter().chain(processor).join(", ");
+    let cpu = fact("processor").map(|(_, cpu)| cpu.clone());
+    let description = cores.into_iter().chain(cpu).join(", ");
     results::amounts::or_else(description, "an unknown machine")
 }
 

@@ -11,17 +11,17 @@ use std::path::{Path, PathBuf};
 
 /// Merges the parts into a new suite run below `runs`, and writes its reports.
 pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Document)> {
-    let nights: Vec<SuiteRunDir> = dirs.iter().map(|dir| SuiteRunDir::at(dir)).collect();
-    let plans = nights.iter().map(SuiteRunDir::header).try_collect();
+    let suite_runs: Vec<SuiteRunDir> = dirs.iter().map(|dir| SuiteRunDir::at(dir)).collect();
+    let plans = suite_runs.iter().map(SuiteRunDir::header).try_collect();
     let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
     let mut plan = joined(&plans, dirs)?;
     let suite_dir = campaigns::suite::open(runs, &plan.name)?;
     let mut history = suite_dir.history().map_err(Failure::usage)?;
-    let night = suite_dir.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
-    plan.night = night.name();
+    let suite_run = suite_dir.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
+    plan.night = suite_run.name();
     let mut merged_runs: Vec<Run> = Vec::new();
     let mut remarks = Vec::new();
-    for (part, own) in nights.iter().zip(&plans) {
+    for (part, own) in suite_runs.iter().zip(&plans) {
         let runs = part.lines().map_err(Failure::usage)?;
         let tests: Vec<&str> = own.tests.iter().map(|test| test.name.as_str()).collect();
         remarks.push(format!(
@@ -32,23 +32,23 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
         ));
         for run in runs {
             let run = Run {
-                run: copy_run(part.path(), night.path(), &run.run)?,
-                night: night.name(),
+                run: copy_run(part.path(), suite_run.path(), &run.run)?,
+                night: suite_run.name(),
                 number: merged_runs.len() as u32 + 1,
                 ..run
             };
-            night.append(&run)?;
+            suite_run.append(&run)?;
             history.append(&run)?;
             merged_runs.push(run);
         }
     }
     // Write the plan last, because it marks the directory as a suite run.
-    night.write_header(&plan)?;
+    suite_run.write_header(&plan)?;
     // Record the failing seeds in the corpus, so that later suite runs start with them.
     suite_dir.corpus(&history).map_err(Failure::usage)?;
     let mut summary = Summary::new(&plan, merged_runs, false, remarks);
-    let document = campaigns::suite::conclude(&night, &mut summary, &history.runs)?;
-    Ok((night, summary, document))
+    let document = campaigns::suite::conclude(&suite_run, &mut summary, &history.runs)?;
+    Ok((suite_run, summary, document))
 }
 
 /// Returns a plan with the tests of all parts.

@@ -58,7 +58,7 @@ pub struct Attempts {
     lines: Lines<Attempt>,
     /// Whether each run failed, keyed by the serialized candidate.
     failures: HashMap<String, Vec<bool>>,
-    made: usize,
+    runs: usize,
 }
 
 /// The numbers of failures and of runs of a candidate.
@@ -74,7 +74,7 @@ impl Attempts {
         let mut attempts = Self {
             lines: Lines::open(path.to_owned())?,
             failures: HashMap::new(),
-            made: 0,
+            runs: 0,
         };
         for attempt in lines::read_lines::<Attempt>(path)?.items {
             attempts.record(&attempt)?;
@@ -90,7 +90,7 @@ impl Attempts {
 
     /// Returns the number of runs, including those of earlier searches.
     pub fn made(&self) -> usize {
-        self.made
+        self.runs
     }
 
     pub fn count(&self, candidate: &Spec) -> Count {
@@ -107,7 +107,7 @@ impl Attempts {
     fn record(&mut self, attempt: &Attempt) -> Result<()> {
         let failures = self.failures.entry(key(&attempt.spec)?).or_default();
         failures.push(attempt.ended == AttemptEnd::Failed);
-        self.made += 1;
+        self.runs += 1;
         Ok(())
     }
 }

@@ -34,7 +34,7 @@ fn frequency(failures: &[bool]) -> Option<f64> {
 /// derived from.
 fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) -> Option<bool> {
     let (kept, all) = (candidate.schedule.len(), from.schedule.len());
-    let (least, share) = if kept < all {
+    let (min, share) = if kept < all {
         (1, kept as f64 / all as f64)
     } else {
         (2, 1.0)
@@ -47,7 +47,7 @@ fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) ->
     };
     count.fails(Rule {
         repeats: repeats.clamp(MIN_REPEATS, MAX_REPEATS),
-        least,
+        least: min,
     })
 }
 

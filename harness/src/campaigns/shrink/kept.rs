@@ -19,10 +19,10 @@ const SHRINK_DIR: &str = "shrink";
 const RESULT: &str = "smallest.json";
 
 /// Returns the spec of the run, with its planned faults as an explicit schedule and `-shrink` appended to its name.
-pub fn base(folder: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
-    let run = StoredSpec::read(folder)?.run;
+pub fn base(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+    let run = StoredSpec::read(directory)?.run;
     // Read the spec as a repeat would, with the store description that was saved with the run.
-    let mut spec = Spec::read(&folder.spec())?;
+    let mut spec = Spec::read(&directory.spec())?;
     spec.seed = Some(run.seed);
     let checked = prepare::check(spec.clone(), binary.clone())?;
     spec.schedule =

@@ -66,7 +66,7 @@ impl Search {
     /// Runs the search, resuming from `attempts`.
     pub async fn run(&self, session: &Session, attempts: &mut Attempts) -> Result<Shrunk> {
         let started = Instant::now();
-        let mut unmade = ConsecutiveErrors::default();
+        let mut errors = ConsecutiveErrors::default();
         let rule = self.limits.rule;
         let (ended, smallest) = loop {
             let (candidate, smallest, trial) =
@@ -94,9 +94,9 @@ impl Search {
                 attempt.because,
                 count.runs + 1
             ));
-            if unmade.should_stop(attempt.ended != AttemptEnd::Broken) {
+            if errors.should_stop(attempt.ended != AttemptEnd::Broken) {
                 return Err(Failure::harness(format!(
-                    "{unmade}; last error: {}",
+                    "{errors}; last error: {}",
                     attempt.because
                 )));
             }

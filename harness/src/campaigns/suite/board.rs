@@ -83,9 +83,9 @@ fn version(run: &Path) -> Option<String> {
 
 impl Tally {
     /// Counts the runs that used the test's current spec and release.
-    fn from_history(test: &Test, nights: &[(SuiteRunDir, Plan, Vec<Run>)]) -> Self {
+    fn from_history(test: &Test, suite_runs: &[(SuiteRunDir, Plan, Vec<Run>)]) -> Self {
         let (mut tally, mut seconds) = (Self::default(), Vec::new());
-        for (night, plan, runs) in nights {
+        for (suite_run, plan, runs) in suite_runs {
             let planned = plan
                 .tests
                 .iter()
@@ -98,7 +98,7 @@ impl Tally {
                 .iter()
                 .filter(|run| run.test == test.name() && run.because == RunReason::Planned)
             {
-                let version = version(&night.path().join(&run.run));
+                let version = version(&suite_run.path().join(&run.run));
                 if let (Some(version), Some(release)) = (&version, &test.release)
                     && !releases::matches_release(version, release)
                 {
@@ -152,8 +152,15 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
         .filter(|(name, value)| settings.get(name) != Some(value));
     changed.extend(others.map(|(name, value)| format!("{name}={value}")));
     if (&now.schedule, &now.nemesis) != (&before.schedule, &before.nemesis) {
-        let is_calm = now.schedule.is_empty() && now.nemesis.is_empty();
-        changed.push(if is_calm { "no fault" } else { "other faults" }.to_owned());
+        let is_fault_free = now.schedule.is_empty() && now.nemesis.is_empty();
+        changed.push(
+            if is_fault_free {
+                "no fault"
+            } else {
+                "other faults"
+            }
+            .to_owned(),
+        );
     }
     if now.workloads != before.workloads {
         changed.push(now.workloads.join("+"));
@@ -164,11 +171,11 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
 impl Board {
     /// Reads the scoreboard from `dir`, the directory that holds the suite runs.
     pub fn read(suite: &Suite, dir: &Path) -> Result<Self> {
-        let mut nights = Vec::new();
-        for folder in store::suite_runs(dir)? {
-            let night = SuiteRunDir::at(&folder);
-            let (plan, runs) = (night.header()?, night.lines()?);
-            nights.push((night, plan, runs));
+        let mut suite_runs = Vec::new();
+        for directory in store::suite_runs(dir)? {
+            let suite_run = SuiteRunDir::at(&directory);
+            let (plan, runs) = (suite_run.header()?, suite_run.lines()?);
+            suite_runs.push((suite_run, plan, runs));
         }
         let rows = suite.tests.iter().filter_map(|test| {
             let control = suite
@@ -178,8 +185,8 @@ impl Board {
             Some(Row {
                 known: test.known.clone()?,
                 test: test.name().to_owned(),
-                found: Tally::from_history(test, &nights),
-                control: control.map(|control| Tally::from_history(control, &nights)),
+                found: Tally::from_history(test, &suite_runs),
+                control: control.map(|control| Tally::from_history(control, &suite_runs)),
                 changed: control
                     .map(|control| changed(test, control))
                     .unwrap_or_default(),

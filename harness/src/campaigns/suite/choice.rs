@@ -141,8 +141,8 @@ impl SchedulerState<'_> {
         match &self.suite.tests[test].seeds {
             Seeds::These(seeds) => {
                 let times = |seed| self.runs_of(test).filter(|run| run.seed == seed).count();
-                let least = seeds.iter().copied().min_by_key(|seed| times(*seed));
-                least.unwrap_or_default()
+                let min = seeds.iter().copied().min_by_key(|seed| times(*seed));
+                min.unwrap_or_default()
             }
             Seeds::Derived(_) => {
                 let derived = |n| self.suite.tests[test].derived(self.plan.seed, n);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     /// Simulates a suite run whose outcomes are given by `ended`. Returns `test seed reason` for each run.
-    fn night(
+    fn suite_run(
         corpus: &[u64],
         left: Option<u64>,
         ended: impl Fn(&NextRun) -> RunOutcome,
@@ -261,7 +261,7 @@ mod tests {
     #[test]
     fn every_test_runs_once_before_any_runs_twice() {
         assert_eq!(
-            night(&[], None, |_| RunOutcome::Valid),
+            suite_run(&[], None, |_| RunOutcome::Valid),
             [
                 "a #0 planned",
                 "b #0 planned",
@@ -274,13 +274,13 @@ mod tests {
 
     #[test]
     fn seeds_that_failed_before_come_first() {
-        let log = night(&[77], None, |_| RunOutcome::Valid);
+        let log = suite_run(&[77], None, |_| RunOutcome::Valid);
         assert_eq!(log[..2], ["b 77 corpus", "a #0 planned"]);
     }
 
     #[test]
     fn a_violation_is_rerun_immediately_and_a_limited_number_of_times() {
-        let log = night(&[], None, |next| match next.seed {
+        let log = suite_run(&[], None, |next| match next.seed {
             5 => RunOutcome::Invalid,
             _ => RunOutcome::Valid,
         });
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn a_budget_picks_the_least_run_test_and_starts_only_runs_that_fit() {
         // Each run takes 16 s.
-        let log = night(&[], Some(16 * 5 + 15), |_| RunOutcome::Valid);
+        let log = suite_run(&[], Some(16 * 5 + 15), |_| RunOutcome::Valid);
         assert_eq!(
             log,
             [
@@ -310,7 +310,7 @@ mod tests {
                 "b #1 planned"
             ]
         );
-        assert_eq!(night(&[], Some(15), |_| RunOutcome::Valid), [""; 0]);
+        assert_eq!(suite_run(&[], Some(15), |_| RunOutcome::Valid), [""; 0]);
     }
 
     #[test]

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 /// the cause of a failure, if it is known.
 pub async fn explore(
     session: &Session,
-    night: &SuiteRunDir,
+    suite_run: &SuiteRunDir,
     test: &Test,
     binary: Option<PathBuf>,
     run: &mut Run,
@@ -33,9 +33,9 @@ pub async fn explore(
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
     header.without = test.excluded_faults();
-    let store = match latest(night, test.name())? {
+    let store = match latest(suite_run, test.name())? {
         Some((store, last))
-            if store.path().starts_with(night.path())
+            if store.path().starts_with(suite_run.path())
                 && last.exploration.seed == run.seed
                 && !last.exploration.finished =>
         {
@@ -50,7 +50,7 @@ pub async fn explore(
             (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), !is_blind);
             header.program = checked.program()?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
-            let directory = night.path().join(test.name()).join(name);
+            let directory = suite_run.path().join(test.name()).join(name);
             header.resume = command_line("explore", &directory, binary.as_deref());
             Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
         }
@@ -60,7 +60,9 @@ pub async fn explore(
     let wanted = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
     let is_done = |summary: &Summary| wanted(summary).is_some();
     let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
-    let below = directory.strip_prefix(night.path()).unwrap_or(directory);
+    let below = directory
+        .strip_prefix(suite_run.path())
+        .unwrap_or(directory);
     (run.ended, run.run) = (summary.valid.into(), below.display().to_string());
     let absolute = std::path::absolute(directory).harness_at(directory)?;
     run.repeat = results::explore::repeat_command(&summary, &absolute).unwrap_or_default();
@@ -103,10 +105,10 @@ pub fn remove_data_of_findings(directory: &Path) -> Result<()> {
 }
 
 /// Returns the newest readable exploration of a test, from this suite run or an earlier one.
-fn latest(night: &SuiteRunDir, test: &str) -> Result<Option<(Store, Summary)>> {
-    let nights = store::suite_runs(night.path().parent().unwrap_or(night.path()))?;
-    Ok(nights.iter().rev().find_map(|night| {
-        let entries = std::fs::read_dir(night.join(test)).ok()?.flatten();
+fn latest(suite_run: &SuiteRunDir, test: &str) -> Result<Option<(Store, Summary)>> {
+    let suite_runs = store::suite_runs(suite_run.path().parent().unwrap_or(suite_run.path()))?;
+    Ok(suite_runs.iter().rev().find_map(|suite_run| {
+        let entries = std::fs::read_dir(suite_run.join(test)).ok()?.flatten();
         let mut directories = Vec::from_iter(entries.map(|entry| entry.path()));
         directories.sort();
         directories.iter().rev().find_map(|directory| {

@@ -51,8 +51,8 @@ mod tests {
     fn a_clock_jump_in_either_direction_is_reported() {
         let (now, hour) = (SystemTime::now(), Duration::from_secs(3_600));
         for then in [now - hour, now + hour] {
-            let trouble = Health(Instant::now(), then).trouble(Path::new("."));
-            assert!(trouble.contains("clock jumped"), "{trouble}");
+            let problem = Health(Instant::now(), then).trouble(Path::new("."));
+            assert!(problem.contains("clock jumped"), "{problem}");
         }
     }
 }

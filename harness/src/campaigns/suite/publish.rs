@@ -50,9 +50,9 @@ impl Copies {
         })
     }
 
-    pub fn renew(&self, night: &SuiteRunDir) -> Result<()> {
+    pub fn renew(&self, suite_run: &SuiteRunDir) -> Result<()> {
         for (path, name) in self.files() {
-            let own = night.path().join(name);
+            let own = suite_run.path().join(name);
             let bytes = fs::read(&own).harness_at(&own)?;
             replace(path, &bytes)
                 .or_else(|_| fs::write(path, &bytes))
@@ -63,44 +63,52 @@ impl Copies {
 }
 
 /// Writes the HTML and Markdown reports of a suite run.
-fn write_pages(night: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
+fn write_pages(suite_run: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
     let mut rendered = suite::document(summary, Some(trends));
     rendered.facts = rendered
         .facts
-        .with("directory", code(night.path().display()));
-    night.write("summary.md", &rendered.markdown())?;
-    night.write("report.html", &rendered.html())?;
+        .with("directory", code(suite_run.path().display()));
+    suite_run.write("summary.md", &rendered.markdown())?;
+    suite_run.write("report.html", &rendered.html())?;
     Ok(rendered)
 }
 
 /// Writes all reports of a suite run, and returns the document for the terminal.
-pub fn write_reports(night: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    night.write("junit.xml", &junit::render(summary))?;
-    let rendered = write_pages(night, summary, trends)?;
+pub fn write_reports(
+    suite_run: &SuiteRunDir,
+    summary: &Summary,
+    trends: &[Trend],
+) -> Result<Document> {
+    suite_run.write("junit.xml", &junit::render(summary))?;
+    let rendered = write_pages(suite_run, summary, trends)?;
     // Write this last, so that a reader who sees it marked as finished also finds the other reports.
-    night.write_results(summary)?;
-    night.path().parent().map(write_index).transpose()?;
+    suite_run.write_results(summary)?;
+    suite_run.path().parent().map(write_index).transpose()?;
     Ok(rendered)
 }
 
 /// Adds the results of shrinking and the comparison with earlier suite runs.
-pub(super) fn complete(night: &SuiteRunDir, summary: &mut Summary, history: &[Run]) {
+pub(super) fn complete(suite_run: &SuiteRunDir, summary: &mut Summary, history: &[Run]) {
     for violation in &mut summary.violations {
-        violation.smallest = kept::smallest(&night.path().join(&violation.run));
+        violation.smallest = kept::smallest(&suite_run.path().join(&violation.run));
     }
-    night.mark_removed(summary);
+    suite_run.mark_removed(summary);
     summary.check_regressions(history);
 }
 
 /// Writes the final reports of a suite run, including trends.
-pub fn conclude(night: &SuiteRunDir, summary: &mut Summary, history: &[Run]) -> Result<Document> {
-    complete(night, summary, history);
+pub fn conclude(
+    suite_run: &SuiteRunDir,
+    summary: &mut Summary,
+    history: &[Run],
+) -> Result<Document> {
+    complete(suite_run, summary, history);
     let trends = trend::trends(summary, history);
     summary.shifts = trend::shifts(&trends);
-    let mut rendered = write_reports(night, summary, &trends)?;
+    let mut rendered = write_reports(suite_run, summary, &trends)?;
     rendered.facts = rendered.facts.with(
         "all suite runs",
-        code(night.path().with_file_name(INDEX).display()),
+        code(suite_run.path().with_file_name(INDEX).display()),
     );
     Ok(rendered)
 }
@@ -112,10 +120,10 @@ pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
         .iter()
         .rev()
         .take(nights::RECENT_SUITE_RUNS)
-        .map(|folder| {
-            let night = SuiteRunDir::at(folder);
-            night.summary().unwrap_or_else(|error| Summary {
-                night: night.name(),
+        .map(|directory| {
+            let suite_run = SuiteRunDir::at(directory);
+            suite_run.summary().unwrap_or_else(|error| Summary {
+                night: suite_run.name(),
                 sentence: error.to_string(),
                 ..Summary::default()
             })
@@ -133,20 +141,22 @@ pub fn write_index(suite_dir: &Path) -> Result<()> {
 /// Rewrites the pages that link to these removed runs.
 pub fn refresh_after_removal<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
     let above = runs.filter_map(|run| run.ancestors().nth(2));
-    let nights: BTreeSet<&Path> = above
-        .filter(|folder| SuiteRunDir::exists_at(folder))
+    let suite_runs: BTreeSet<&Path> = above
+        .filter(|directory| SuiteRunDir::exists_at(directory))
         .collect();
-    for suite_dir in BTreeSet::from_iter(nights.iter().filter_map(|night| night.parent())) {
+    for suite_dir in
+        BTreeSet::from_iter(suite_runs.iter().filter_map(|suite_run| suite_run.parent()))
+    {
         let (_, mut history) = store::peek(suite_dir).map_err(Failure::usage)?;
-        for folder in nights
+        for directory in suite_runs
             .iter()
             .rev()
-            .filter(|night| night.starts_with(suite_dir))
+            .filter(|suite_run| suite_run.starts_with(suite_dir))
         {
-            let night = SuiteRunDir::at(folder);
-            let summary = night.summary().map_err(Failure::usage)?;
+            let suite_run = SuiteRunDir::at(directory);
+            let summary = suite_run.summary().map_err(Failure::usage)?;
             history.retain(|run| run.night <= summary.night);
-            write_pages(&night, &summary, &trend::trends(&summary, &history))?;
+            write_pages(&suite_run, &summary, &trend::trends(&summary, &history))?;
         }
         // If a suite run is in progress, it rewrites the index after its next run.
         if let Some(_hold) = results::hold::DirLock::take(suite_dir).harness_at(suite_dir)? {

@@ -86,9 +86,9 @@ impl Runner<'_> {
     /// Runs the suite, resuming from the runs that are already recorded in its directory.
     pub async fn run(mut self, session: &Session) -> Result<FinishedSuiteRun> {
         let started_at = Instant::now();
-        let mut made = self.night.lines()?;
-        let earlier = made.len();
-        let mut unmade = ConsecutiveErrors::default();
+        let mut completed = self.night.lines()?;
+        let earlier = completed.len();
+        let mut errors = ConsecutiveErrors::default();
         let mut interrupted = false;
         let left =
             |budget: Option<Duration>| budget.map(|all| all.saturating_sub(started_at.elapsed()));
@@ -97,7 +97,7 @@ impl Runner<'_> {
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         report_cleanup(session, self.clean_up_after_kill());
         while !interrupted {
-            let mut so_far = Summary::new(self.plan, made.clone(), true, Vec::new());
+            let mut so_far = Summary::new(self.plan, completed.clone(), true, Vec::new());
             super::publish::complete(self.night, &mut so_far, &self.history.runs);
             super::write_reports(self.night, &so_far, &[])?;
             self.copies.renew(self.night)?;
@@ -112,7 +112,7 @@ impl Runner<'_> {
             let standing = SchedulerState {
                 suite: self.suite,
                 plan: self.plan,
-                made: &made,
+                made: &completed,
                 earlier,
                 history: &self.history.runs,
                 left: left(self.budget).map(|left| left.saturating_sub(reserved)),
@@ -134,7 +134,7 @@ impl Runner<'_> {
             session
                 .progress()
                 .note(&self.announcement(&standing, &next));
-            let number = made.len() as u32 + 1;
+            let number = completed.len() as u32 + 1;
             let run = self.execute(session, test, &next, number).await?;
             session.progress().note(&describe_outcome(&run));
             interrupted = session.interrupt().happened();
@@ -156,11 +156,11 @@ impl Runner<'_> {
                 );
                 self.remarks.push(remark);
             }
-            let is_too_much = unmade.should_stop(run.ended != RunOutcome::Broken);
-            made.push(run);
+            let is_too_much = errors.should_stop(run.ended != RunOutcome::Broken);
+            completed.push(run);
             if is_too_much {
                 self.remarks
-                    .push(format!("The suite run was aborted: {unmade}."));
+                    .push(format!("The suite run was aborted: {errors}."));
                 interrupted = true;
             }
         }
@@ -168,7 +168,7 @@ impl Runner<'_> {
             self.remarks
                 .push("The suite run was interrupted.".to_owned());
         }
-        let summary = Summary::new(self.plan, made, interrupted, self.remarks);
+        let summary = Summary::new(self.plan, completed, interrupted, self.remarks);
         Ok(FinishedSuiteRun {
             summary,
             history: self.history.runs,
@@ -183,14 +183,14 @@ impl Runner<'_> {
     /// Removes what a killed process left behind in this suite run or the previous one.
     fn clean_up_after_kill(&self) -> Result<()> {
         shrinking::remove_candidates(self.night.path())?;
-        let Some(place) = self.night.path().parent().filter(|_| !self.keep_data) else {
+        let Some(suite_dir) = self.night.path().parent().filter(|_| !self.keep_data) else {
             return Ok(());
         };
-        suite::store::suite_runs(place)?
+        suite::store::suite_runs(suite_dir)?
             .iter()
             .rev()
             .take(2)
-            .try_for_each(|night| remove_data_of_unfinished(night))
+            .try_for_each(|suite_run| remove_data_of_unfinished(suite_run))
     }
 
     /// Shrinks a violation. An error becomes a remark and does not change the verdict.
@@ -234,17 +234,18 @@ impl Runner<'_> {
             ..Run::default()
         };
         let binary = self.binary_of(test.name());
-        let made = if test.is_exploration() {
+        let completed = if test.is_exploration() {
             exploring::explore(session, self.night, test, binary, &mut run).await
         } else {
-            let judged = session.run(test.spec.clone(), next.seed, binary, self.night.path());
-            judged
+            let run_with_checks =
+                session.run(test.spec.clone(), next.seed, binary, self.night.path());
+            run_with_checks
                 .await
-                .map(|judged| self.fill(&mut run, test, &judged))
+                .map(|run_with_checks| self.fill(&mut run, test, &run_with_checks))
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
         run.trouble = health.trouble(self.night.path());
-        let cause = match made {
+        let cause = match completed {
             Ok(cause) => cause,
             // A usage error aborts at once, unless that would hide the results of earlier runs.
             Err(failure @ Failure::Usage(_)) if number == 1 => return Err(failure),
@@ -271,8 +272,8 @@ impl Runner<'_> {
     }
 
     /// Records the results in `run`, and returns the cause of a failure if it is known.
-    fn fill(&self, run: &mut Run, test: &Test, judged: &CheckedRun) -> Option<Blame> {
-        let results = &judged.results;
+    fn fill(&self, run: &mut Run, test: &Test, run_with_checks: &CheckedRun) -> Option<Blame> {
+        let results = &run_with_checks.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
         run.checks = invalid_checks(results).into_iter().collect();
@@ -280,10 +281,10 @@ impl Runner<'_> {
         let missed =
             finds.and_then(|check| expect_violation(run, check, results.checks.get(check)));
         run.gates = test.expect.evaluate(results);
-        run.repeat = judged.recorded.run.repeat.clone();
+        run.repeat = run_with_checks.recorded.run.repeat.clone();
         run.measured(results);
         // Neither path is canonicalized, so both start with the same run store prefix.
-        let path = judged.folder.path();
+        let path = run_with_checks.folder.path();
         let below = path.strip_prefix(self.night.path()).unwrap_or(path);
         run.run = below.display().to_string();
         missed.or_else(|| Blame::for_inconclusive(results))
@@ -389,7 +390,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    fn judged(checks: &[(&str, Verdict)]) -> Run {
+    fn run_with_checks(checks: &[(&str, Verdict)]) -> Run {
         let checks = checks.iter().cloned();
         let checks = checks.map(|(name, verdict)| (name.to_owned(), verdict));
         let checks: BTreeMap<String, Verdict> = checks.collect();
@@ -412,17 +413,17 @@ mod tests {
     fn an_expected_violation_is_reported_with_the_reason_of_its_check() {
         let lost = ("ledger", Verdict::invalid("7 appends are missing"));
         let outage = ("availability", Verdict::invalid("no request succeeded"));
-        let run = judged(&[outage.clone(), lost]);
+        let run = run_with_checks(&[outage.clone(), lost]);
         assert_eq!(run.ended, RunOutcome::Valid);
         assert_eq!(
             run.reason,
             "found the expected violation: ledger: 7 appends are missing"
         );
-        let none = judged(&[("ledger", Verdict::valid())]);
+        let none = run_with_checks(&[("ledger", Verdict::valid())]);
         assert_eq!(none.ended, RunOutcome::Invalid);
         assert_eq!(none.checks, ["ledger"]);
         assert_eq!(none.blame, Some(Blame::Test));
-        let another = judged(&[outage, ("ledger", Verdict::valid())]);
+        let another = run_with_checks(&[outage, ("ledger", Verdict::valid())]);
         assert_eq!(another.ended, RunOutcome::Invalid);
     }
 }

@@ -25,11 +25,13 @@ pub fn time(requested: Option<Duration>, budget: Option<Duration>) -> Duration {
 
 /// Returns the most reproducible violation of each test that is not in `done`.
 pub fn pending(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
-    let reds = summary
+    let failures = summary
         .failures()
         .into_iter()
-        .filter(|red| red.blame == Blame::Store);
-    let mut pending: Vec<Violation> = reds.filter_map(|red| red.violation.cloned()).collect();
+        .filter(|failure| failure.blame == Blame::Store);
+    let mut pending: Vec<Violation> = failures
+        .filter_map(|failure| failure.violation.cloned())
+        .collect();
     pending.sort_by_key(|violation| std::cmp::Reverse(violation.failed_again));
     let mut seen = done.clone();
     pending.retain(|violation| seen.insert(violation.test.clone()));
@@ -39,12 +41,12 @@ pub fn pending(summary: &Summary, done: &BTreeSet<String>) -> Vec<Violation> {
 /// Shrinks a violation in the same way as `shakedown shrink`, which can resume the search later.
 pub async fn shrink(
     session: &Session,
-    night: &SuiteRunDir,
+    suite_run: &SuiteRunDir,
     violation: &Violation,
     binary: Option<PathBuf>,
     time: Duration,
 ) -> Result<()> {
-    let run = night.path().join(&violation.run);
+    let run = suite_run.path().join(&violation.run);
     let search = Search {
         base: kept::base(&RunDir::open(&run)?, binary.clone())?.spec,
         checks: violation.checks.iter().cloned().collect(),
@@ -53,7 +55,7 @@ pub async fn shrink(
             time,
         },
         binary,
-        runs: night.path().with_file_name(CANDIDATES),
+        runs: suite_run.path().with_file_name(CANDIDATES),
     };
     let mut attempts = kept::attempts(&run)?;
     if attempts.made() == 0 {
@@ -65,13 +67,13 @@ pub async fn shrink(
         })?;
     }
     let shrunk = search.run(session, &mut attempts).await;
-    remove_candidates(night.path())?;
+    remove_candidates(suite_run.path())?;
     kept::save(&run, &search, &shrunk?).map(drop)
 }
 
 /// Removes the candidate runs. They are not part of the suite, so only their outcomes are kept.
-pub fn remove_candidates(night: &Path) -> Result<()> {
-    let dir = night.with_file_name(CANDIDATES);
+pub fn remove_candidates(suite_run: &Path) -> Result<()> {
+    let dir = suite_run.with_file_name(CANDIDATES);
     if dir.exists() {
         crate::run_store::remove_data_of_unfinished(&dir)?;
         std::fs::remove_dir_all(&dir).harness_at(&dir)?;

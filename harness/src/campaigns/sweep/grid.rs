@@ -126,12 +126,12 @@ fn keep(part: Part, points: &mut Vec<Point>) -> Result<()> {
         .iter()
         .filter(|cell| cell.scenario == Scenario::Control);
     let controls: Vec<&Cell> = controls.collect();
-    let mut place = 0..;
+    let mut position = 0..;
     points.retain(|point| {
         let cell = &point.cell;
         let control = controls.iter().position(|control| cell.belongs_to(control));
         // Without controls, each cell is assigned separately.
-        let own = place.next().unwrap_or_default();
+        let own = position.next().unwrap_or_default();
         part.has(control.unwrap_or(own))
     });
     if points.is_empty() {
@@ -163,7 +163,7 @@ impl Builder<'_> {
             if self.sweep.controls > 0 && !grid.points.iter().any(known) {
                 let control = ScenarioSpec {
                     recoveries: Some(self.sweep.controls),
-                    ..ScenarioSpec::of(Scenario::Control)
+                    ..ScenarioSpec::new(Scenario::Control)
                 };
                 self.push(grid, &control, &settings)?;
             }
@@ -268,7 +268,7 @@ mod tests {
     use super::*;
     use results::sweep::Durability;
 
-    fn made(text: &str) -> Result<Grid> {
+    fn build(text: &str) -> Result<Grid> {
         let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
         // Any executable can stand in for the server.
         grid(&sweep, &Some("/bin/true".into()))
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn every_combination_has_its_control_and_its_scenarios() {
-        let grid = made("vary: {checkpoint.every: [100, 0]}\nscenarios: [kill-all, lag]").unwrap();
+        let grid = build("vary: {checkpoint.every: [100, 0]}\nscenarios: [kill-all, lag]").unwrap();
         assert_eq!(
             titles(&grid),
             [
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_scenario_may_have_its_own_axes_and_shares_controls() {
-        let grid = made(
+        let grid = build(
             "vary: {checkpoint.every: [100]}\ncontrols: 1\nscenarios:\n  - kill-leader\n  \
              - {scenario: power-loss, with: {disk: power-loss}, vary: {sync: [always, never]}}",
         )
@@ -345,7 +345,7 @@ mod tests {
                 "calibrate, 1: vary: nodse",
             ),
         ] {
-            let failure = made(text).err().expect("it is refused");
+            let failure = build(text).err().expect("it is refused");
             assert_eq!(failure.code(), crate::exit::USAGE);
             assert!(failure.to_string().contains(named), "{text}: {failure}");
         }

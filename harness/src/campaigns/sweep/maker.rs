@@ -25,15 +25,15 @@ const OVERHEAD: Duration = Duration::from_secs(9);
 #[derive(Default)]
 pub struct RunExecutor {
     /// The directory that run names are relative to. Runs are created in `runs`.
-    folder: PathBuf,
+    directory: PathBuf,
     runs: PathBuf,
     binary: Option<PathBuf>,
     /// The server program when the campaign started.
     program: Option<Program>,
-    made: u32,
+    finished: u32,
     overhead: Duration,
     prefill: Duration,
-    unmade: ConsecutiveErrors,
+    errors: ConsecutiveErrors,
 }
 
 /// The parameters of a run that serves a single cell.
@@ -49,13 +49,13 @@ pub struct RunRequest<'a> {
 
 impl RunExecutor {
     pub fn new(
-        folder: &Path,
+        directory: &Path,
         runs: PathBuf,
         binary: Option<PathBuf>,
         program: Option<Program>,
     ) -> Self {
         Self {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             runs,
             binary,
             program,
@@ -80,7 +80,7 @@ impl RunExecutor {
     pub fn total(&self, load: Duration) -> Duration {
         load + self
             .overhead
-            .checked_div(self.made)
+            .checked_div(self.finished)
             .unwrap_or(OVERHEAD + self.prefill)
     }
 
@@ -99,7 +99,7 @@ impl RunExecutor {
         if session.interrupt().happened() {
             return Ok(None);
         }
-        let (made, why_not) = match judged {
+        let (records, why_not) = match judged {
             Ok(judged) => {
                 let overhead = began.elapsed().saturating_sub(planned.expected);
                 let why_not = "the servers could not be started with these settings";
@@ -108,7 +108,7 @@ impl RunExecutor {
                     why_not.to_owned(),
                 )
             }
-            Err(Failure::Harness(error)) if !self.unmade.should_stop(false) => {
+            Err(Failure::Harness(error)) if !self.errors.should_stop(false) => {
                 let why_not = format!("the run failed: {error:#}");
                 session.progress().note(&why_not);
                 (vec![None; planned.pieces.len()], why_not)
@@ -121,11 +121,15 @@ impl RunExecutor {
             reason: why_not.clone(),
             ..Repeat::default()
         };
-        let repeats = planned.pieces.iter().zip(made).map(|(piece, made)| Repeat {
-            cell: piece.point.cell.number,
-            number: piece.task.number,
-            ..made.unwrap_or_else(nothing)
-        });
+        let repeats = planned
+            .pieces
+            .iter()
+            .zip(records)
+            .map(|(segment, records)| Repeat {
+                cell: segment.point.cell.number,
+                number: segment.task.number,
+                ..records.unwrap_or_else(nothing)
+            });
         Ok(Some(repeats.collect()))
     }
 
@@ -137,26 +141,26 @@ impl RunExecutor {
         judged: &CheckedRun,
         overhead: Duration,
     ) -> Result<Vec<Option<Repeat>>> {
-        self.unmade = ConsecutiveErrors::default();
+        self.errors = ConsecutiveErrors::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
-        let (folder, now) = (judged.folder.path(), &judged.recorded.run.program);
-        same_program(folder, &self.program, now, "this run is discarded")
+        let (directory, now) = (judged.folder.path(), &judged.recorded.run.program);
+        same_program(directory, &self.program, now, "this run is discarded")
             .map_err(Failure::harness)?;
-        self.made += 1;
+        self.finished += 1;
         self.overhead += overhead;
-        let relative = folder.strip_prefix(&self.folder).unwrap_or(folder);
+        let relative = directory.strip_prefix(&self.directory).unwrap_or(directory);
         let mut repeats = planned.repeats(judged);
         let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
-        for (piece, repeat) in planned.pieces.iter().zip(&mut repeats) {
-            faults += piece.task.faults;
+        for (segment, repeat) in planned.pieces.iter().zip(&mut repeats) {
+            faults += segment.task.faults;
             if let Some(repeat) = repeat {
                 repeat.again = judged.recorded.run.repeat.clone();
                 repeat.run = relative.display().to_string();
-                if piece.point.cell.backup_interval_s().is_some() {
+                if segment.point.cell.backup_interval_s().is_some() {
                     repeat.count_backups(&judged.results);
                 }
                 recoveries += repeat.recoveries.len();
-                is_allowed |= results::sweep::is_allowed(&piece.point.cell, repeat);
+                is_allowed |= results::sweep::is_allowed(&segment.point.cell, repeat);
             }
         }
         let (valid, reason) = (judged.results.valid, &judged.results.reason);
@@ -164,7 +168,7 @@ impl RunExecutor {
             "{valid}: {reason}; recoveries measured: {recoveries} of {faults}"
         ));
         if valid != Validity::Invalid || is_allowed {
-            remove_data(folder)?;
+            remove_data(directory)?;
         }
         Ok(repeats)
     }
@@ -195,9 +199,9 @@ impl RunExecutor {
             per_run: faults,
             common: None,
         };
-        let made = self
+        let records = self
             .make_shared(session, &PlannedRun::own(&point, task, planned), seed)
             .await?;
-        Ok(made.and_then(|mut made| made.pop()))
+        Ok(records.and_then(|mut records| records.pop()))
     }
 }

@@ -54,7 +54,7 @@ pub enum SweepEnd {
 impl SweepEngine<'_> {
     /// Executes the remaining runs.
     pub async fn run(&self, session: &Session) -> Result<SweepEnd> {
-        let mut maker = self.maker();
+        let mut executor = self.executor();
         loop {
             let tasks = self.calibrations()?;
             let Some((case, first)) = tasks.first() else {
@@ -69,12 +69,12 @@ impl SweepEngine<'_> {
                 case.cell.scenario,
                 others(&next)
             ));
-            let Some(made) = self.make(session, &mut maker, &next).await? else {
+            let Some(records) = self.make(session, &mut executor, &next).await? else {
                 return Ok(SweepEnd::Early);
             };
-            for (piece, repeat) in next.pieces.iter().zip(made) {
+            for (segment, repeat) in next.pieces.iter().zip(records) {
                 self.store.append_calibration(&CalibrationRun {
-                    scenario: piece.point.cell.scenario,
+                    scenario: segment.point.cell.scenario,
                     case: repeat.cell,
                     repeat,
                 })?;
@@ -89,7 +89,7 @@ impl SweepEngine<'_> {
             };
             let next = planner.next(&tasks);
             let left = planner.runs(tasks.clone());
-            let time: Duration = left.iter().map(|load| maker.total(*load)).sum();
+            let time: Duration = left.iter().map(|load| executor.total(*load)).sum();
             let (runs, time) = (left.len(), Span::whole_seconds(time));
             session
                 .progress()
@@ -102,10 +102,10 @@ impl SweepEngine<'_> {
                 grid::title(point.cell.scenario, &point.cell.settings),
                 others(&next)
             ));
-            let Some(made) = self.make(session, &mut maker, &next).await? else {
+            let Some(records) = self.make(session, &mut executor, &next).await? else {
                 return Ok(SweepEnd::Early);
             };
-            for repeat in &made {
+            for repeat in &records {
                 self.store.append(repeat)?;
             }
         }
@@ -117,8 +117,8 @@ impl SweepEngine<'_> {
         let task = queue::next(point, &done, self.seed);
         let planner = self.planner(self.write_rate()?);
         let next = PlannedRun::own(point, task, planner.schedule(point, &task));
-        let made = self.make(session, &mut self.maker(), &next).await?;
-        for repeat in made.iter().flatten() {
+        let records = self.make(session, &mut self.executor(), &next).await?;
+        for repeat in records.iter().flatten() {
             self.store.append(repeat)?;
         }
         Ok(SweepEnd::Complete)
@@ -140,14 +140,14 @@ impl SweepEngine<'_> {
     /// Returns the remaining calibration runs.
     fn calibrations(&self) -> Result<Vec<(&Point, Task)>> {
         let done = self.store.calibrated()?;
-        let made = |case: &Point, number| {
+        let is_done = |case: &Point, number| {
             done.iter()
                 .any(|run| run.case == case.cell.number && run.repeat.number == number)
         };
         let cases = self.grid.cases.iter();
         Ok(cases
             .flat_map(|case| (1..=self.spec.calibrations).map(move |number| (case, number)))
-            .filter(|(case, number)| !made(case, *number))
+            .filter(|(case, number)| !is_done(case, *number))
             .map(|(case, number)| (case, calibration(case, number, self.seed)))
             .collect())
     }
@@ -156,14 +156,14 @@ impl SweepEngine<'_> {
     async fn make(
         &self,
         session: &Session,
-        maker: &mut RunExecutor,
+        executor: &mut RunExecutor,
         next: &PlannedRun<'_>,
     ) -> Result<Option<Vec<Repeat>>> {
-        let end = Instant::now() + maker.total(next.expected);
+        let end = Instant::now() + executor.total(next.expected);
         if session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
             Ok(None)
         } else {
-            maker
+            executor
                 .make_shared(session, next, next.pieces[0].task.seed)
                 .await
         }
@@ -175,7 +175,7 @@ impl SweepEngine<'_> {
         let measured = calibration.write_per_s.map(|measured| measured.mean);
         // Sweeps that an earlier version started keep their original pauses.
         let is_shared = self.spec.is_shared();
-        Ok(measured.or_else(|| aimed_rate(self.grid).filter(|_| is_shared)))
+        Ok(measured.or_else(|| target_rate(self.grid).filter(|_| is_shared)))
     }
 
     fn planner(&self, write_per_s: Option<f64>) -> Planner<'_> {
@@ -189,7 +189,7 @@ impl SweepEngine<'_> {
         }
     }
 
-    fn maker(&self) -> RunExecutor {
+    fn executor(&self) -> RunExecutor {
         let (runs, binary) = (self.store.runs(), self.binary.clone());
         RunExecutor::new(self.store.path(), runs, binary, self.program.clone())
             .expecting(self.grid.points.iter().map(|point| &point.spec))
@@ -222,7 +222,7 @@ impl Planner<'_> {
         while !tasks.is_empty() {
             let next = self.next(&tasks);
             runs.push(next.expected);
-            tasks.retain(|(_, task)| !next.pieces.iter().any(|piece| piece.task == *task));
+            tasks.retain(|(_, task)| !next.pieces.iter().any(|segment| segment.task == *task));
         }
         runs
     }
@@ -271,17 +271,17 @@ fn calibration(case: &Point, number: u32, seed: u64) -> Task {
 }
 
 /// Returns the write rate of the spec, which is used until runs have measured the real one.
-fn aimed_rate(grid: &Grid) -> Option<f64> {
+fn target_rate(grid: &Grid) -> Option<f64> {
     let background = grid.points.first()?.spec.background.as_ref()?;
     Some(background.rate as f64)
 }
 
 /// Estimates the number of runs for the cells, and the duration of the whole sweep.
 pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
-    let maker = RunExecutor::default().expecting(grid.points.iter().map(|point| &point.spec));
+    let executor = RunExecutor::default().expecting(grid.points.iter().map(|point| &point.spec));
     let planner = Planner {
         spec,
-        write_per_s: aimed_rate(grid),
+        write_per_s: target_rate(grid),
         max_load: MAX_LOAD_TIME,
     };
     let numbers = 1..=spec.calibrations;
@@ -293,6 +293,6 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
     let tasks = queue::planned(&grid.points, &[], seed);
     let runs = planner.runs(of_points(tasks, &grid.points));
     let all = calibrating.iter().chain(&runs);
-    let time: Duration = all.map(|load| maker.total(*load)).sum();
+    let time: Duration = all.map(|load| executor.total(*load)).sum();
     (runs.len(), Duration::from_secs(time.as_secs()))
 }

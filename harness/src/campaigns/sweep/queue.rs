@@ -28,11 +28,11 @@ pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
         let due = points.iter().filter(|point| round <= point.runs());
         trials::order(seed, round, due.map(|point| task(point, round, seed)))
     }));
-    let made = |task: &Task| {
+    let is_done = |task: &Task| {
         done.iter()
             .any(|repeat| (repeat.cell, repeat.number) == (task.cell, task.number))
     };
-    tasks.retain(|task| !made(task));
+    tasks.retain(|task| !is_done(task));
     tasks
 }
 
@@ -81,11 +81,11 @@ pub fn makeup(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
         let of = done
             .iter()
             .filter(|repeat| repeat.cell == point.cell.number);
-        let most = point.runs() + (point.runs() as f64 * EXTRA_RUNS_SHARE).ceil() as u32;
+        let max = point.runs() + (point.runs() as f64 * EXTRA_RUNS_SHARE).ceil() as u32;
         let (runs, found) = of.fold((0, 0), |(runs, found), repeat| {
             (runs + 1, found + contribution(point.cell.scenario, repeat))
         });
-        found < point.recoveries && runs < most
+        found < point.recoveries && runs < max
     });
     lacking.map(|point| next(point, done, seed)).collect()
 }
@@ -202,12 +202,12 @@ mod tests {
             }
             repeat
         };
-        let made = [
+        let is_done = [
             after(1, [100.0, 101.0, 99.0, 100.0, 100.0]),
             after(2, [100.0, 300.0, 50.0, 90.0, 200.0]),
         ];
-        let tasks = planned(&points, &made, 42);
-        let needed = by_need(tasks, &points, &made, 0.1);
+        let tasks = planned(&points, &is_done, 42);
+        let needed = by_need(tasks, &points, &is_done, 0.1);
         let cells: Vec<u32> = needed.iter().map(|task| task.cell).collect();
         assert_eq!(cells, [3, 3, 3, 3, 2, 2, 2]);
     }

@@ -57,7 +57,7 @@ pub fn schedule(
     };
     let mut rng = workloads::seed::stream(seed, "sweep");
     let mut random = || spread.mul_f64(rng.random());
-    let lasts = lasts(sweep, scenario);
+    let length = duration(sweep, scenario);
     let mut at = sweep.warmup.0 + random();
     let mut planned = Vec::new();
     for number in 1..=faults {
@@ -74,12 +74,12 @@ pub fn schedule(
         planned.push(PlannedFault {
             number,
             start_ms: at.as_millis() as u64,
-            duration_ms: lasts.as_millis() as u64,
+            duration_ms: length.as_millis() as u64,
             pause_ms: pause.as_millis() as u64,
             steady_within_ms,
             ..fault.clone()
         });
-        at += lasts + RECOVERY + steady + random;
+        at += length + RECOVERY + steady + random;
     }
     let latest = match steady_within_ms {
         Some(_) => at.mul_f64(MARGIN),
@@ -96,8 +96,8 @@ pub fn schedule(
 pub fn spread(sweep: &SweepSpec, interval: Option<Interval>, write_per_s: Option<f64>) -> Duration {
     let max = sweep.spread.0;
     period(interval, write_per_s).map_or(max, |seconds| {
-        let least = max.min(Duration::from_secs(1));
-        Duration::try_from_secs_f64(seconds).map_or(max, |period| period.clamp(least, max))
+        let min = max.min(Duration::from_secs(1));
+        Duration::try_from_secs_f64(seconds).map_or(max, |period| period.clamp(min, max))
     })
 }
 
@@ -116,7 +116,7 @@ pub fn example(scenario: Scenario) -> Vec<PlannedFault> {
 }
 
 /// Returns the expected duration of a fault.
-pub(super) fn lasts(sweep: &SweepSpec, scenario: Scenario) -> Duration {
+pub(super) fn duration(sweep: &SweepSpec, scenario: Scenario) -> Duration {
     match scenario {
         Scenario::Lag => LAG,
         _ => sweep.down.0,

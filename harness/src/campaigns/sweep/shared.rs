@@ -83,10 +83,10 @@ impl<'a> PlannedRun<'a> {
         sweep: &SweepSpec,
         tasks: &[(&'a Point, Task)],
         write_per_s: Option<f64>,
-        most: Duration,
+        max: Duration,
         seed: u64,
     ) -> Option<Self> {
-        let groups = groups(sweep, tasks, write_per_s, most)?;
+        let groups = groups(sweep, tasks, write_per_s, max)?;
         let mut layout = Layout {
             sweep,
             write_per_s,
@@ -95,10 +95,10 @@ impl<'a> PlannedRun<'a> {
             pause: Duration::ZERO,
             rng: workloads::seed::stream(seed, "shared"),
         };
-        let mut pieces = Vec::new();
+        let mut segments = Vec::new();
         let mut before: Option<&SharedSetup> = None;
         for group in &groups {
-            layout.group(before, group, &mut pieces);
+            layout.group(before, group, &mut segments);
             before = Some(group.common);
         }
         let (faults, expected) = layout.end();
@@ -109,7 +109,7 @@ impl<'a> PlannedRun<'a> {
             expected.mul_f64(MARGIN)
         };
         Some(Self {
-            pieces,
+            pieces: segments,
             expected,
             spec: Spec {
                 name: format!("{}-shared", sweep.name),
@@ -123,15 +123,15 @@ impl<'a> PlannedRun<'a> {
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
     pub fn repeats(&self, judged: &CheckedRun) -> Vec<Option<Repeat>> {
-        let of_piece = |piece: &RunSegment| {
+        let of_segment = |segment: &RunSegment| {
             if self.is_own {
-                let scenario = piece.point.cell.scenario;
+                let scenario = segment.point.cell.scenario;
                 Some(repeat(scenario, &judged.recorded, &judged.results))
             } else {
-                piece.repeat(judged)
+                segment.repeat(judged)
             }
         };
-        self.pieces.iter().map(of_piece).collect()
+        self.pieces.iter().map(of_segment).collect()
     }
 }
 
@@ -141,13 +141,13 @@ impl RunSegment<'_> {
         let CheckedRun {
             recorded, results, ..
         } = judged;
-        let stretch = self.stretch(results)?;
-        let (mut part, measured) = measure_interval(&stretch, recorded, results);
-        if let Some(at_stake) = self.at_stake(&stretch, results) {
+        let interval = self.stretch(results)?;
+        let (mut part, measured) = measure_interval(&interval, recorded, results);
+        if let Some(at_stake) = self.at_stake(&interval, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
         }
         Some(Repeat {
-            stretch: Some(stretch),
+            stretch: Some(interval),
             ..repeat(self.point.cell.scenario, &part, &measured)
         })
     }
@@ -174,14 +174,14 @@ impl RunSegment<'_> {
         })
     }
 
-    /// Returns the part of `stretch` whose writes its power loss could lose; later writes belong to the next one.
+    /// Returns the part of `interval` whose writes its power loss could lose; later writes belong to the next one.
     /// Returns `None` if the cell has no power loss, or the fault had no effect.
-    pub fn at_stake(&self, stretch: &RunInterval, results: &Results) -> Option<RunInterval> {
+    pub fn at_stake(&self, interval: &RunInterval, results: &Results) -> Option<RunInterval> {
         let mut faults = results.faults.iter();
         let hit = faults.find(|fault| fault.id == self.last)?.effective_ms?;
         (self.point.cell.scenario == Scenario::PowerLoss).then_some(RunInterval {
             to: (hit * 1e6) as u64,
-            ..*stretch
+            ..*interval
         })
     }
 }
@@ -192,7 +192,7 @@ fn groups<'a>(
     sweep: &SweepSpec,
     tasks: &[(&'a Point, Task)],
     write_per_s: Option<f64>,
-    most: Duration,
+    max: Duration,
 ) -> Option<Vec<Group<'a>>> {
     let common = tasks.first()?.0.common.as_ref()?;
     let mut groups: Vec<Group> = Vec::new();
@@ -218,9 +218,9 @@ fn groups<'a>(
         let mut longer = length + sweep.warmup.0 + RECOVERY + STEADY;
         for at in alike.filter(|at| single(at) || first_of(at)) {
             let (point, task) = tasks[at];
-            let lasts = lasts(sweep, point, &task, write_per_s);
-            if groups.is_empty() && members.is_empty() || longer + lasts <= most {
-                longer += lasts;
+            let task_time = duration(sweep, point, &task, write_per_s);
+            if groups.is_empty() && members.is_empty() || longer + task_time <= max {
+                longer += task_time;
                 members.push((point, task));
             }
         }
@@ -240,21 +240,21 @@ fn groups<'a>(
 }
 
 /// Returns the load time that a task needs, excluding the change of settings.
-fn lasts(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
+fn duration(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
     if point.cell.scenario == Scenario::Control {
         return sweep.control_time.0;
     }
     let pause = spread(sweep, point, task, write_per_s) / 2;
-    let down = schedule::lasts(sweep, point.cell.scenario);
+    let down = schedule::duration(sweep, point.cell.scenario);
     (down + RECOVERY + STEADY + pause) * task.faults
 }
 
 /// Returns the range of the random pauses. The faults of a task, or of all tasks if each has only one, should together
 /// span a whole interval, so that they hit checkpoints of all ages.
 fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
-    let most = sweep.spread.0;
+    let max = sweep.spread.0;
     let Some(period) = schedule::period(point.cell.interval, write_per_s) else {
-        return most;
+        return max;
     };
     let fault = (sweep.down.0 + RECOVERY + STEADY).as_secs_f64();
     let together = match point.cell.scenario {
@@ -263,7 +263,7 @@ fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64
     };
     let share = period / f64::from(together.max(1)) - fault;
     let seconds = (2.0 * share).max(period.min(MIN_SPREAD_S));
-    Duration::try_from_secs_f64(seconds).map_or(most, |spread| spread.min(most))
+    Duration::try_from_secs_f64(seconds).map_or(max, |spread| spread.min(max))
 }
 
 /// Builds the fault schedule of a shared run.
@@ -283,7 +283,7 @@ impl<R: RngExt> Layout<'_, R> {
         &mut self,
         before: Option<&SharedSetup>,
         group: &Group<'a>,
-        pieces: &mut Vec<RunSegment<'a>>,
+        segments: &mut Vec<RunSegment<'a>>,
     ) {
         let changed_by = before
             .and_then(|before| self.push(Scenario::KillAll, group.common.changed_from(before)));
@@ -299,7 +299,7 @@ impl<R: RngExt> Layout<'_, R> {
                 self.pause += spread.mul_f64(self.rng.random());
                 self.push(point.cell.scenario, BTreeMap::new());
             }
-            pieces.push(RunSegment {
+            segments.push(RunSegment {
                 point,
                 task: *task,
                 changed_by,
@@ -317,18 +317,18 @@ impl<R: RngExt> Layout<'_, R> {
     /// Adds the fault of a scenario, if it has one, and returns its number.
     fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
         let fault = schedule::bare(scenario)?;
-        let lasts = schedule::lasts(self.sweep, scenario);
+        let duration = schedule::duration(self.sweep, scenario);
         self.take_pause();
         let number = self.faults.len() as u32 + 1;
         self.faults.push(PlannedFault {
             number,
             start_ms: self.earliest.as_millis() as u64,
-            duration_ms: lasts.as_millis() as u64,
+            duration_ms: duration.as_millis() as u64,
             steady_within_ms: Some(self.sweep.gap.millis()),
             settings,
             ..fault
         });
-        self.earliest += lasts;
+        self.earliest += duration;
         Some(number)
     }
 

@@ -96,7 +96,7 @@ impl Default for SweepSpec {
             base: serde_yaml::Mapping::new(),
             vary: Axes::default(),
             scenarios: [Scenario::KillFollower, Scenario::KillLeader]
-                .map(ScenarioSpec::of)
+                .map(ScenarioSpec::new)
                 .to_vec(),
             recoveries: 20,
             per_run: 5,
@@ -116,7 +116,7 @@ impl Default for SweepSpec {
 }
 
 impl ScenarioSpec {
-    pub(super) fn of(scenario: Scenario) -> Self {
+    pub(super) fn new(scenario: Scenario) -> Self {
         Self {
             scenario,
             with: BTreeMap::new(),
@@ -148,7 +148,7 @@ impl<'de> Deserialize<'de> for Named {
             }
 
             fn visit_str<E: Error>(self, name: &str) -> std::result::Result<ScenarioSpec, E> {
-                Scenario::deserialize(name.into_deserializer()).map(ScenarioSpec::of)
+                Scenario::deserialize(name.into_deserializer()).map(ScenarioSpec::new)
             }
 
             fn visit_map<A: MapAccess<'de>>(
@@ -163,7 +163,8 @@ impl<'de> Deserialize<'de> for Named {
 }
 
 /// Fields of a test spec that a sweep sets itself.
-pub(crate) const OURS: [&str; 6] = ["nemesis", "schedule", "time", "seed", "name", "fail_fast"];
+pub(crate) const RESERVED_FIELDS: [&str; 6] =
+    ["nemesis", "schedule", "time", "seed", "name", "fail_fast"];
 
 impl SweepSpec {
     /// Reads a spec; errors name the file, line and column.
@@ -193,7 +194,10 @@ impl SweepSpec {
 
     /// Returns the base as a test spec without faults.
     pub fn base(&self) -> Result<Spec> {
-        if let Some(field) = OURS.iter().find(|field| self.base.contains_key(**field)) {
+        if let Some(field) = RESERVED_FIELDS
+            .iter()
+            .find(|field| self.base.contains_key(**field))
+        {
             return Err(Failure::usage(format!(
                 "base.{field}: a sweep sets this field itself; use the sweep's scenarios, control_time, seed or name instead"
             )));
@@ -243,7 +247,7 @@ impl SweepSpec {
             let all = fixed.chain(cases).map(String::as_str).chain(varied);
             all.chain(self.vary.names()).any(|other| other == name)
         };
-        if let Some(field) = OURS.iter().find(|field| used(field)) {
+        if let Some(field) = RESERVED_FIELDS.iter().find(|field| used(field)) {
             return Err(Failure::usage(format!(
                 "vary: {field}: a sweep sets this field itself, so it cannot be varied"
             )));
@@ -291,7 +295,7 @@ mod tests {
     fn a_scenario_is_a_name_or_a_map() {
         let text = "scenarios:\n  - kill-all\n  - {scenario: power-loss, with: {disk: power-loss}}";
         let spec = SweepSpec::parse(text, "my.yaml").unwrap();
-        assert_eq!(spec.scenarios[0], ScenarioSpec::of(Scenario::KillAll));
+        assert_eq!(spec.scenarios[0], ScenarioSpec::new(Scenario::KillAll));
         assert_eq!(spec.scenarios[1].with["disk"].0, "power-loss");
     }
 

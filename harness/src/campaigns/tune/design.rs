@@ -23,7 +23,7 @@ const ASSUMED_SPEED: Speed = Speed {
 /// A slow store gets fewer writes if the states of the screening alone would exceed this share of the time.
 const MAX_WRITING_SHARE: f64 = 0.65;
 /// Seconds to kill a cluster and copy its directories.
-const KEEPING_S: f64 = 2.0;
+const SAVE_STATE_S: f64 = 2.0;
 /// The load stays below this share of the store's throughput, so that all variants can sustain it.
 const HEADROOM: f64 = 0.8;
 /// Range of the number of writes in a state, unless the user sets it.
@@ -35,7 +35,7 @@ const PARTS: [u64; 8] = [LONG, 5, 10, SHORT, 50, 100, 200, 500];
 const LONG: u64 = 2;
 const SHORT: u64 = 20;
 /// Intervals in bytes or seconds are imprecise, so their last cycle is filled only to this share.
-const FILLED: f64 = 0.85;
+const LAST_CYCLE_FILL: f64 = 0.85;
 /// Approximate log overhead of a write, in bytes.
 const ENTRY_BYTES: u64 = 64;
 
@@ -62,9 +62,14 @@ impl Candidates {
 }
 
 /// Returns the design with the most writes whose states fit into the time.
-pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: Speed) -> Design {
+pub fn lay_out(
+    tuning: &Tuning,
+    requested: &Design,
+    candidates: &Candidates,
+    speed: Speed,
+) -> Design {
     let with = |writes: u64, speed: Speed| {
-        let rate = match asked.method {
+        let rate = match requested.method {
             Method::Restarts => tuning
                 .aimed_per_s
                 .min(two_digits(HEADROOM * speed.most_per_s).max(2) as f64),
@@ -73,17 +78,17 @@ pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: 
         let mut design = Design {
             writes,
             writes_per_s: rate,
-            ..asked.clone()
+            ..requested.clone()
         };
-        while !asked.fixed_prefill && design.prefill_bytes / VALUE > writes * 2 / 5 {
+        while !requested.fixed_prefill && design.prefill_bytes / VALUE > writes * 2 / 5 {
             design.prefill_bytes /= 2;
         }
         let keys = design.prefill_bytes.div_ceil(VALUE);
-        design.setup_s = speed.deploy_s + keys as f64 / speed.most_per_s + KEEPING_S;
+        design.setup_s = speed.deploy_s + keys as f64 / speed.most_per_s + SAVE_STATE_S;
         design.load_s = writes.saturating_sub(keys) as f64 / rate;
-        Layout { tuning, design }.of(candidates)
+        Layout { tuning, design }.build(candidates)
     };
-    if let Some(writes) = asked.fixed_writes {
+    if let Some(writes) = requested.fixed_writes {
         return with(writes, speed);
     }
     let states_fit = |writes: u64, speed: Speed, later: usize, share: f64| {
@@ -93,18 +98,18 @@ pub fn lay_out(tuning: &Tuning, asked: &Design, candidates: &Candidates, speed: 
             design.setup_s + design.load_s,
         );
         // If deployment dominates, fewer writes save little.
-        state_s <= 1.5 * (speed.deploy_s + KEEPING_S)
+        state_s <= 1.5 * (speed.deploy_s + SAVE_STATE_S)
             || states as f64 * state_s <= share * tuning.budget_s
     };
-    let fits = |design: &Design| match asked.method {
+    let fits = |design: &Design| match requested.method {
         Method::Restarts => {
             states_fit(design.writes, ASSUMED_SPEED, LATER_STATES, WRITING_SHARE)
                 && states_fit(design.writes, speed, 0, MAX_WRITING_SHARE)
         }
         Method::Runs => design.load_s <= (RUN.0 * tuning.budget_s).clamp(RUN.1, RUN.2),
     };
-    let min_writes = if asked.fixed_prefill {
-        asked.prefill_bytes / VALUE * 6 / 5
+    let min_writes = if requested.fixed_prefill {
+        requested.prefill_bytes / VALUE * 6 / 5
     } else {
         0
     };
@@ -133,16 +138,16 @@ struct Layout<'a> {
 }
 
 impl Layout<'_> {
-    fn of(mut self, candidates: &Candidates) -> Design {
+    fn build(mut self, candidates: &Candidates) -> Design {
         self.design.variants = vec![Changes::new()];
         let (only, values) = (self.design.only.clone(), self.design.values.clone());
         // An interval that is not passed to the servers is tried only if the user names it.
         let mut intervals = candidates.intervals.clone();
         intervals.retain(|setting| {
-            self.today(setting.key).is_some() || only.as_deref() == Some(setting.key)
+            self.current_value(setting.key).is_some() || only.as_deref() == Some(setting.key)
         });
-        let is_asked = |key: &str| only.as_deref().is_none_or(|only| only == key);
-        for setting in intervals.iter().filter(|setting| is_asked(setting.key)) {
+        let is_selected = |key: &str| only.as_deref().is_none_or(|only| only == key);
+        for setting in intervals.iter().filter(|setting| is_selected(setting.key)) {
             self.interval(setting, &self.held(&intervals, setting.key));
         }
         let is_interval = |key: &str| intervals.iter().any(|setting| setting.key == key);
@@ -154,7 +159,7 @@ impl Layout<'_> {
             Some(key) if !values.is_empty() => self.choice(key, &values, &held),
             _ => {
                 for (key, values) in &candidates.others {
-                    if is_asked(key) && !is_interval(key) && (has_room || only.is_some()) {
+                    if is_selected(key) && !is_interval(key) && (has_room || only.is_some()) {
                         self.choice(key, values, &held);
                     }
                 }
@@ -172,7 +177,7 @@ impl Layout<'_> {
         self.design
     }
 
-    fn today(&self, key: &str) -> Option<String> {
+    fn current_value(&self, key: &str) -> Option<String> {
         match key {
             STATE_SIZE => Some(Size(self.design.prefill_bytes).to_string()),
             _ => self.design.settings.get(key).cloned(),
@@ -181,7 +186,7 @@ impl Layout<'_> {
 
     fn variant(&mut self, held: &Changes, key: &str, value: Option<&str>) -> usize {
         let mut changes = held.clone();
-        let changed = value.filter(|value| self.today(key).as_deref() != Some(value));
+        let changed = value.filter(|value| self.current_value(key).as_deref() != Some(value));
         changes.extend(changed.map(|value| (key.to_owned(), value.to_owned())));
         let variants = &mut self.design.variants;
         variants
@@ -213,7 +218,7 @@ impl Layout<'_> {
                 state.max(entry) / entry / 100.0,
             ),
             Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => (
-                design.setup_s - KEEPING_S + design.load_s,
+                design.setup_s - SAVE_STATE_S + design.load_s,
                 design.writes_per_s,
             ),
         }
@@ -223,7 +228,7 @@ impl Layout<'_> {
     fn number(&self, setting: &IntervalSetting, parts: u64) -> u64 {
         let number = match setting.unit {
             Unit::Entries => self.design.writes / parts,
-            unit => two_digits_up(self.span(unit).0 / (parts as f64 - 1.0 + FILLED)),
+            unit => two_digits_up(self.span(unit).0 / (parts as f64 - 1.0 + LAST_CYCLE_FILL)),
         };
         number.clamp(setting.from, setting.to.max(setting.from))
     }
@@ -233,13 +238,13 @@ impl Layout<'_> {
     /// varied setting.
     fn held(&self, intervals: &[IntervalSetting], varied: &str) -> Changes {
         let disturbs = |setting: &&IntervalSetting| {
-            let today = self
-                .today(setting.key)
+            let current = self
+                .current_value(setting.key)
                 .and_then(|value| number_of(setting, &value));
             let between = self.number(setting, SHORT) + 1..self.number(setting, 1);
             setting.key != varied
                 && setting.unit != Unit::Entries
-                && today.is_some_and(|number| between.contains(&number))
+                && current.is_some_and(|number| between.contains(&number))
         };
         let held = intervals
             .iter()
@@ -256,20 +261,20 @@ impl Layout<'_> {
 
     fn interval(&mut self, setting: &IntervalSetting, held: &Changes) {
         let (span, writes_per_unit) = self.span(setting.unit);
-        let today = self.today(setting.key);
+        let current = self.current_value(setting.key);
         let text = |parts| setting.unit.text(self.number(setting, parts));
         let mut screened = self.design.values.clone();
         let mut values = screened.clone();
         if values.is_empty() {
-            if self.number(setting, SHORT) as f64 > FILLED * span {
+            if self.number(setting, SHORT) as f64 > LAST_CYCLE_FILL * span {
                 return self.design.out_of_reach.push(setting.key.to_owned());
             }
             // Using the current value as one end of the screening saves a state.
             let number = |value: &str| number_of(setting, value).unwrap_or(u64::MAX);
-            let short = today
+            let short = current
                 .clone()
                 .filter(|value| number(value) <= self.number(setting, 5));
-            let long = today
+            let long = current
                 .clone()
                 .filter(|value| number_of(setting, value).is_none());
             // A percentage refers to the last checkpoint, which maintenance wrote after the prefill.
@@ -284,9 +289,9 @@ impl Layout<'_> {
             ];
             values = PARTS.map(text).into_iter().chain([longest]).collect();
         } else if values.len() == 1 {
-            screened.extend(today.clone());
+            screened.extend(current.clone());
         }
-        values.extend(today);
+        values.extend(current);
         values.sort_by_key(|value| (number_of(setting, value).unwrap_or(u64::MAX), value.clone()));
         values.dedup();
         let levels = values.into_iter().map(|value| {
@@ -310,13 +315,13 @@ impl Layout<'_> {
 
     /// Adds a factor that compares each value with the current one.
     fn choice(&mut self, key: &str, values: &[String], held: &Changes) {
-        let today = self.today(key).unwrap_or_else(|| "default".into());
+        let current = self.current_value(key).unwrap_or_else(|| "default".into());
         let others = values
             .iter()
-            .filter(|value| **value != today)
+            .filter(|value| **value != current)
             .map(|value| Some(value.as_str()));
         let levels = Vec::from_iter([None].into_iter().chain(others).map(|value| Level {
-            value: value.unwrap_or(&today).to_owned(),
+            value: value.unwrap_or(&current).to_owned(),
             variant: self.variant(held, key, value),
             screened: true,
             ..Level::default()

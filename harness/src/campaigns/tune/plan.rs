@@ -22,39 +22,39 @@ pub struct PlannedTrial {
 }
 
 /// Number of recoveries that confirm a setting, and that show the next cheaper one to miss the target.
-const SURE: u64 = 20;
-const ENOUGH: u64 = 8;
+const CONFIRMING_RECOVERIES: u64 = 20;
+const MIN_RECOVERIES: u64 = 8;
 /// Maximum number of faults in one run.
-const PER_RUN: u32 = 10;
+const MAX_FAULTS: u32 = 10;
 /// Time from a recovery to the next fault.
 const GAP: Duration = Duration::from_millis(1_500);
 /// Expected downtime and recovery time of a fault.
-const FAULT: Duration = Duration::from_millis(1_600);
+const FAULT_TIME: Duration = Duration::from_millis(1_600);
 /// Number of faults in the first run, in which the log grows from fault to fault.
-const GROWING: u32 = 8;
+const FIRST_RUN_FAULTS: u32 = 8;
 /// Shares of the budget for the load of the first run, and of any other.
-const FIRST: f64 = 0.18;
-const ONE: f64 = 0.25;
+const FIRST_RUN_SHARE: f64 = 0.18;
+const RUN_SHARE: f64 = 0.25;
 /// The next cheaper setting is chosen so that this share of its recoveries should meet the target. It then mostly
 /// misses, even if the machine becomes a little faster.
-const MISSES: f64 = 0.25;
+const CHEAPER_SHARE: f64 = 0.25;
 const MAX_MISSING_SHARE: f64 = 0.35;
 /// Minimum and maximum ratio of its interval to the recommended one.
-const CHEAPER: (f64, f64) = (1.5, 10.0);
+const CHEAPER_RATIO: (f64, f64) = (1.5, 10.0);
 /// A setting that was tried is kept if it is at least this share of what the model would now choose.
-const NEAR: f64 = 0.6;
+const MIN_KEPT_SHARE: f64 = 0.6;
 /// Share of recoveries that should finish in time, slightly more than the target requires.
 const SHARE: f64 = 0.97;
 /// Share of the RTO that is aimed for, because the machine may be slower at another time.
-const WITHIN: f64 = 0.8;
-const AT_FIRST: f64 = 0.9;
+const RTO_SHARE: f64 = 0.8;
+const FALLBACK_SHARE: f64 = 0.9;
 
 /// Returns the next run that fits into the time, or `None` if the tuning is done. `overhead` is the time that a run
 /// needs besides its load.
-pub fn next(tuning: &Tuning, besides: Duration) -> Option<PlannedTrial> {
+pub fn next(tuning: &Tuning, overhead: Duration) -> Option<PlannedTrial> {
     let planner = Planner {
         tuning,
-        left: tuning.left_s() - besides.as_secs_f64(),
+        left: tuning.left_s() - overhead.as_secs_f64(),
         answer: Answer::new(tuning),
     };
     planner.next()
@@ -85,19 +85,23 @@ impl Planner<'_> {
         let first = [
             (number, 1, "testing the candidate setting"),
             (cheaper, 1, "testing a longer interval"),
-            (number, ENOUGH, "repeating the candidate setting"),
+            (number, MIN_RECOVERIES, "repeating the candidate setting"),
         ];
         let then = [
-            (number, SURE, "confirming the candidate setting"),
+            (
+                number,
+                CONFIRMING_RECOVERIES,
+                "confirming the candidate setting",
+            ),
             (
                 cheaper,
-                ENOUGH,
+                MIN_RECOVERIES,
                 "confirming that a longer interval misses the target",
             ),
         ];
         let lacking = |steps: &[(u64, u64, &str)]| {
             let found = |number| self.tried(number).map_or(0, |one| one.waited.n);
-            let mut steps = steps.iter().filter(|(at, least, _)| found(*at) < *least);
+            let mut steps = steps.iter().filter(|(at, min, _)| found(*at) < *min);
             steps.find_map(|(at, _, why)| self.attempt(model, *at, why))
         };
         let lost = self.tuning.target.rpo_s.is_some() && self.answer.loss.is_none();
@@ -109,20 +113,20 @@ impl Planner<'_> {
     /// Returns the next setting that should miss the target, preferring one that was already tried.
     fn cheaper(&self, model: &Model, number: u64) -> u64 {
         let target = self.tuning.target.rto_ms.unwrap_or(f64::INFINITY);
-        let [least, most] = [CHEAPER.0, CHEAPER.1].map(|times| number as f64 * times);
+        let [min, max] = [CHEAPER_RATIO.0, CHEAPER_RATIO.1].map(|times| number as f64 * times);
         let misses = |one: &&SettingRuns| {
             let log = model.log_of(self.tuning.interval(one.number));
-            (least..=most).contains(&(one.number as f64))
+            (min..=max).contains(&(one.number as f64))
                 && model.share_within(target, log) <= MAX_MISSING_SHARE
         };
         if let Some(one) = self.answer.tried.iter().find(misses) {
             return one.number;
         }
-        let longest = model.longest_within(target, MISSES);
-        let wanted = longest.map_or(least, |longest| model.number_of(self.tuning, longest));
+        let longest = model.longest_within(target, CHEAPER_SHARE);
+        let wanted = longest.map_or(min, |longest| model.number_of(self.tuning, longest));
         // At a low write rate, a run may be too short for that interval. Use about the longest that it can cover.
-        let wanted = wanted.min(0.94 * self.reached(model, 1));
-        results::tune::two_digits(wanted.clamp(least, most)).min(self.tuning.to)
+        let wanted = wanted.min(0.94 * self.max_interval(model, 1));
+        results::tune::two_digits(wanted.clamp(min, max)).min(self.tuning.to)
     }
 
     fn tried(&self, number: u64) -> Option<&SettingRuns> {
@@ -136,16 +140,16 @@ impl Planner<'_> {
         if self.tuning.trials.len() >= 2 {
             return None;
         }
-        let load = (self.tuning.budget_s * FIRST).min(self.left);
-        let most = (load / (GAP + FAULT).as_secs_f64()) as u32;
-        let faults = most.min(GROWING);
+        let load = (self.tuning.budget_s * FIRST_RUN_SHARE).min(self.left);
+        let max = (load / (GAP + FAULT_TIME).as_secs_f64()) as u32;
+        let faults = max.min(FIRST_RUN_FAULTS);
         let gap = Duration::try_from_secs_f64(load / f64::from(faults.max(1))).ok()?;
         // The fit needs several points.
-        (faults >= GROWING / 2).then(|| PlannedTrial {
+        (faults >= FIRST_RUN_FAULTS / 2).then(|| PlannedTrial {
             number: None,
             scenario: self.tuning.after,
             faults,
-            gap: gap - FAULT,
+            gap: gap - FAULT_TIME,
             spread: Duration::ZERO,
             why: "measuring replay time with a growing log".into(),
         })
@@ -155,33 +159,35 @@ impl Planner<'_> {
     fn candidate(&self, model: &Model) -> Option<u64> {
         let target = self.tuning.target.rto_ms?;
         // Longer intervals do not fit into the time.
-        let reached = self.reached(model, 5);
+        let reached = self.max_interval(model, 5);
         let tried = self.answer.tried.iter().rev();
         let mut tried = tried.filter(|one| one.number as f64 <= reached);
         // A fit through few points may be too uncertain to allow any log. Further runs will improve it.
-        let longest = [target * WITHIN, target]
+        let longest = [target * RTO_SHARE, target]
             .into_iter()
             .filter_map(|target| model.longest_within(target, SHARE))
             .find(|longest| *longest > model.longest / 10.0)
-            .or_else(|| model.longest_within(target, AT_FIRST));
+            .or_else(|| model.longest_within(target, FALLBACK_SHARE));
         let ideal = longest.and_then(|longest| model.setting_for(self.tuning, longest));
         let wanted = ideal.map(|ideal| (ideal as f64).min(reached));
         match tried.find(|one| one.seems_to_meet() && !self.answer.contradicts(one)) {
-            Some(one) if one.waited.n >= ENOUGH => Some(one.number),
-            Some(one) if wanted.is_none_or(|wanted| one.number as f64 >= wanted * NEAR) => {
+            Some(one) if one.waited.n >= MIN_RECOVERIES => Some(one.number),
+            Some(one)
+                if wanted.is_none_or(|wanted| one.number as f64 >= wanted * MIN_KEPT_SHARE) =>
+            {
                 Some(one.number)
             }
             _ => {
-                let number = results::tune::two_digits(wanted?).max(self.least(model));
+                let number = results::tune::two_digits(wanted?).max(self.min_interval(model));
                 (number >= self.tuning.from).then_some(number)
             }
         }
     }
 
     /// Returns the longest interval for which a run can have this many faults at all checkpoint ages.
-    fn reached(&self, model: &Model, faults: u32) -> f64 {
-        let fixed = f64::from(faults) * (GAP + FAULT).as_secs_f64();
-        let load = self.tuning.budget_s * ONE;
+    fn max_interval(&self, model: &Model, faults: u32) -> f64 {
+        let fixed = f64::from(faults) * (GAP + FAULT_TIME).as_secs_f64();
+        let load = self.tuning.budget_s * RUN_SHARE;
         let seconds = ((load - fixed) / intervals(faults)).max(1.0);
         match self.tuning.interval(1) {
             Interval::Seconds(_) => seconds,
@@ -195,21 +201,21 @@ impl Planner<'_> {
     /// Plans a run with the shortest interval, to show the best possible recovery when no setting should meet the
     /// target.
     fn shortest(&self, model: &Model) -> Option<PlannedTrial> {
-        let least = self.least(model);
-        let near = |one: &&SettingRuns| one.number <= least.saturating_mul(2);
+        let min = self.min_interval(model);
+        let near = |one: &&SettingRuns| one.number <= min.saturating_mul(2);
         match self.answer.tried.first().filter(near) {
-            Some(one) if one.waited.n >= ENOUGH => None,
+            Some(one) if one.waited.n >= MIN_RECOVERIES => None,
             Some(one) => self.attempt(
                 model,
                 one.number,
                 "confirming the fastest possible recovery",
             ),
-            _ => self.attempt(model, least, "measuring the fastest possible recovery"),
+            _ => self.attempt(model, min, "measuring the fastest possible recovery"),
         }
     }
 
     /// Returns the interval below which more checkpoints make no measurable difference.
-    fn least(&self, model: &Model) -> u64 {
+    fn min_interval(&self, model: &Model) -> u64 {
         let tenth = 0.1 * model.expected_ms(0.0) / model.line.slope.max(1e-9);
         let number = model.number_of(self.tuning, tenth.min(model.write_per_s));
         self.tuning.from.max(results::tune::two_digits(number))
@@ -217,11 +223,13 @@ impl Planner<'_> {
 
     fn attempt(&self, model: &Model, number: u64, why: &str) -> Option<PlannedTrial> {
         let period = model.seconds_of(self.tuning.interval(number));
-        let load = (self.tuning.budget_s * ONE).min(self.left);
-        let lasts = |faults: u32| {
-            f64::from(faults) * (GAP + FAULT).as_secs_f64() + period * intervals(faults)
+        let load = (self.tuning.budget_s * RUN_SHARE).min(self.left);
+        let duration = |faults: u32| {
+            f64::from(faults) * (GAP + FAULT_TIME).as_secs_f64() + period * intervals(faults)
         };
-        let faults = (1..=PER_RUN).rev().find(|faults| lasts(*faults) <= load)?;
+        let faults = (1..=MAX_FAULTS)
+            .rev()
+            .find(|faults| duration(*faults) <= load)?;
         Some(PlannedTrial {
             number: Some(number),
             scenario: self.tuning.after,

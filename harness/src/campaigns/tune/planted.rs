@@ -17,7 +17,7 @@ const FIXED: f64 = 300.0;
 const PER_ENTRY: f64 = 0.02;
 const PER_MIB: f64 = 20.0;
 
-fn asked(seed: u64, rto_ms: f64) -> Tuning {
+fn tuning_with(seed: u64, rto_ms: f64) -> Tuning {
     let header = serde_json::json!({
         "name": "planted", "seed": seed, "system": "planted", "started": "", "version": "", "resume": "shakedown tune FOLDER",
         "machine": [], "setting": "every", "unit": "entries", "from": 1, "to": 1_000_000, "target": {"rto_ms": rto_ms},
@@ -155,7 +155,7 @@ fn chosen(found: &ControlledExperiment) -> &str {
 fn slow_planted_effects_are_found_within_a_fifth_and_the_idle_setting_is_called_idle() {
     let mut wrong = [0; 4];
     for seed in 0..2_000 {
-        let (_, found) = play(asked(seed, 1_050.0));
+        let (_, found) = play(tuning_with(seed, 1_050.0));
         let is_near = |found: f64, planted: f64| (found / planted - 1.0).abs() <= 0.2;
         let right = [
             found.ms_per_entry.is_some_and(|ms| is_near(ms, PER_ENTRY)),
@@ -173,7 +173,7 @@ fn slow_planted_effects_are_found_within_a_fifth_and_the_idle_setting_is_called_
 fn a_tuning_of_the_idle_setting_is_indifferent_by_restarts_and_by_runs() {
     for method in [Method::Restarts, Method::Runs] {
         let indifferent = (0..200).filter(|seed| {
-            let mut tuning = asked(*seed, 2_000.0);
+            let mut tuning = tuning_with(*seed, 2_000.0);
             design_of(&mut tuning).only = Some("idle".into());
             design_of(&mut tuning).method = method;
             play(tuning).1.outcome == Outcome::Indifferent
@@ -185,7 +185,7 @@ fn a_tuning_of_the_idle_setting_is_indifferent_by_restarts_and_by_runs() {
 
 #[test]
 fn a_memory_limit_bounds_the_interval_if_the_rto_does_not() {
-    let mut tuning = asked(1, 5_000.0);
+    let mut tuning = tuning_with(1, 5_000.0);
     assert_eq!(chosen(&play(tuning.clone()).1), "every=25000");
     tuning.limits.memory_bytes = Some(56 << 20);
     assert_eq!(chosen(&play(tuning.clone()).1), "every=5000");
@@ -196,47 +196,50 @@ fn a_memory_limit_bounds_the_interval_if_the_rto_does_not() {
 
 #[test]
 fn a_setting_whose_log_was_short_by_luck_is_not_kept() {
-    for today in ["45000", "400000", "0"] {
-        let mut tuning = asked(2, 1_400.0);
+    for current in ["45000", "400000", "0"] {
+        let mut tuning = tuning_with(2, 1_400.0);
         design_of(&mut tuning)
             .settings
-            .insert("every".into(), today.into());
+            .insert("every".into(), current.into());
         let (_, found) = play(tuning);
-        assert_eq!(chosen(&found), "every=25000", "{today}");
+        assert_eq!(chosen(&found), "every=25000", "{current}");
     }
 }
 
 #[test]
 fn the_sentence_the_table_and_the_slider_show_the_same_estimate() {
-    let (tuning, found) = play(asked(3, 500.0));
+    let (tuning, found) = play(tuning_with(3, 500.0));
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Impossible);
-    let least = found.variant(0).unwrap().p95_ms;
+    let min = found.variant(0).unwrap().p95_ms;
     assert!(
-        least > 500.0 && answer.choices[0].target_ms == least,
+        min > 500.0 && answer.choices[0].target_ms == min,
         "{answer:?}"
     );
-    let (sentence, least) = (
+    let (sentence, min) = (
         tune::sentence(&tuning, &answer),
-        results::amounts::duration(least),
+        results::amounts::duration(min),
     );
     assert!(sentence.starts_with("No setting meets"), "{sentence}");
-    let said = tune::text(&tuning, &answer);
-    assert!(said.contains(&format!("recovery takes {least}")), "{said}");
-    let first_row = said
+    let output = tune::text(&tuning, &answer);
+    assert!(
+        output.contains(&format!("recovery takes {min}")),
+        "{output}"
+    );
+    let first_row = output
         .lines()
         .skip_while(|line| !line.contains("p95  "))
         .nth(1)
         .unwrap();
     assert!(
-        first_row.contains("every=1000 (current)") && first_row.contains(&least),
-        "{said}"
+        first_row.contains("every=1000 (current)") && first_row.contains(&min),
+        "{output}"
     );
 }
 
 #[test]
 fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
-    let mut tuning = asked(4, 1_000.0);
+    let mut tuning = tuning_with(4, 1_000.0);
     let design = design_of(&mut tuning);
     design.settings.insert("every".into(), "900000".into());
     (design.only, design.fixed_writes) = (Some("every".into()), Some(500));
@@ -251,13 +254,13 @@ fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
 #[test]
 fn the_result_is_independent_of_the_pilot_and_its_state_includes_a_checkpoint() {
     for most_per_s in [700.0, 1_200.0, 1_300.0, 2_600.0, 50_000.0] {
-        let (tuning, found) = play_at(asked(5, 5_000.0), most_per_s);
+        let (tuning, found) = play_at(tuning_with(5, 5_000.0), most_per_s);
         assert_eq!(
             (tuning.design.unwrap().writes, chosen(&found)),
             (50_000, "every=25000"),
             "{most_per_s}"
         );
     }
-    let (slow, _) = play_at(asked(5, 5_000.0), 100.0);
+    let (slow, _) = play_at(tuning_with(5, 5_000.0), 100.0);
     assert_eq!(slow.design.unwrap().writes, 5_000);
 }

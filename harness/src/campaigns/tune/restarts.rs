@@ -195,8 +195,8 @@ impl Restarts {
             )
             .await?
             .map_err(Failure::harness)?;
-        let upkeep = Maintenance::new(system, spec, progress);
-        upkeep.once().await;
+        let maintenance = Maintenance::new(system, spec, progress);
+        maintenance.once().await;
         let writes = Writes {
             rate: Some(design.writes_per_s),
             ..overwrites(
@@ -207,7 +207,7 @@ impl Restarts {
         };
         let start = Instant::now();
         let load = self.send(system, &writes, expected);
-        let latencies = upkeep
+        let latencies = maintenance
             .beside(|| nominal_time(&writes, design), load)
             .await?;
         let entries_per_s = latencies.len() as f64 / start.elapsed().as_secs_f64();

@@ -15,7 +15,7 @@ struct Store {
 }
 
 /// Seconds that a run takes besides its load.
-const BESIDES: f64 = 15.0;
+const OVERHEAD_S: f64 = 15.0;
 
 impl Store {
     fn recovery_ms(&self, entries: f64, rng: &mut impl RngExt) -> f64 {
@@ -68,7 +68,7 @@ impl Store {
                 wanted: attempt.faults,
             },
             number: attempt.number,
-            seconds: seconds + BESIDES,
+            seconds: seconds + OVERHEAD_S,
             purpose: None,
             repeat,
         }
@@ -102,7 +102,7 @@ impl Store {
             design: None,
             trials: Vec::new(),
         };
-        while let Some(attempt) = next(&tuning, Duration::from_secs_f64(BESIDES)) {
+        while let Some(attempt) = next(&tuning, Duration::from_secs_f64(OVERHEAD_S)) {
             let number = tuning.trials.len() as u32 + 1;
             let trial = self.run(&tuning, &attempt, number, &mut rng);
             tuning.trials.push(trial);

@@ -199,7 +199,7 @@ impl Planner<'_> {
         let mut is_open = self
             .found
             .variant(BASELINE)
-            .is_none_or(|today| today.recoveries.len() < SUFFICIENT_PAIRS);
+            .is_none_or(|current| current.recoveries.len() < SUFFICIENT_PAIRS);
         for (at, (_, one)) in levels.iter().enumerate() {
             let is_near = self
                 .tuning

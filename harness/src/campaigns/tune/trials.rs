@@ -41,12 +41,12 @@ const LOADING_INTERVAL: u64 = 1_000;
 pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
     let tuning = Store::read(engine.store.path())?;
     let (binary, program) = (engine.binary.clone(), tuning.program.clone());
-    let maker = RunExecutor::new(engine.store.path(), engine.store.runs(), binary, program);
+    let executor = RunExecutor::new(engine.store.path(), engine.store.runs(), binary, program);
     let design = tuning.design.clone().unwrap_or_default();
     let mut trials = Trials {
         engine,
         session,
-        maker,
+        executor,
         tuning,
         design,
         sizing: Sizing::read(engine.store.path())?,
@@ -107,7 +107,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
 struct Trials<'a> {
     engine: &'a TuneEngine<'a>,
     session: &'a Session,
-    maker: RunExecutor,
+    executor: RunExecutor,
     tuning: Tuning,
     design: Design,
     sizing: Option<Sizing>,
@@ -121,9 +121,9 @@ impl Trials<'_> {
     /// Executes every step but the final consistency check. Returns the variant to check, if that is due.
     async fn measure(&mut self, mut restarts: Option<&mut Restarts>) -> Result<Option<usize>> {
         if !self.design.is_laid_out() || self.next_step(|_| true).is_some() {
-            let (folder, now) = (self.engine.store.path(), self.checked(BASELINE)?.program()?);
+            let (directory, now) = (self.engine.store.path(), self.checked(BASELINE)?.program()?);
             crate::campaigns::same_program(
-                folder,
+                directory,
                 &self.tuning.program,
                 &now,
                 "pass the original with --binary, or start a new tuning",
@@ -160,7 +160,7 @@ impl Trials<'_> {
 
     /// Resumes a tuning that an earlier version started without a design.
     async fn without_design(&mut self) -> Result<()> {
-        while let Some(trial) = plan::next(&self.tuning, self.maker.total(Duration::ZERO)) {
+        while let Some(trial) = plan::next(&self.tuning, self.executor.total(Duration::ZERO)) {
             let tuning = &self.tuning;
             let value = match (trial.number, &self.engine.never) {
                 (None, Some(never)) => never.clone(),
@@ -190,11 +190,11 @@ impl Trials<'_> {
     }
 
     async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
-        let today = self.checked(BASELINE)?;
+        let current = self.checked(BASELINE)?;
         let speed = match restarts {
             Some(restarts) => {
                 self.note("measuring how fast the store accepts writes");
-                let speed = restarts.pilot(&today).await?;
+                let speed = restarts.pilot(&current).await?;
                 let mut repeat = Repeat::default();
                 repeat.cost.entries_per_s = speed.most_per_s;
                 self.record(Purpose::Pilot, BASELINE, repeat)?;
@@ -208,7 +208,7 @@ impl Trials<'_> {
         self.design = design::lay_out(
             &self.tuning,
             &self.design,
-            &Candidates::for_system(today.system.as_ref()),
+            &Candidates::for_system(current.system.as_ref()),
             speed,
         );
         self.tuning.design = Some(self.design.clone());
@@ -541,7 +541,7 @@ impl Trials<'_> {
             seed,
             expected: planned.expected,
         };
-        self.maker.make(self.session, spec, wanted).await
+        self.executor.make(self.session, spec, wanted).await
     }
 
     fn checked(&self, variant: usize) -> Result<ValidatedSpec> {

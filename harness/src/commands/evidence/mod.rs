@@ -32,7 +32,7 @@ pub struct Evidence {
 
 /// An invalid run, loaded from its directory.
 struct Case {
-    folder: PathBuf,
+    directory: PathBuf,
     /// The files to archive, relative to the run directory.
     files: Vec<PathBuf>,
     stored: StoredSpec,
@@ -46,8 +46,8 @@ struct Case {
 
 impl Case {
     fn read(run: &Path) -> Result<Self> {
-        let folder = RunDir::open(run).map_err(Failure::usage)?;
-        let results = folder.read_results().map_err(Failure::usage)?;
+        let directory = RunDir::open(run).map_err(Failure::usage)?;
+        let results = directory.read_results().map_err(Failure::usage)?;
         if invalid_checks(&results).is_empty() {
             return Err(format!(
                 "no check proved a violation, so there is nothing to report ({})",
@@ -55,12 +55,12 @@ impl Case {
             ))
             .usage_at(run);
         }
-        let stored = StoredSpec::read(&folder)?;
-        let described = Some(folder.path().join("system.yaml")).filter(|path| path.exists());
+        let stored = StoredSpec::read(&directory)?;
+        let described = Some(directory.path().join("system.yaml")).filter(|path| path.exists());
         let description = described.map(|path| Description::open(&path)).transpose()?;
         let chosen = stored.spec.system_settings();
         let mut files = Vec::new();
-        list(folder.path(), Path::new(""), &mut files).usage_at(run)?;
+        list(directory.path(), Path::new(""), &mut files).usage_at(run)?;
         let configured = description
             .iter()
             .flat_map(|store| store.server.files.keys());
@@ -70,19 +70,19 @@ impl Case {
                 .nodes
                 .iter()
                 .map(|node| PathBuf::from(format!("nodes/{node}/{name}")));
-            files.extend(paths.filter(|path| folder.path().join(path).is_file()));
+            files.extend(paths.filter(|path| directory.path().join(path).is_file()));
         }
         files.sort();
         Ok(Self {
             files,
-            finding: finding_of(folder.path()),
+            finding: finding_of(directory.path()),
             settings: description
                 .map(|store| store.resolve_settings(&chosen))
                 .transpose()?
                 .unwrap_or(chosen),
-            history: crate::run::judge::read_history(&folder.history())?,
-            faults: folder.read_faults()?.items,
-            folder: folder.path().canonicalize().usage_at(run)?,
+            history: crate::run::judge::read_history(&directory.history())?,
+            faults: directory.read_faults()?.items,
+            directory: directory.path().canonicalize().usage_at(run)?,
             stored,
             results,
             description,
@@ -141,14 +141,14 @@ fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<St
     let no_replay = script.as_ref().err().cloned();
     let mut texts = Vec::from(readme::texts(case, no_replay.as_deref())?);
     texts.extend(script.unwrap_or_default());
-    let spec = case.folder.join("spec.yaml");
+    let spec = case.directory.join("spec.yaml");
     for (file, text) in texts {
-        add_text(archive, &name.join(file), &text, &spec).usage_at(&case.folder)?;
+        add_text(archive, &name.join(file), &text, &spec).usage_at(&case.directory)?;
     }
     for file in &case.files {
         archive
-            .append_path_with_name(case.folder.join(file), name.join("run").join(file))
-            .usage_at(&case.folder)?;
+            .append_path_with_name(case.directory.join(file), name.join("run").join(file))
+            .usage_at(&case.directory)?;
     }
     Ok(no_replay)
 }

@@ -112,7 +112,8 @@ fn crashes(case: &Case) -> Vec<Block> {
                 .is_some_and(|kind| kind == "log" || kind == "err" || kind == "out")
     });
     let crashes = logs.filter_map(|log| {
-        let lines = BufReader::new(std::fs::File::open(case.folder.join(log)).ok()?).split(b'\n');
+        let lines =
+            BufReader::new(std::fs::File::open(case.directory.join(log)).ok()?).split(b'\n');
         let lines = lines.map_while(|line| Some(String::from_utf8_lossy(&line.ok()?).into_owned()));
         let crash: Vec<String> = lines
             .skip_while(|line| !systems::last_words::begins_crash(line))
@@ -134,7 +135,7 @@ fn suite_failure_rate(case: &Case) -> Option<String> {
         .folder
         .ancestors()
         .nth(2)
-        .filter(|folder| SuiteRunDir::exists_at(folder))?;
+        .filter(|directory| SuiteRunDir::exists_at(directory))?;
     let mut runs = SuiteRunDir::at(suite_run).lines().ok()?;
     runs.retain(|run| run.test == case.stored.run.name);
     let checks = super::invalid_checks(&case.results);
@@ -153,7 +154,7 @@ fn suite_failure_rate(case: &Case) -> Option<String> {
 }
 
 fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
-    let shrunk = kept::smallest(&case.folder).map(|smallest| {
+    let shrunk = kept::smallest(&case.directory).map(|smallest| {
         format!(
             "The smaller test run/shrink/smallest.yaml ({}) failed in {} of {} runs.",
             smallest.to, smallest.failed, smallest.runs
@@ -270,7 +271,7 @@ fn tested_section(case: &Case) -> Section {
 
 /// Returns the names and contents of `README.md` and `around.txt`.
 pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, String); 2]> {
-    let operations = case.history.operations().usage_at(&case.folder)?;
+    let operations = case.history.operations().usage_at(&case.directory)?;
     let mut violation = Section::new("violation", "What happened");
     let mut around = BTreeSet::new();
     for (check, verdict) in case

@@ -166,14 +166,14 @@ impl Trial {
     }
 
     /// Reads the last write from the other servers. They may refuse the read, but must not return a wrong value.
-    async fn read_from_others(&mut self, asked: &NodeId) -> Result<()> {
+    async fn read_from_others(&mut self, requested: &NodeId) -> Result<()> {
         let mut ops = self.ops.iter();
         let Some(read) = ops.find(|op| matches!(op, Op::Read { .. })) else {
             return Ok(());
         };
         let expected = self.store.apply(read);
         for node in self.environment.nodes() {
-            if node.id() == asked {
+            if node.id() == requested {
                 continue;
             }
             let the_same = format!("the same read from {}:", node.id());
@@ -509,14 +509,14 @@ impl Report {
             Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),
             Outcome::Info(reason) => format!("info, so it may have happened: {reason}"),
         };
-        let asked = format!("{{{}}}", single::encode_request(op));
+        let requested = format!("{{{}}}", single::encode_request(op));
         if self.json {
             self.lines.push(json!({
-                "step": "operation", "operation": asked, "network": lines, "taken for": verdict, "wrong": wrong,
+                "step": "operation", "operation": requested, "network": lines, "taken for": verdict, "wrong": wrong,
             }));
             return;
         }
-        print_escaped(format_args!("  {asked}"));
+        print_escaped(format_args!("  {requested}"));
         for line in lines {
             print_escaped(format_args!("      {line}"));
         }

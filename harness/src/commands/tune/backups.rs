@@ -1,7 +1,7 @@
 //! `shakedown tune --after lose-everything`: a sweep over the backup interval that fits into the time.
 
 use super::{DEFAULT_TIME, MIN_TIME, TuneArgs};
-use crate::campaigns::sweep::spec::{OURS, SweepSpec};
+use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
 use crate::commands::sweep::{self, SweepArgs};
 use crate::exit::{Failure, Result};
 use crate::flags::RunsDir;
@@ -82,7 +82,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
     base.background
         .take_if(|_| args.from.is_none() && args.sizing.write_rate.is_none());
     let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
-    fields.retain(|field, _| !OURS.iter().any(|own| field == own));
+    fields.retain(|field, _| !RESERVED_FIELDS.iter().any(|own| field == own));
     let spec = json!({
         "name": format!("tune-backups-{}", prepare::check(base, args.binary.clone())?.system.name()),
         "vary": {INTERVAL_SETTING: intervals},

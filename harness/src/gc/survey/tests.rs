@@ -9,12 +9,12 @@ const SPEC: &str =
 
 /// Creates a run with this verdict, or an unfinished run if `valid` is empty.
 fn run(root: &Path, name: &str, seed: u64, valid: &str) -> PathBuf {
-    let folder = RunDir::create(root, name, seed).unwrap();
-    folder.write_spec(SPEC).unwrap();
+    let directory = RunDir::create(root, name, seed).unwrap();
+    directory.write_spec(SPEC).unwrap();
     if !valid.is_empty() {
-        fs::write(folder.results(), format!("{{\"valid\":\"{valid}\"}}")).unwrap();
+        fs::write(directory.results(), format!("{{\"valid\":\"{valid}\"}}")).unwrap();
     }
-    fs::canonicalize(folder.path()).unwrap()
+    fs::canonicalize(directory.path()).unwrap()
 }
 
 fn claims(root: &Path, run: &Path) -> Vec<Claim> {
@@ -60,9 +60,9 @@ fn foreign_directories_and_symlinks_are_ignored() {
         ("foreign", "spec: {a: 1}\n"),
         ("list", "- 1\n"),
     ] {
-        let folder = root.path().join("a").join(name);
-        fs::create_dir_all(&folder).unwrap();
-        fs::write(folder.join("spec.yaml"), text).unwrap();
+        let directory = root.path().join("a").join(name);
+        fs::create_dir_all(&directory).unwrap();
+        fs::write(directory.join("spec.yaml"), text).unwrap();
     }
     let linked = root.path().join("a/linked-spec");
     fs::create_dir_all(&linked).unwrap();
@@ -94,10 +94,10 @@ fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() 
 fn runs_of_suites_and_sweeps_belong_to_them() {
     let root = tempfile::tempdir().unwrap();
     let suite_dir = SuiteDir::open(root.path(), "nightly").unwrap().unwrap();
-    let night = suite_dir.begin("n").unwrap();
-    night.write_header(&Plan::default()).unwrap();
-    let made: Vec<PathBuf> = (1..=3)
-        .map(|seed| run(night.path(), "kills", seed, "valid"))
+    let suite_run = suite_dir.begin("n").unwrap();
+    suite_run.write_header(&Plan::default()).unwrap();
+    let created: Vec<PathBuf> = (1..=3)
+        .map(|seed| run(suite_run.path(), "kills", seed, "valid"))
         .collect();
     let relative = |path: &Path| format!("kills/{}", path.file_name().unwrap().to_str().unwrap());
     let line = |number: u32, ended, passed| Run {
@@ -105,7 +105,7 @@ fn runs_of_suites_and_sweeps_belong_to_them() {
         number,
         because: RunReason::Planned,
         ended,
-        run: relative(&made[number as usize - 1]),
+        run: relative(&created[number as usize - 1]),
         gates: vec![ThresholdResult {
             metric: "rpo.lost".into(),
             expected: "0".into(),
@@ -115,13 +115,23 @@ fn runs_of_suites_and_sweeps_belong_to_them() {
         }],
         ..Run::default()
     };
-    night.append(&line(1, RunOutcome::Valid, true)).unwrap();
-    night.append(&line(2, RunOutcome::Valid, false)).unwrap();
-    night.append(&line(3, RunOutcome::Invalid, true)).unwrap();
+    suite_run.append(&line(1, RunOutcome::Valid, true)).unwrap();
+    suite_run
+        .append(&line(2, RunOutcome::Valid, false))
+        .unwrap();
+    suite_run
+        .append(&line(3, RunOutcome::Invalid, true))
+        .unwrap();
     suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
-    assert_eq!(claims(root.path(), &made[0]), [Claim::Suite]);
-    assert_eq!(claims(root.path(), &made[1]), [Claim::Failed, Claim::Suite]);
-    assert_eq!(claims(root.path(), &made[2]), [Claim::Corpus, Claim::Suite]);
+    assert_eq!(claims(root.path(), &created[0]), [Claim::Suite]);
+    assert_eq!(
+        claims(root.path(), &created[1]),
+        [Claim::Failed, Claim::Suite]
+    );
+    assert_eq!(
+        claims(root.path(), &created[2]),
+        [Claim::Corpus, Claim::Suite]
+    );
     let found = survey(root.path()).unwrap();
     assert!(
         found

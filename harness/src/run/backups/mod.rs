@@ -100,7 +100,7 @@ impl Prepared {
 /// Takes backups until `load` completes. Fails if they cannot be recorded.
 pub(super) async fn beside<T>(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     clock: Clock,
     progress: &Progress,
     load: impl Future<Output = T>,
@@ -108,7 +108,7 @@ pub(super) async fn beside<T>(
     let Some(backups) = prepared.backups() else {
         return Ok(load.await);
     };
-    let records = open(folder)?;
+    let records = open(directory)?;
     let mut load = std::pin::pin!(load);
     let failure = tokio::select! {
         done = &mut load => return Ok(done),
@@ -167,12 +167,12 @@ async fn take_regularly(
     }
 }
 
-fn open(folder: &RunDir) -> Result<Lines<Record>> {
-    Ok(Lines::open(folder.path().join(FILE))?)
+fn open(directory: &RunDir) -> Result<Lines<Record>> {
+    Ok(Lines::open(directory.path().join(FILE))?)
 }
 
-fn read(folder: &RunDir) -> Result<Vec<Record>> {
-    Ok(read_lines(&folder.path().join(FILE))?.items)
+fn read(directory: &RunDir) -> Result<Vec<Record>> {
+    Ok(read_lines(&directory.path().join(FILE))?.items)
 }
 
 fn taken(records: &[Record]) -> impl Iterator<Item = &Taken> {

@@ -15,8 +15,8 @@ pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultReco
     effective.filter_map(|record| Some((record, record.proof.get("backup")?.as_u64()? as u32)))
 }
 
-pub fn check(folder: &RunDir, faults: &[FaultRecord]) -> Verdict {
-    match super::read(folder) {
+pub fn check(directory: &RunDir, faults: &[FaultRecord]) -> Verdict {
+    match super::read(directory) {
         Ok(records) => verdict(&records).with(
             BackupMetrics::DETAIL,
             serde_json::json!(metrics(&records, faults)),

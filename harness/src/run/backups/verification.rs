@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Verifies the backups, and removes all but the first invalid one. It stops there, since a failed restore may take long.
 pub async fn verify(
     prepared: &Prepared,
-    folder: &RunDir,
+    directory: &RunDir,
     processes: Arc<ProcessJournal>,
     progress: &Progress,
     interrupt: &Interrupt,
@@ -39,12 +39,12 @@ pub async fn verify(
     else {
         return Ok(());
     };
-    let (records, output) = (super::read(folder)?, super::open(folder)?);
-    let history = read_history(&folder.history())?;
+    let (records, output) = (super::read(directory)?, super::open(directory)?);
+    let history = read_history(&directory.history())?;
     let operations = history
         .operations()
         .map_err(|error| Failure::harness(error.to_string()))?;
-    let (writes, faults) = (Writes::new(&operations), folder.read_faults()?.items);
+    let (writes, faults) = (Writes::new(&operations), directory.read_faults()?.items);
     // Writes that are missing from before a restore may have been lost by that backup, not by the cluster.
     let restored_at = taken_back::spans(&faults, &[])
         .iter()

@@ -64,11 +64,11 @@ pub struct Finding {
 }
 
 /// Opens the file of a run for appending.
-pub fn create(folder: &RunDir) -> Result<Lines<Event>, results::Error> {
-    Lines::open(folder.path().join(FILE))
+pub fn create(directory: &RunDir) -> Result<Lines<Event>, results::Error> {
+    Lines::open(directory.path().join(FILE))
 }
 
 /// Returns the events of a run. Runs of earlier releases have none.
-pub fn read(folder: &RunDir) -> Result<Vec<Event>, results::Error> {
-    Ok(read_lines(&folder.path().join(FILE))?.items)
+pub fn read(directory: &RunDir) -> Result<Vec<Event>, results::Error> {
+    Ok(read_lines(&directory.path().join(FILE))?.items)
 }

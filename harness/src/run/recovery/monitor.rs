@@ -126,8 +126,8 @@ impl<'a> Monitor<'a> {
             if self.control.is_lost() {
                 return Ok(());
             }
-            let hurry = *self.control.finishing.lock();
-            if finishing.is_none() && hurry.is_some() {
+            let is_finishing = *self.control.finishing.lock();
+            if finishing.is_none() && is_finishing.is_some() {
                 finishing = Some(self.ctx.clock.now());
                 self.servers
                     .iter_mut()
@@ -156,7 +156,7 @@ impl<'a> Monitor<'a> {
                 .all(|server| server.progress.is_recovered);
             match finishing {
                 Some(_) if all_recovered => return Ok(()),
-                Some(since) if now >= since + self.final_timeout(hurry == Some(true)) => {
+                Some(since) if now >= since + self.final_timeout(is_finishing == Some(true)) => {
                     return self.give_up(now, &cluster).await;
                 }
                 Some(_) => self.show_waiting(),
@@ -188,7 +188,7 @@ impl<'a> Monitor<'a> {
     }
 
     /// Returns how long the end of the run waits for servers that are advancing.
-    fn final_timeout(&self, hurry: bool) -> u64 {
+    fn final_timeout(&self, is_finishing: bool) -> u64 {
         let faults = self.control.faults.lock();
         let is_exempt = |server: &Server| faults.corrupted.contains(server.node.as_str());
         let mut waiting = self
@@ -198,7 +198,7 @@ impl<'a> Monitor<'a> {
         // Waiting longer could not prove a failure.
         let is_excused = waiting.all(is_exempt) || faults.in_force().is_some();
         drop(faults);
-        match (hurry, is_excused) {
+        match (is_finishing, is_excused) {
             (true, _) => self.settings.answers_within.min(5 * SECOND),
             (false, true) => self.settings.answers_within,
             (false, false) => 3 * self.stall_timeout(),

@@ -100,7 +100,7 @@ impl RecoveryMonitor {
     pub fn start(
         prepared: &Prepared,
         ctx: Context,
-        folder: &RunDir,
+        directory: &RunDir,
         (recent, written): (Recent, Written),
         progress: crate::progress::Progress,
         violated: watch::Sender<bool>,
@@ -108,7 +108,7 @@ impl RecoveryMonitor {
         let control = Arc::new(Control::default());
         let answers_within = crate::run::servers::startup_timeout(ctx.system.as_ref());
         let reporter = Reporter {
-            events: events::create(folder)?,
+            events: events::create(directory)?,
             clock: ctx.clock,
             progress,
             violated,
@@ -136,7 +136,7 @@ impl RecoveryMonitor {
                 TICK
             },
         };
-        let (journal, shared) = (FaultJournal::create(folder.path())?, control.clone());
+        let (journal, shared) = (FaultJournal::create(directory.path())?, control.clone());
         let mut task = tokio::task::JoinSet::new();
         task.spawn(async move {
             let observer = Observer::new(ctx.clone(), recent.clone(), probes).await;
@@ -156,8 +156,8 @@ impl RecoveryMonitor {
     }
 
     /// Waits until every server has recovered, one is certain not to, or the time is over.
-    pub async fn finish(&mut self, hurry: bool, interrupt: &Interrupt) -> Result<()> {
-        *self.control.finishing.lock() = Some(hurry);
+    pub async fn finish(&mut self, is_finishing: bool, interrupt: &Interrupt) -> Result<()> {
+        *self.control.finishing.lock() = Some(is_finishing);
         let joined = tokio::select! {
             joined = self.task.join_next() => joined,
             () = interrupt.wait() => {

@@ -111,7 +111,7 @@ pub async fn compare(
     prepared: &Prepared,
     objects: &[Object],
     end: EndOfRun<'_>,
-    folder: &results::RunDir,
+    directory: &results::RunDir,
     interrupt: &Interrupt,
 ) -> Result<Option<String>> {
     let clients = prepared.clients(0..prepared.spec.nodes).await?;
@@ -181,7 +181,7 @@ pub async fn compare(
         ..difference
     };
     copies.differences = open.into_iter().map(with_last_good).collect();
-    results::folder::replace(&folder.path().join(FILE), &serde_json::to_vec(&copies)?)?;
+    results::folder::replace(&directory.path().join(FILE), &serde_json::to_vec(&copies)?)?;
     Ok(None)
 }
 

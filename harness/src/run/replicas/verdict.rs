@@ -17,8 +17,8 @@ const MAX_SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 24;
 
 /// Returns the verdict of all comparisons, or `None` if replicas were not compared.
-pub fn judge(folder: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
-    let at_end = read(folder).map(|copies| {
+pub fn judge(directory: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
+    let at_end = read(directory).map(|copies| {
         copies.map_or_else(
             |error| Verdict::unknown(format!("{FILE}: {error}")),
             |copies| copies.verdict(history),
@@ -50,8 +50,8 @@ pub fn judge(folder: &results::RunDir, history: &History, events: &[Event]) -> O
 }
 
 /// Returns the server that most often differed from all others in the final comparison, if any did.
-pub fn final_finding(folder: &results::RunDir) -> Option<Finding> {
-    let copies = read(folder)?.ok().filter(|copies| copies.time > 0)?;
+pub fn final_finding(directory: &results::RunDir) -> Option<Finding> {
+    let copies = read(directory)?.ok().filter(|copies| copies.time > 0)?;
     let outliers = copies.differences.iter().filter_map(|difference| {
         let holders = difference
             .held
@@ -81,8 +81,8 @@ pub fn final_finding(folder: &results::RunDir) -> Option<Finding> {
     })
 }
 
-fn read(folder: &results::RunDir) -> Option<std::io::Result<Copies>> {
-    match std::fs::read(folder.path().join(FILE)) {
+fn read(directory: &results::RunDir) -> Option<std::io::Result<Copies>> {
+    match std::fs::read(directory.path().join(FILE)) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
         read => Some(read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))),
     }

@@ -71,8 +71,11 @@ fn only_files_that_runs_write_have_valid_names() {
     ] {
         assert!(Name::parse(text).is_some(), "{text}");
     }
-    let (folder, name) = Name::split("a/b/plots/x.svg").unwrap();
-    assert_eq!((folder.0.as_str(), name.0.as_str()), ("a/b", "plots/x.svg"));
+    let (directory, name) = Name::split("a/b/plots/x.svg").unwrap();
+    assert_eq!(
+        (directory.0.as_str(), name.0.as_str()),
+        ("a/b", "plots/x.svg")
+    );
     assert_eq!(
         Name::split("report.html"),
         None,

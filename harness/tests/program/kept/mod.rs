@@ -8,7 +8,7 @@ pub const RUN: &str = "old/20261217T214602Z-11";
 pub const OTHER_RUN: &str = "old/20261217T214651Z-12";
 pub const CUT_SHORT: &str = "cut/20261217T214713Z-4";
 pub const SUITE: &str = "suites/kept";
-pub const NIGHT: &str = "suites/kept/20261217T214616Z";
+pub const SUITE_RUN: &str = "suites/kept/20261217T214616Z";
 pub const SWEEP: &str = "sweep/kept/20261217T214622Z-5";
 
 /// The directories that commit 7a924fa wrote.

@@ -1,7 +1,7 @@
 //! Tests the server's HTTP responses, including the requests that it must reject.
 
 use super::site::{Site, contents};
-use crate::kept::{self, CUT_SHORT, NIGHT, OTHER_RUN, RUN, SUITE, SWEEP};
+use crate::kept::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP};
 use std::fs;
 use std::os::unix::fs::symlink;
 
@@ -51,8 +51,8 @@ fn runs_are_listed_shown_and_compared() {
         .unwrap()
         .len();
     assert_eq!(history.body.len() as u64, written);
-    let picture = site.get(&format!("/files/{a}/plots/latency.svg"));
-    assert!(picture.head.contains("image/svg+xml") && picture.head.contains("sandbox"));
+    let plot = site.get(&format!("/files/{a}/plots/latency.svg"));
+    assert!(plot.head.contains("image/svg+xml") && plot.head.contains("sandbox"));
 
     let comparison = site.get(&format!("/compare?base={a}&new={b}"));
     assert!(
@@ -60,7 +60,7 @@ fn runs_are_listed_shown_and_compared() {
         "{}",
         comparison.body
     );
-    let absolute = site.place.path().to_str().unwrap();
+    let absolute = site.sandbox.path().to_str().unwrap();
     assert!(
         !comparison.body.contains(absolute),
         "paths of the machine are not shown"
@@ -82,19 +82,19 @@ fn runs_are_listed_shown_and_compared() {
 fn nothing_outside_the_store_is_served() {
     let site = Site::new();
     let run = site.test("quick", "1");
-    let folder = site.runs().join(&run);
-    fs::write(site.place.path().join("results.json"), "a secret").unwrap();
-    fs::create_dir(site.place.path().join("outside")).unwrap();
-    fs::write(site.place.path().join("outside/spec.yaml"), "a secret").unwrap();
-    fs::write(folder.join("notes.txt"), "a secret").unwrap();
+    let directory = site.runs().join(&run);
+    fs::write(site.sandbox.path().join("results.json"), "a secret").unwrap();
+    fs::create_dir(site.sandbox.path().join("outside")).unwrap();
+    fs::write(site.sandbox.path().join("outside/spec.yaml"), "a secret").unwrap();
+    fs::write(directory.join("notes.txt"), "a secret").unwrap();
     symlink(
-        site.place.path().join("outside"),
+        site.sandbox.path().join("outside"),
         site.runs().join("linked"),
     )
     .unwrap();
     symlink(
-        site.place.path().join("results.json"),
-        folder.join("summary.md"),
+        site.sandbox.path().join("results.json"),
+        directory.join("summary.md"),
     )
     .unwrap();
     for path in [
@@ -189,10 +189,10 @@ fn missing_and_damaged_runs_are_reported() {
 #[test]
 fn sweeps_and_suites_are_listed_with_their_reports() {
     let site = Site::new();
-    let night = site.runs().join("suites/nightly/20261123T000000Z");
-    fs::create_dir_all(&night).unwrap();
-    fs::write(night.join("suite.json"), "{}").unwrap();
-    fs::write(night.join("report.html"), "<h1>The night</h1>").unwrap();
+    let suite_run = site.runs().join("suites/nightly/20261123T000000Z");
+    fs::create_dir_all(&suite_run).unwrap();
+    fs::write(suite_run.join("suite.json"), "{}").unwrap();
+    fs::write(suite_run.join("report.html"), "<h1>The night</h1>").unwrap();
     let sweep = site.runs().join("sweep-1");
     fs::create_dir_all(&sweep).unwrap();
     fs::write(sweep.join("sweep.json"), "{}").unwrap();
@@ -243,7 +243,7 @@ fn two_thousand_runs_are_listed_from_the_cache() {
 fn the_server_does_not_modify_the_runs_directory() {
     let mut site = Site::new();
     let run = site.test("quick", "1");
-    let before = contents(site.place.path());
+    let before = contents(site.sandbox.path());
     for path in [
         "/".to_owned(),
         format!("/run/{run}"),
@@ -253,11 +253,11 @@ fn the_server_does_not_modify_the_runs_directory() {
         assert_eq!(site.get(&path).status, 200, "{path}");
     }
     site.kill();
-    assert!(contents(site.place.path()) == before);
+    assert!(contents(site.sandbox.path()) == before);
     let mut site = Site::new();
     site.get("/");
     assert_eq!(site.interrupt(), Some(0));
-    assert!(contents(site.place.path()).is_empty());
+    assert!(contents(site.sandbox.path()).is_empty());
 }
 
 #[test]
@@ -275,16 +275,16 @@ fn runs_of_an_earlier_version_are_shown_and_compared() {
         "a censored value is shown as a lower bound: {steady}"
     );
     let collections = site.get("/collections").body;
-    for folder in [NIGHT, SWEEP] {
-        let tick = format!("name=\"base\" value=\"{folder}\"");
+    for directory in [SUITE_RUN, SWEEP] {
+        let tick = format!("name=\"base\" value=\"{directory}\"");
         assert!(collections.contains(&tick), "{collections}");
-        assert_eq!(site.get(&format!("/collection/{folder}")).status, 200);
+        assert_eq!(site.get(&format!("/collection/{directory}")).status, 200);
     }
-    for (base, new) in [(RUN, OTHER_RUN), (SUITE, NIGHT), (SWEEP, SWEEP)] {
+    for (base, new) in [(RUN, OTHER_RUN), (SUITE, SUITE_RUN), (SWEEP, SWEEP)] {
         let page = site.get(&format!("/compare?base={base}&new={new}"));
         assert_eq!(page.status, 200, "{base}: {}", page.body);
         assert!(page.body.contains("throughput.ok"), "{base}: {}", page.body);
-        let absolute = site.place.path().to_str().unwrap();
+        let absolute = site.sandbox.path().to_str().unwrap();
         assert!(!page.body.contains(absolute), "{base}");
     }
 }
@@ -294,8 +294,8 @@ fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     let site = Site::new();
     assert!(site.get("/nights").body.contains("None yet"));
     kept::copy_second_to(&site.runs());
-    let night = "suites/small/20261222T134047Z";
-    let missed = format!("{night}/kills/20261222T134052Z-347347280");
+    let suite_run = "suites/small/20261222T134047Z";
+    let missed = format!("{suite_run}/kills/20261222T134052Z-347347280");
     let passed = "calm/20261222T134047Z-699549094";
     let assert_page_has = |path: &str, text: &str| {
         let page = site.get(path).body;
@@ -308,9 +308,9 @@ fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     assert_page_has(&format!("/run/{missed}"), "THRESHOLD MISSED");
     assert_page_has(
         &format!("/run/{missed}"),
-        &format!("\"/collection/{night}\""),
+        &format!("\"/collection/{suite_run}\""),
     );
-    assert_page_has(&format!("/collection/{night}"), passed);
+    assert_page_has(&format!("/collection/{suite_run}"), passed);
 
     let runs = site.runs();
     let gc = [
@@ -323,17 +323,17 @@ fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
         "--runs",
         runs.to_str().unwrap(),
     ];
-    let (code, _, stderr) = crate::workplace::Workplace::new().run(&gc);
+    let (code, _, stderr) = crate::sandbox::Sandbox::new().run(&gc);
     assert_eq!(code, 0, "{stderr}");
     for path in [
-        format!("/collection/{night}"),
-        format!("/files/{night}/report.html"),
+        format!("/collection/{suite_run}"),
+        format!("/files/{suite_run}/report.html"),
     ] {
         assert_page_has(&path, "the run was removed");
         assert!(!site.get(&path).body.contains(passed), "{path}");
     }
     assert_page_has(
-        &format!("/files/{night}/{passed}/report.html"),
+        &format!("/files/{suite_run}/{passed}/report.html"),
         "no longer exists",
     );
 

@@ -11,7 +11,7 @@ use std::time::Duration;
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub struct Site {
-    pub place: tempfile::TempDir,
+    pub sandbox: tempfile::TempDir,
     server: Child,
     address: String,
 }
@@ -26,10 +26,10 @@ pub struct Response {
 impl Site {
     /// Starts a server on an empty runs directory.
     pub fn new() -> Self {
-        let place = tempfile::tempdir().unwrap();
+        let sandbox = tempfile::tempdir().unwrap();
         let mut server = Command::new(env!("CARGO_BIN_EXE_shakedown"))
             .args(["serve", "--listen", "127.0.0.1:0", "--json"])
-            .current_dir(place.path())
+            .current_dir(sandbox.path())
             .env_remove("SHAKEDOWN_RUNS")
             .stdout(Stdio::piped())
             .spawn()
@@ -41,7 +41,7 @@ impl Site {
         let url = printed["url"].as_str().unwrap();
         let address = url.strip_prefix("http://").unwrap().trim_end_matches('/');
         Self {
-            place,
+            sandbox,
             server,
             address: address.to_owned(),
         }
@@ -52,7 +52,7 @@ impl Site {
     }
 
     pub fn runs(&self) -> PathBuf {
-        self.place.path().join("runs")
+        self.sandbox.path().join("runs")
     }
 
     /// Runs a short test and returns its path relative to the runs directory.
@@ -127,9 +127,9 @@ impl Drop for Site {
 }
 
 /// Returns the path and contents of every file under a directory.
-pub fn contents(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+pub fn contents(directory: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut all = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let entry = entry.unwrap();
         let path = entry.path();
         if entry.file_type().unwrap().is_dir() {

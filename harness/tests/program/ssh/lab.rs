@@ -1,6 +1,6 @@
 //! The lab: a set of machines that is created for one test, and functions to inspect them.
 
-use crate::runs::{alone, turn};
+use crate::runs::{cluster_permit, exclusive_permit};
 use crate::tools::skip;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
@@ -10,13 +10,13 @@ use std::sync::OnceLock;
 
 /// Runs the ignored test `part` in a lab with this many machines, or reports why it is skipped.
 pub fn in_lab(machines: usize, part: &str) {
-    let _turn = turn();
+    let _permit = cluster_permit();
     run_or_skip(machines, part);
 }
 
 /// Like [`in_lab`], while no other cluster runs, for tests that depend on timing.
 pub fn in_exclusive_lab(machines: usize, part: &str) {
-    let _alone = alone();
+    let _alone = exclusive_permit();
     run_or_skip(machines, part);
 }
 
@@ -29,7 +29,7 @@ fn run_or_skip(machines: usize, part: &str) {
 
 /// Like [`in_lab`], with virtual machines that have their own kernels and clocks.
 pub fn in_virtual_machines(machines: usize, part: &str) {
-    let _alone = alone();
+    let _alone = exclusive_permit();
     match why_unavailable().or_else(no_virtual_machines) {
         Some(reason) => skip(&reason),
         None => run_in_lab(machines, part, Some(&image())),

@@ -4,7 +4,7 @@ use super::lab::{self, in_lab, lab};
 use super::{SHAKEDOWN, output_text, shakedown, shakedown_of};
 use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
-use crate::faults::can_have;
+use crate::faults::can_inject;
 use crate::images;
 use crate::systems::store;
 use crate::tools::has;
@@ -18,7 +18,7 @@ fn described_stores_run_on_machines_and_leave_nothing_there() {
 
 #[test]
 fn disks_on_machines_give_the_same_verdicts() {
-    if has(&["python3"]) && can_have("power-loss") {
+    if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::disk_verdicts");
     }
 }
@@ -37,7 +37,7 @@ fn disk_verdicts() {
 
 #[test]
 fn crash_points_are_hit_on_machines() {
-    if has(&["python3"]) && can_have("power-loss") {
+    if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::crash_point_verdicts");
     }
 }
@@ -55,7 +55,7 @@ fn crash_point_verdicts() {
 
 #[test]
 fn a_power_loss_undoes_renames_on_machines() {
-    if has(&["python3"]) && can_have("power-loss") {
+    if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::filesystem_verdict");
     }
 }
@@ -69,7 +69,7 @@ fn filesystem_verdict() {
 
 #[test]
 fn a_store_on_a_machine_is_explored() {
-    if has(&["python3"]) && can_have("power-loss") {
+    if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::exploration_verdict");
     }
 }
@@ -164,12 +164,12 @@ fn described_stores() {
     assert!(output.status.success(), "{}", output_text(&output));
     is_clean();
 
-    let Some(place) = images::with_etcd() else {
+    let Some(sandbox) = images::with_etcd() else {
         return;
     };
     let hosts = lab().join("hosts.yaml");
     images::test_etcd(
-        &place,
+        &sandbox,
         &["--env", "ssh", "--hosts", hosts.to_str().unwrap()],
     );
     is_clean();

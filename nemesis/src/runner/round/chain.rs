@@ -128,15 +128,15 @@ impl Round<'_, '_> {
                 };
                 let mut fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
                 fault.details.set_when_skip(trap.skips);
-                let aim = self.aim_at(&fault, &reached, view, &mut trap).await?;
-                Ok::<_, Error>(Some((reached, fault, aim)))
+                let target = self.aim_at(&fault, &reached, view, &mut trap).await?;
+                Ok::<_, Error>(Some((reached, fault, target)))
             };
             match aimed.await {
-                Ok(Some((reached, fault, aim))) => {
+                Ok(Some((reached, fault, target))) => {
                     // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
                     let fault =
                         self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
-                    return self.inject_at(reached, &fault, aim).await;
+                    return self.inject_at(reached, &fault, target).await;
                 }
                 Ok(None) => {}
                 Err(error) => tracing::warn!(%error, "cannot inject at a crash point"),
@@ -189,26 +189,30 @@ impl Round<'_, '_> {
         if named.target == Target::Matched {
             named.target = Target::Node(node.clone());
         }
-        let mut aim = crate::create(&named).aim(&named, &view, &mut self.stream.lock())?;
-        trap.close(&mut aim, node, point).await?;
-        aim.shape
+        let mut target = crate::create(&named).aim(&named, &view, &mut self.stream.lock())?;
+        trap.close(&mut target, node, point).await?;
+        target
+            .shape
             .insert(WHEN.into(), format!("{node} reached `{point}`").into());
-        Ok(aim)
+        Ok(target)
     }
 
     async fn inject_at(
         &self,
         reached: Reached,
         fault: &PlannedFault,
-        aim: FaultTarget,
+        target: FaultTarget,
     ) -> Result<Option<(Reached, Injection, Instant)>> {
         if fault.traits().ends_servers {
-            self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
+            self.run
+                .unwatched
+                .lock()
+                .extend(target.nodes.iter().cloned());
         }
         if reached.action.is_error() {
             self.nodes_with_errors.lock().push(reached.node.clone());
         }
-        let started = self.run.start(fault, aim, || ()).await?;
+        let started = self.run.start(fault, target, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
         state.sites.note_try(&reached.site, reached.action);
@@ -245,8 +249,11 @@ impl Round<'_, '_> {
             (change.details.peers, named.details.peers) =
                 (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        let aim = crate::create(&named).aim(&named, &view, &mut self.stream.lock());
-        let Some(aim) = aim.ok().filter(|aim| !aim.nodes.contains(&reached.node)) else {
+        let target = crate::create(&named).aim(&named, &view, &mut self.stream.lock());
+        let Some(target) = target
+            .ok()
+            .filter(|target| !target.nodes.contains(&reached.node))
+        else {
             return Ok(None);
         };
         let change = self.schedule(change, false);
@@ -256,9 +263,12 @@ impl Round<'_, '_> {
             change.start_ms = first.start_ms + 1;
         }
         if !self.can_transfer {
-            self.run.unwatched.lock().extend(aim.nodes.iter().cloned());
+            self.run
+                .unwatched
+                .lock()
+                .extend(target.nodes.iter().cloned());
         }
-        let started = self.run.start(&change, aim, || ()).await?;
+        let started = self.run.start(&change, target, || ()).await?;
         Ok(started.map(|(injection, _)| injection))
     }
 }

@@ -47,8 +47,8 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
         .map(|(node, samples)| {
             let (before, counted) =
                 samples.split_at(samples.partition_point(|sample| sample.time < from));
-            let figures = CheckpointMetrics::from_samples(before.last().copied(), counted);
-            (node.to_owned(), figures)
+            let metrics = CheckpointMetrics::from_samples(before.last().copied(), counted);
+            (node.to_owned(), metrics)
         })
         .collect();
     Checkpoints {

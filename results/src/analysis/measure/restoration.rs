@@ -107,13 +107,13 @@ impl<'a> FaultProbes<'a> {
     fn waited(&self, probes: &[&Probe]) -> Restoration {
         let sent = || probes.iter().filter(|probe| sent_after(probe, self.t0));
         let first = sent().map(|probe| probe.intended).min();
-        let answered = sent().filter(|probe| probe.ok).map(|probe| probe.done);
-        match first.zip(answered.min()) {
-            Some((first, answered))
+        let responded = sent().filter(|probe| probe.ok).map(|probe| probe.done);
+        match first.zip(responded.min()) {
+            Some((first, responded))
                 if self.fault.counts_toward_rto()
-                    && answered > first + self.method.probe_interval =>
+                    && responded > first + self.method.probe_interval =>
             {
-                Restoration::After(answered - self.t0)
+                Restoration::After(responded - self.t0)
             }
             _ => Restoration::BelowResolution,
         }
@@ -173,16 +173,16 @@ fn broken_from(probes: &[&Probe], fault: &FaultLifecycle, t0: u64, method: &Meth
         .map(|probe| probe.intended)
         .collect();
     missed.sort_unstable();
-    let first_answered = probes
+    let first_response = probes
         .iter()
         .filter(|probe| probe.ok && sent_after(probe, t0))
         .min_by_key(|probe| probe.done);
-    let Some(answered) = first_answered else {
+    let Some(responded) = first_response else {
         return missed.first().copied();
     };
     if missed
         .first()
-        .is_some_and(|first| *first <= answered.intended)
+        .is_some_and(|first| *first <= responded.intended)
     {
         return missed.first().copied();
     }

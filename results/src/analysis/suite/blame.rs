@@ -128,7 +128,7 @@ mod tests {
     fn a_stored_failure_is_attributed_to_the_store_the_test_or_the_machine() {
         use {Blame::*, RunOutcome::*};
         let full = "the disk is full";
-        for (ended, reason, trouble, found, blame) in [
+        for (ended, reason, problem, found, blame) in [
             (Valid, "6 checks passed", full, None, None),
             (Invalid, "ledger: 3 lost", full, None, Some(Store)),
             (Invalid, "crashes: n1 ended", full, None, Some(Machine)),
@@ -174,7 +174,7 @@ mod tests {
                 ended,
                 reason: reason.into(),
                 checks: reason.split(':').take(1).map(str::to_owned).collect(),
-                trouble: trouble.into(),
+                trouble: problem.into(),
                 gates: Vec::from_iter(found.map(missed)),
                 ..Run::default()
             };

@@ -66,8 +66,8 @@ impl Resolution {
         if metric.starts_with("availability.") {
             return reading.exact().map(percent);
         }
-        let least = self.min_observable(metric);
-        (reading.exact()? < least).then(|| format!("< {}", duration(least)))
+        let min = self.min_observable(metric);
+        (reading.exact()? < min).then(|| format!("< {}", duration(min)))
     }
 
     /// Formats a value for a table, in the same way as a run's report.

@@ -69,12 +69,15 @@ impl Summary {
             run: None,
             violation: None,
         });
-        let mut reds: Vec<TestFailure> = failed_runs.chain(regressed).collect();
+        let mut failures: Vec<TestFailure> = failed_runs.chain(regressed).collect();
         // Violations come before broken runs, and shrunk violations before the others.
-        reds.sort_by_key(|red| {
-            Reverse((red.violation.map(|one| one.smallest.is_some()), red.outcome))
+        failures.sort_by_key(|failure| {
+            Reverse((
+                failure.violation.map(|one| one.smallest.is_some()),
+                failure.outcome,
+            ))
         });
-        reds
+        failures
     }
 }
 

@@ -86,8 +86,10 @@ impl Series {
             self.worse.clear();
         }
         self.usual.push(value);
-        for (nights, level) in WINDOWS {
-            let (base, latest) = self.usual.split_at(self.usual.len().saturating_sub(nights));
+        for (suite_runs, level) in WINDOWS {
+            let (base, latest) = self
+                .usual
+                .split_at(self.usual.len().saturating_sub(suite_runs));
             let (at, level) = (base.len(), level * self.share);
             if is_change(base, latest, 1.0, level) {
                 self.worse = self.usual.split_off(at);
@@ -106,8 +108,10 @@ impl Series {
 
     /// Returns the latest values and their baseline if they are outliers but still too few for a verdict.
     fn suspect(&self) -> Option<(&[f64], &[f64])> {
-        (1..WINDOWS[0].0).rev().find_map(|nights| {
-            let (base, latest) = self.usual.split_at(self.usual.len().checked_sub(nights)?);
+        (1..WINDOWS[0].0).rev().find_map(|suite_runs| {
+            let (base, latest) = self
+                .usual
+                .split_at(self.usual.len().checked_sub(suite_runs)?);
             let worst = base
                 .iter()
                 .copied()
@@ -121,18 +125,18 @@ impl Series {
 
     /// Returns [`RegressionStatus::finds`] as a logarithm, assuming normally distributed values.
     fn finds(&self) -> Option<f64> {
-        let (nights, level) = WINDOWS[0];
+        let (suite_runs, level) = WINDOWS[0];
         let base = self.usual.len();
         let std_dev = variance(&self.usual)
-            .filter(|_| base >= MIN_BASELINE + nights)?
+            .filter(|_| base >= MIN_BASELINE + suite_runs)?
             .sqrt();
         // The best of three suite runs must be worse than the worst of the baseline.
-        let mut least = 4.5 * std_dev;
-        if rank_p_value(0, base, nights) > level * self.share {
-            let t = student::quantile(1.0 - level * self.share, (base + nights - 2) as f64);
-            least = least.max(t * error(std_dev, base, nights) + 1.5 * std_dev);
+        let mut min = 4.5 * std_dev;
+        if rank_p_value(0, base, suite_runs) > level * self.share {
+            let t = student::quantile(1.0 - level * self.share, (base + suite_runs - 2) as f64);
+            min = min.max(t * error(std_dev, base, suite_runs) + 1.5 * std_dev);
         }
-        Some(least.max(MIN_CHANGE.ln_1p() + std_dev))
+        Some(min.max(MIN_CHANGE.ln_1p() + std_dev))
     }
 }
 
@@ -193,11 +197,11 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus>
         let runs = history
             .iter()
             .filter(|run| run.test == test.name && run.night >= *since);
-        let nights = nights(runs, metric);
+        let suite_runs = values_by_suite_run(runs, metric);
         evaluate(
             test,
             metric,
-            &nights,
+            &suite_runs,
             &summary.night,
             Series::new(wanted.len()),
         )
@@ -211,7 +215,7 @@ fn nights<'a>(
     runs: impl DoubleEndedIterator<Item = &'a Run>,
     metric: &Metric,
 ) -> Vec<(&'a str, f64)> {
-    let mut nights: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
+    let mut suite_runs: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let mut load = None;
     let mut changed = false;
     for run in runs.rev() {
@@ -223,12 +227,15 @@ fn nights<'a>(
             && run.ended == RunOutcome::Valid
             && run.trouble.is_empty();
         if let Some(reading) = run.reading(metric.name).filter(|_| is_comparable && counts) {
-            nights.entry(&run.night).or_default().push(reading.known());
+            suite_runs
+                .entry(&run.night)
+                .or_default()
+                .push(reading.known());
         }
     }
-    nights
+    suite_runs
         .into_iter()
-        .map(|(night, values)| (night, median_or_zero(&values)))
+        .map(|(suite_run, values)| (suite_run, median_or_zero(&values)))
         .collect()
 }
 
@@ -242,29 +249,29 @@ fn sign(metric: &Metric) -> f64 {
 fn evaluate(
     test: &TestSummary,
     metric: &Metric,
-    nights: &[(&str, f64)],
+    suite_runs: &[(&str, f64)],
     current: &str,
     mut series: Series,
 ) -> RegressionStatus {
     // Clamp values to just below the resolution.
-    let least = (0.999 * test.resolution.min_observable(metric.name)).max(EPSILON);
-    for (_, value) in nights {
-        series.push(sign(metric) * value.max(least).ln());
+    let min = (0.999 * test.resolution.min_observable(metric.name)).max(EPSILON);
+    for (_, value) in suite_runs {
+        series.push(sign(metric) * value.max(min).ln());
     }
     let level = |values: &[f64]| match (sign(metric) * median_or_zero(values)).exp() {
-        value if value <= least * 1.000_1 => 0.0,
+        value if value <= min * 1.000_1 => 0.0,
         value => (value * 1e6).round() / 1e6,
     };
     let format_level = |values: &[f64]| {
         test.resolution
             .format_in_sentence(Reading::Exactly(level(values)), metric.name)
     };
-    let since = nights
-        .get(nights.len() - series.worse.len())
-        .map(|(night, _)| (*night).to_owned());
+    let since = suite_runs
+        .get(suite_runs.len() - series.worse.len())
+        .map(|(suite_run, _)| (*suite_run).to_owned());
     let finds = series
         .finds()
-        .map(|least| (sign(metric) * least).exp_m1().abs());
+        .map(|min| (sign(metric) * min).exp_m1().abs());
     let (usual, count) = (format_level(&series.usual), series.usual.len());
     let sentence = match (&since, finds) {
         (Some(since), _) => format!(
@@ -273,7 +280,10 @@ fn evaluate(
             format_level(&series.worse),
             pluralize(series.worse.len(), "suite run")
         ),
-        _ if nights.last().is_none_or(|(night, _)| *night != current) => {
+        _ if suite_runs
+            .last()
+            .is_none_or(|(suite_run, _)| *suite_run != current) =>
+        {
             "not evaluated: no valid planned run measured it in this suite run".to_owned()
         }
         (None, None) => format!(

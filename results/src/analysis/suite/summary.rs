@@ -157,13 +157,13 @@ impl Summary {
 
     /// Describes the numbers of tests, runs and reruns. All reports of a suite run use this text.
     pub fn size(&self) -> String {
-        let made = self.original_runs().count();
+        let completed = self.original_runs().count();
         let size = format!(
             "{}, {}",
             pluralize(self.tests.len(), "test"),
-            pluralize(made, "run")
+            pluralize(completed, "run")
         );
-        match self.runs.len() - made {
+        match self.runs.len() - completed {
             0 => size,
             reruns => format!("{size} and {}", pluralize(reruns, "rerun")),
         }
@@ -287,7 +287,7 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
     if plan.budget_s.is_some() {
         return Vec::new();
     }
-    let made = |one: &Missing| {
+    let completed = |one: &Missing| {
         let same =
             |run: &Run| (&run.test, run.seed, run.because) == (&one.test, one.seed, one.because);
         runs.iter().any(same)
@@ -301,7 +301,7 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
             because,
         })
     });
-    planned.filter(|one| !made(one)).collect()
+    planned.filter(|one| !completed(one)).collect()
 }
 
 fn tested(test: &Test, runs: &[Run]) -> TestSummary {

@@ -104,23 +104,29 @@ fn test_trends(test: &TestSummary, history: &[Run]) -> Vec<Trend> {
     let planned = history
         .iter()
         .filter(|run| run.test == test.name && run.because == RunReason::Planned);
-    let nights = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
-    let skipped = nights.len().saturating_sub(MAX_SUITE_RUNS);
+    let suite_runs = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
+    let skipped = suite_runs.len().saturating_sub(MAX_SUITE_RUNS);
     crate::analysis::metrics::ALL
         .iter()
         .filter(|metric| {
             test.expect.contains_key(metric.name) || DEFAULT_METRICS.contains(&metric.name)
         })
         .map(|metric| {
-            let nights = nights.iter().skip(skipped).filter_map(|(night, runs)| {
-                let readings = runs.iter().filter_map(|run| run.reading(metric.name));
-                let readings: Vec<Reading> = readings.collect();
-                Some(((*night).to_owned(), censored::quantile(&readings, median)?))
-            });
+            let suite_runs = suite_runs
+                .iter()
+                .skip(skipped)
+                .filter_map(|(suite_run, runs)| {
+                    let readings = runs.iter().filter_map(|run| run.reading(metric.name));
+                    let readings: Vec<Reading> = readings.collect();
+                    Some((
+                        (*suite_run).to_owned(),
+                        censored::quantile(&readings, median)?,
+                    ))
+                });
             Trend {
                 test: test.name.clone(),
                 metric,
-                points: nights.collect(),
+                points: suite_runs.collect(),
                 changes: Vec::new(),
                 resolution: test.resolution,
             }
@@ -187,13 +193,13 @@ mod tests {
     use crate::records::suite::RunOutcome;
 
     /// Returns the history of a test whose throughput drops after the first 15 suite runs.
-    fn history(nights: u32) -> Vec<Run> {
-        (0..nights)
-            .flat_map(|night| {
-                let level = if night < 15 { 500.0 } else { 400.0 };
-                let noise = f64::from(night * 7919 % 13);
+    fn history(suite_runs: u32) -> Vec<Run> {
+        (0..suite_runs)
+            .flat_map(|suite_run| {
+                let level = if suite_run < 15 { 500.0 } else { 400.0 };
+                let noise = f64::from(suite_run * 7919 % 13);
                 [RunReason::Planned, RunReason::Corpus].map(|because| Run {
-                    night: format!("2026{night:04}"),
+                    night: format!("2026{suite_run:04}"),
                     because,
                     metrics: BTreeMap::from([
                         (
@@ -205,14 +211,14 @@ mod tests {
                         ),
                         ("latency.p99".to_owned(), 10.0 + noise),
                     ]),
-                    ..run(1, "a", night.into(), RunOutcome::Valid)
+                    ..run(1, "a", suite_run.into(), RunOutcome::Valid)
                 })
             })
             .collect()
     }
 
-    fn found(nights: u32) -> Vec<Trend> {
-        let history = history(nights);
+    fn found(suite_runs: u32) -> Vec<Trend> {
+        let history = history(suite_runs);
         let summary = Summary::new(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
         trends(&summary, &history)
     }
@@ -237,14 +243,14 @@ mod tests {
     fn suite_runs_with_censored_recoveries_count_as_worse() {
         let name = "rto.steady_p50";
         let history: Vec<Run> = (0..30u32)
-            .map(|night| {
-                let ms = 900.0 + f64::from(night * 7919 % 13);
+            .map(|suite_run| {
+                let ms = 900.0 + f64::from(suite_run * 7919 % 13);
                 let mut run = Run {
-                    night: format!("2026{night:04}"),
-                    ..run(1, "a", night.into(), RunOutcome::Valid)
+                    night: format!("2026{suite_run:04}"),
+                    ..run(1, "a", suite_run.into(), RunOutcome::Valid)
                 };
                 // A slow recovery that is censored early has a small lower bound.
-                if night < 15 {
+                if suite_run < 15 {
                     run.metrics.insert(name.into(), ms)
                 } else {
                     run.at_least.insert(name.into(), ms / 2.0)

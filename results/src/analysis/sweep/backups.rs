@@ -44,11 +44,11 @@ impl Repeat {
     /// Replaces the checkpoint metrics with those of the run's backups, for a cell with a [backup
     /// interval](Cell::backup_interval_s).
     pub fn count_backups(&mut self, results: &Results) {
-        let figures = BackupMetrics::from_checks(&results.checks).unwrap_or_default();
-        (self.cost.checkpoints, self.cost.checkpoint_bytes) = (figures.taken, figures.bytes);
+        let metrics = BackupMetrics::from_checks(&results.checks).unwrap_or_default();
+        (self.cost.checkpoints, self.cost.checkpoint_bytes) = (metrics.taken, metrics.bytes);
         self.cost.checkpoint_ms =
-            (figures.taken > 0).then(|| figures.seconds * 1e3 / figures.taken as f64);
-        if let Some(seconds) = figures
+            (metrics.taken > 0).then(|| metrics.seconds * 1e3 / metrics.taken as f64);
+        if let Some(seconds) = metrics
             .losses
             .iter()
             .filter_map(|loss| loss.lost_seconds)

@@ -56,12 +56,12 @@ impl Calibration {
                 Some((one.replayed_entries?, ms - phase(one, "load")?))
             })),
         );
-        let rate = |amount: Option<u64>, least: u64, ms: Option<f64>| {
+        let rate = |amount: Option<u64>, min: u64, ms: Option<f64>| {
             let (amount, ms) = (amount?, ms?);
-            (amount >= least && ms > 0.0).then(|| amount as f64 / ms * 1e3)
+            (amount >= min && ms > 0.0).then(|| amount as f64 / ms * 1e3)
         };
         // The part of a duration that is neither loading nor replay.
-        let besides =
+        let constant =
             |one: &Recovered, whole: Option<WaitTime>, per_s: Option<Measured>| match whole? {
                 WaitTime::Ms(ms) => {
                     let replaying = match one.replayed_entries? {
@@ -89,12 +89,12 @@ impl Calibration {
             restart_ms: all_ended(
                 with_short_logs(faults(OF_ONE)),
                 |one| one.restart,
-                |one| besides(one, one.restart, replay_of_one_per_s),
+                |one| constant(one, one.restart, replay_of_one_per_s),
             ),
             cold_start_ms: all_ended(
                 with_short_logs(faults(&[Scenario::KillAll])),
                 |one| one.service,
-                |one| besides(one, one.service, replay_per_s),
+                |one| constant(one, one.service, replay_per_s),
             ),
             failover_ms: all_ended(
                 faults(&[Scenario::KillLeader]),
@@ -164,8 +164,8 @@ fn phase(one: &Recovered, name: &str) -> Option<f64> {
 fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
     let points: Vec<(f64, f64)> = points.map(|(entries, ms)| (entries as f64, ms)).collect();
     let entries = points.iter().map(|(entries, _)| *entries);
-    let (least, most) = entries.minmax().into_option()?;
-    if most < MIN_REPLAYED_ENTRIES as f64 || most < least * MIN_RATIO as f64 {
+    let (min, max) = entries.minmax().into_option()?;
+    if max < MIN_REPLAYED_ENTRIES as f64 || max < min * MIN_RATIO as f64 {
         return None;
     }
     let slope = line::median_slope(&points).filter(|slope| *slope > 0.0)?;
@@ -173,11 +173,11 @@ fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
         .iter()
         .map(|(entries, ms)| ms - slope * entries)
         .collect();
-    let besides = median(&above)?;
+    let constant = median(&above)?;
     let single = points
         .iter()
-        .filter(|(entries, ms)| *entries >= most / 10.0 && *ms > besides)
-        .map(|(entries, ms)| entries / (ms - besides) * 1e3);
+        .filter(|(entries, ms)| *entries >= max / 10.0 && *ms > constant)
+        .map(|(entries, ms)| entries / (ms - constant) * 1e3);
     let around = measured(single)?;
     Some(Measured {
         n: points.len() as u64,
@@ -269,11 +269,11 @@ mod tests {
         let mut open = restart(300_000, 0, 0.0);
         open.restart = Some(WaitTime::LongerThanMs(3_000.0));
         recoveries.extend([slow, open]);
-        let besides = Calibration::from_runs(&[killed(recoveries)])
+        let constant = Calibration::from_runs(&[killed(recoveries)])
             .restart_ms
             .unwrap();
-        assert_eq!(besides.n, 3);
-        assert!((35.0..45.0).contains(&besides.mean), "{besides:?}");
+        assert_eq!(constant.n, 3);
+        assert!((35.0..45.0).contains(&constant.mean), "{constant:?}");
     }
 
     #[test]

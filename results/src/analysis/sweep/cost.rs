@@ -42,7 +42,7 @@ pub struct Spread {
 const SEED: u64 = 12;
 
 impl Spread {
-    fn of(values: &[f64]) -> Option<Self> {
+    fn from_samples(values: &[f64]) -> Option<Self> {
         let interval = bootstrap::interval(values, 0.95, SEED, mean);
         Some(Self::new(mean(values)?, interval))
     }
@@ -66,7 +66,7 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
     // A system that does not report its commit index has no rate.
     let rates = |cell: &Cell| -> Vec<f64> {
         let known = |cost: &Cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0);
-        made(sweep, cell).filter_map(known).collect()
+        run_costs(sweep, cell).filter_map(known).collect()
     };
     controls
         .iter()
@@ -81,27 +81,27 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 Some(Spread::new(ratio(&with, &without)?, interval))
             });
             let of = |value: fn(&Cost) -> Option<f64>| {
-                Vec::from_iter(made(sweep, cell).filter_map(value))
+                Vec::from_iter(run_costs(sweep, cell).filter_map(value))
             };
             let (bytes_per_entry, bytes_of_all_runs) = bytes_per_entry(sweep, cell);
-            let most = |value: fn(&Cost) -> Option<f64>| of(value).into_iter().reduce(f64::max);
+            let max = |value: fn(&Cost) -> Option<f64>| of(value).into_iter().reduce(f64::max);
             Costs {
                 cell: cell.number,
                 interval: cell.interval,
                 name: name.clone(),
-                runs: made(sweep, cell).count() as u64,
-                entries_per_s: Spread::of(&rates(cell)),
+                runs: run_costs(sweep, cell).count() as u64,
+                entries_per_s: Spread::from_samples(&rates(cell)),
                 kept,
-                p50_ms: Spread::of(&of(|cost| cost.p50_ms)),
-                p99_ms: Spread::of(&of(|cost| cost.p99_ms)),
+                p50_ms: Spread::from_samples(&of(|cost| cost.p50_ms)),
+                p99_ms: Spread::from_samples(&of(|cost| cost.p99_ms)),
                 bytes_per_entry,
                 bytes_of_all_runs,
                 checkpoints: mean(&of(|cost| Some(cost.checkpoints as f64))),
                 write_amplification: mean(&of(|cost| cost.write_amplification)),
-                longest_pause_ms: most(|cost| cost.longest_pause_ms),
+                longest_pause_ms: max(|cost| cost.longest_pause_ms),
                 checkpoint_ms: mean(&of(|cost| cost.checkpoint_ms)),
-                disk_bytes: most(|cost| cost.disk_bytes.map(|bytes| bytes as f64)),
-                resident_bytes: most(|cost| cost.resident_bytes.map(|bytes| bytes as f64)),
+                disk_bytes: max(|cost| cost.disk_bytes.map(|bytes| bytes as f64)),
+                resident_bytes: max(|cost| cost.resident_bytes.map(|bytes| bytes as f64)),
             }
         })
         .collect()
@@ -120,14 +120,14 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
         let entries = sum(costs, |cost| cost.entries);
         (entries > 0.0).then(|| sum(costs, |cost| cost.checkpoint_bytes) / entries)
     };
-    let own = Vec::from_iter(made(sweep, control));
+    let own = Vec::from_iter(run_costs(sweep, control));
     if control.interval == Some(Interval::Never)
         || checkpoints(&own) >= MIN_CHECKPOINTS * own.len() as f64
     {
         return (ratio(&own), false);
     }
     let alike = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
-    let all = Vec::from_iter(alike.flat_map(|cell| made(sweep, cell)));
+    let all = Vec::from_iter(alike.flat_map(|cell| run_costs(sweep, cell)));
     if checkpoints(&all) > 0.0 {
         (ratio(&all), true)
     } else {
@@ -136,7 +136,7 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
 }
 
 /// Returns the costs of the cell's runs, except those that failed to start.
-fn made<'a>(sweep: &'a Sweep, cell: &Cell) -> impl Iterator<Item = &'a Cost> {
+fn run_costs<'a>(sweep: &'a Sweep, cell: &Cell) -> impl Iterator<Item = &'a Cost> {
     let repeats = sweep.repeats_of(cell.number);
     repeats.filter_map(|repeat| (!repeat.run.is_empty()).then_some(&repeat.cost))
 }

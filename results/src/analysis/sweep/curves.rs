@@ -127,22 +127,22 @@ fn chart(
     let unnamed: Vec<&str> = makes_interval.iter().copied().chain(common).collect();
     for (cell, interval) in cells {
         let name = others(sweep, cell, &unnamed);
-        let place = place(sweep, cell, interval, measure);
+        let curve_cell = curve_cell(sweep, cell, interval, measure);
         match curves.iter_mut().find(|curve| curve.name == name) {
-            Some(curve) => curve.places.push(place),
+            Some(curve) => curve.places.push(curve_cell),
             None => curves.push(Curve {
                 name,
-                places: vec![place],
+                places: vec![curve_cell],
             }),
         }
     }
     for curve in &mut curves {
-        let ranks = |place: &CurveCell| rank(place.interval);
+        let ranks = |curve_cell: &CurveCell| rank(curve_cell.interval);
         curve.places.sort_by(|a, b| ranks(a).total_cmp(&ranks(b)));
     }
     let points = || curves.iter().flat_map(|curve| &curve.places);
-    let fit = Fit::of(points());
-    let shown = points().any(|place| !place.points.is_empty());
+    let fit = Fit::new(points());
+    let shown = points().any(|curve_cell| !curve_cell.points.is_empty());
     shown.then_some(Chart {
         scenario,
         measure,
@@ -192,7 +192,7 @@ pub fn rank(interval: Interval) -> f64 {
     }
 }
 
-fn place(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> CurveCell {
+fn curve_cell(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) -> CurveCell {
     let calibration: &Calibration = &sweep.calibration;
     let recoveries: Vec<_> = sweep.recoveries_of(cell.number).collect();
     let points: Vec<Point> = recoveries
@@ -237,17 +237,25 @@ impl CurveCell {
 }
 
 impl Fit {
-    fn of<'a>(places: impl Iterator<Item = &'a CurveCell>) -> Self {
-        let known: Vec<(&CurveCell, (f64, f64))> = places
-            .filter_map(|place| Some((place, (place.summary.mean_ms?, place.predicted_ms?))))
+    fn new<'a>(curve_cells: impl Iterator<Item = &'a CurveCell>) -> Self {
+        let known: Vec<(&CurveCell, (f64, f64))> = curve_cells
+            .filter_map(|curve_cell| {
+                Some((
+                    curve_cell,
+                    (curve_cell.summary.mean_ms?, curve_cell.predicted_ms?),
+                ))
+            })
             .collect();
         let all: Vec<(f64, f64)> = known.iter().map(|(_, pair)| *pair).collect();
         let replay: Vec<(f64, f64)> = known
             .iter()
-            .filter(|(place, _)| place.is_mostly_replay())
+            .filter(|(curve_cell, _)| curve_cell.is_mostly_replay())
             .map(|(_, pair)| *pair)
             .collect();
-        let residuals: Vec<f64> = all.iter().map(|(measured, said)| measured - said).collect();
+        let residuals: Vec<f64> = all
+            .iter()
+            .map(|(measured, predicted)| measured - predicted)
+            .collect();
         // R² is meaningless for two points.
         let explained = |pairs: &[(f64, f64)]| match pairs.len() {
             0..=2 => None,

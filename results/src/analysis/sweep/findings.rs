@@ -88,17 +88,17 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         sweep.recoveries_wanted,
         missing(&sweep.calibration).join(", "),
     );
-    let (made, broken): (Vec<_>, Vec<_>) =
+    let (started, failed): (Vec<_>, Vec<_>) =
         sweep.repeats.iter().partition(|one| !one.run.is_empty());
     let all_runs = costs.iter().filter(|cost| cost.bytes_of_all_runs).count();
     let unseen = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
     let unseen = costs.iter().filter(unseen).count();
-    let as_promised = sweep
+    let allowed_losses = sweep
         .repeats
         .iter()
         .filter(|one| allowed(sweep, one))
         .count();
-    let unknown = made
+    let unknown = started
         .iter()
         .filter(|one| one.valid == checker::Validity::Unknown);
     let unknown = unknown.unique_by(|one| &one.run).count();
@@ -110,7 +110,7 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
             "The results are preliminary: a reliable curve needs at least {MIN_RECOVERIES} recoveries per cell, and this sweep requested {wanted}."
         )),
         (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. Predictions that need these parameters are omitted.")),
-        (!broken.is_empty()).then(|| format!("{} failed to start.", pluralize(broken.len(), "run"))),
+        (!failed.is_empty()).then(|| format!("{} failed to start.", pluralize(failed.len(), "run"))),
         (of_checkpoints && all_runs > 0).then(|| format!(
             "For {}, the checkpoint bytes come from all runs, because the controls were too short to include enough \
             checkpoints.", pluralize(all_runs, "setting")
@@ -118,9 +118,9 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         (of_checkpoints && unseen > 0).then(|| format!(
             "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", pluralize(unseen, "setting")
         )),
-        (as_promised > 0).then(|| format!(
+        (allowed_losses > 0).then(|| format!(
             "In {}, a power loss dropped writes that the durability settings do not protect. Such a history is invalid as \
-            expected, and does not count as a violation.", pluralize(as_promised, "run")
+            expected, and does not count as a violation.", pluralize(allowed_losses, "run")
         )),
         (unknown > 0).then(|| format!("The results include the recovery times of {} with an unknown verdict.", pluralize(unknown, "run"))),
     ];
@@ -147,12 +147,12 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
 /// Returns a warning if the machine's speed differed between the calibration and the cells, which invalidates
 /// predictions.
 fn speed_warning(sweep: &Sweep) -> Option<String> {
-    const MATTERS: f64 = 1.15;
+    const MIN_RATIO: f64 = 1.15;
     let restarts = sweep.repeats.iter().flat_map(|repeat| &repeat.recoveries);
     let cells = replayed_per_s(restarts)?.mean;
     let calibrated = sweep.calibration.replay_per_s?.mean;
     let ratio = (cells / calibrated).max(calibrated / cells);
-    (ratio >= MATTERS).then(|| {
+    (ratio >= MIN_RATIO).then(|| {
         format!(
             "The machine's speed varied: servers replayed {} entries/s in the runs of the cells, {} in the calibration \
             runs.",
@@ -171,7 +171,7 @@ fn fit_warning(chart: &Chart) -> Option<String> {
         .curves
         .iter()
         .flat_map(|curve| &curve.places)
-        .flat_map(|place| &place.points)
+        .flat_map(|curve_cell| &curve_cell.points)
         .any(|point| point.predicted.is_some_and(|one| one.replay_ms > 0.0));
     if !depends {
         return None;
@@ -195,7 +195,7 @@ fn fit_warning(chart: &Chart) -> Option<String> {
 }
 
 fn missing(calibration: &Calibration) -> Vec<&'static str> {
-    let figures = [
+    let metrics = [
         (calibration.replay_per_s.is_none(), "replay rate"),
         (
             calibration.load_per_s.is_none() && !calibration.loads_nothing,
@@ -210,6 +210,6 @@ fn missing(calibration: &Calibration) -> Vec<&'static str> {
         (calibration.failover_ms.is_none(), "failover"),
         (calibration.install_per_s.is_none(), "snapshot install rate"),
     ];
-    let missing = figures.into_iter().filter(|(missing, _)| *missing);
+    let missing = metrics.into_iter().filter(|(missing, _)| *missing);
     missing.map(|(_, name)| name).collect()
 }

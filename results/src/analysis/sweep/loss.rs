@@ -169,18 +169,18 @@ mod tests {
         }
     }
 
-    fn of(durability: Durability, runs: &[Repeat]) -> Loss {
+    fn loss_with(durability: Durability, runs: &[Repeat]) -> Loss {
         let runs: Vec<&Repeat> = runs.iter().collect();
         loss(1, Scenario::PowerLoss, Some(durability), &runs)
     }
 
     #[test]
     fn full_durability_allows_no_lost_write() {
-        let none = of(Durability::Always, &[run(0, 0.0, None), run(0, 0.0, None)]);
+        let none = loss_with(Durability::Always, &[run(0, 0.0, None), run(0, 0.0, None)]);
         assert_eq!(none.verdict, Verdict::Nothing);
         // 1 - 0.05^(1/2)
         assert!((none.share_upper - 0.776).abs() < 0.001, "{none:?}");
-        let one = of(Durability::Always, &[run(0, 0.0, None), run(1, 0.01, None)]);
+        let one = loss_with(Durability::Always, &[run(0, 0.0, None), run(1, 0.01, None)]);
         assert_eq!((one.verdict, one.lost), (Verdict::Beyond, 1));
     }
 
@@ -188,11 +188,11 @@ mod tests {
     fn periodic_syncs_may_lose_one_period() {
         let durability = Durability::WithinSeconds(0.2);
         assert_eq!(
-            of(durability, &[run(30, 0.15, None)]).verdict,
+            loss_with(durability, &[run(30, 0.15, None)]).verdict,
             Verdict::Within
         );
         assert_eq!(
-            of(durability, &[run(90, 0.5, None)]).verdict,
+            loss_with(durability, &[run(90, 0.5, None)]).verdict,
             Verdict::Beyond
         );
     }
@@ -200,16 +200,16 @@ mod tests {
     #[test]
     fn without_syncs_all_writes_since_the_checkpoint_may_be_lost() {
         let durability = Durability::Checkpointed;
-        let bounded = of(durability, &[run(900, 3.9, Some(4_000.0))]);
+        let bounded = loss_with(durability, &[run(900, 3.9, Some(4_000.0))]);
         assert_eq!(
             (bounded.verdict, bounded.bound_seconds),
             (Verdict::Within, Some(4.0))
         );
         assert_eq!(
-            of(durability, &[run(900, 4.1, Some(4_000.0))]).verdict,
+            loss_with(durability, &[run(900, 4.1, Some(4_000.0))]).verdict,
             Verdict::Beyond
         );
-        let never = of(durability, &[run(900, 60.0, None)]);
+        let never = loss_with(durability, &[run(900, 60.0, None)]);
         assert_eq!(
             (never.verdict, never.bound_seconds),
             (Verdict::Within, None)
@@ -238,6 +238,6 @@ mod tests {
 
     #[test]
     fn the_verdict_is_unknown_without_runs() {
-        assert_eq!(of(Durability::Always, &[]).verdict, Verdict::Unknown);
+        assert_eq!(loss_with(Durability::Always, &[]).verdict, Verdict::Unknown);
     }
 }

@@ -27,7 +27,7 @@ pub use recovered::repeat;
 pub use waiting::{Quantile, Summary};
 
 #[cfg(test)]
-pub(crate) mod made_up;
+pub(crate) mod synthetic;
 
 #[doc(hidden)]
 pub use crate::compat::analysis_sweep::*;

@@ -187,8 +187,8 @@ pub fn replayed(cost: f64, failures: f64, write: f64, replay: f64) -> Option<f64
 /// Computes the principal branch of the Lambert W function, w exp(w) = x, by Halley's method. Returns `None` below
 /// -1/e, where it is undefined.
 fn lambert_w0(x: f64) -> Option<f64> {
-    const LEAST: f64 = -1.0 / std::f64::consts::E;
-    if !(LEAST..f64::INFINITY).contains(&x) {
+    const BRANCH_POINT: f64 = -1.0 / std::f64::consts::E;
+    if !(BRANCH_POINT..f64::INFINITY).contains(&x) {
         return None;
     }
     // Initial guess: a square-root expansion near the branch point, and the logarithm elsewhere.

@@ -105,7 +105,9 @@ pub fn recommend(
         .filter_map(|cost| {
             let control = sweep.cell(cost.cell)?;
             let lost_share = cost.entries_per_s.zip(best).map(lost_share);
-            Some(judge(sweep, cost, control, lost_share, losses, target))
+            Some(check_candidate(
+                sweep, cost, control, lost_share, losses, target,
+            ))
         })
         .collect();
     judged.sort_by(|a, b| {
@@ -145,7 +147,7 @@ fn lost_share((rate, best): (Spread, Spread)) -> f64 {
     }
 }
 
-fn judge(
+fn check_candidate(
     sweep: &Sweep,
     cost: &Costs,
     control: &Cell,

@@ -54,7 +54,7 @@ fn recovered(
     );
     let bytes: u64 = fault.returns.iter().map(|one| one.bytes).sum();
     let recovered = Recovered {
-        calm_ms: Some(t0 - calm_since(recorded, all, t0)),
+        calm_ms: Some(t0 - fault_free_since(recorded, all, t0)),
         fault: fault.id,
         service: scenario
             .takes_service()
@@ -91,7 +91,7 @@ fn recovered(
 }
 
 /// Returns when the last fault before `t0` was healed, or else when the load started.
-fn calm_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
+fn fault_free_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
     let healed = all.iter().filter_map(|fault| fault.heal_ms);
     let begun = recorded.marks.load_start as f64 / 1e6;
     healed.filter(|heal| *heal < t0).fold(begun, f64::max)
@@ -175,8 +175,8 @@ fn phases(rto: &Rto, own: Option<&Recovery>) -> BTreeMap<String, f64> {
 /// `t0_ms`.
 fn age(recorded: &Recorded, node: &str, t0_ms: f64) -> (Option<u64>, Option<f64>) {
     let t0 = (t0_ms * 1e6) as u64;
-    let told = recorded.status_of(node);
-    let before: Vec<&Sample> = told.filter(|sample| sample.time <= t0).collect();
+    let samples = recorded.status_of(node);
+    let before: Vec<&Sample> = samples.filter(|sample| sample.time <= t0).collect();
     let Some(last) = before.last() else {
         return (None, None);
     };
@@ -220,7 +220,7 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let known = checkpoints.measured.then_some(&checkpoints.all);
     let before = recorded.samples.iter().filter(|sample| sample.time < from);
     let before = before.filter_map(|sample| sample.commit).max();
-    let most = |bytes: fn(&Sample) -> u64| during().map(bytes).max().filter(|most| *most > 0);
+    let max = |bytes: fn(&Sample) -> u64| during().map(bytes).max().filter(|max| *max > 0);
     let (entries, entries_per_s) = rate(before, during()).unwrap_or_default();
     Cost {
         written_bytes: None,
@@ -233,23 +233,23 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
         write_amplification: checkpoints.all.write_amplification,
         longest_pause_ms: known.map(|all| all.longest_pause_us / 1e3),
         checkpoint_ms: mean(during().map(|sample| sample.checkpoint_last_ms)),
-        state_bytes: most(|sample| sample.checkpoint_chain_bytes),
+        state_bytes: max(|sample| sample.checkpoint_chain_bytes),
         disk_bytes: recorded.run.data_bytes,
-        resident_bytes: most(|sample| sample.resident_bytes),
+        resident_bytes: max(|sample| sample.resident_bytes),
     }
 }
 
 /// Returns the number of commits and their rate, from the highest commit index of any server. `before` is the highest
 /// index before the samples, which a server that has just started does not know yet.
 fn rate<'a>(before: Option<u64>, samples: impl Iterator<Item = &'a Sample>) -> Option<(u64, f64)> {
-    let mut most = before.unwrap_or_default();
+    let mut max = before.unwrap_or_default();
     let mut seen = samples.filter_map(|sample| {
-        most = most.max(sample.commit?);
-        Some((sample, most))
+        max = max.max(sample.commit?);
+        Some((sample, max))
     });
-    let ((first, least), (last, most)) = (seen.next()?, seen.last()?);
+    let ((first, min), (last, max)) = (seen.next()?, seen.last()?);
     let seconds = last.time.checked_sub(first.time).filter(|ns| *ns > 0)? as f64 / 1e9;
-    Some((most - least, (most - least) as f64 / seconds))
+    Some((max - min, (max - min) as f64 / seconds))
 }
 
 /// Returns the mean of the distinct positive values.

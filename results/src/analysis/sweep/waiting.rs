@@ -71,8 +71,8 @@ fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
     let rank = |values: &[f64]| by_rank(values, q);
     let found = censored::quantile(sorted, rank)?;
     // Resample ranks instead of values, so that a censored duration stays the longest.
-    let places: Vec<f64> = (0..sorted.len()).map(|place| place as f64).collect();
-    let high = bootstrap::interval(&places, 0.95, SEED, rank);
+    let positions: Vec<f64> = (0..sorted.len()).map(|position| position as f64).collect();
+    let high = bootstrap::interval(&positions, 0.95, SEED, rank);
     let high = high.and_then(|interval| sorted.get(interval.high.ceil() as usize));
     Some(Quantile {
         ms: found.known(),

@@ -94,7 +94,7 @@ const CHOICES: u32 = 60;
 
 impl SettingRuns {
     /// Summarizes the trials of a setting, without the model.
-    fn of(tuning: &Tuning, number: u64, trials: &[&Trial]) -> Self {
+    fn new(tuning: &Tuning, number: u64, trials: &[&Trial]) -> Self {
         let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let runs = trials
             .iter()
@@ -178,7 +178,7 @@ impl Answer {
                     .interval
                     .map(|writes| 3_600.0 * design.writes_per_s / writes),
                 bytes_per_entry: bytes_per_entry(tuning.trials.iter().filter(has_settings)),
-                ..SettingRuns::of(tuning, level.number.unwrap_or_default(), &trials)
+                ..SettingRuns::new(tuning, level.number.unwrap_or_default(), &trials)
             }
         }));
         // A setting is only worth choosing for a shorter target if no longer interval is as fast.
@@ -318,7 +318,7 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<SettingRuns> {
         let trials: Vec<&Trial> = of_target()
             .filter(|trial| trial.number == Some(number) && !trial.repeat.recoveries.is_empty())
             .collect();
-        let mut tried = SettingRuns::of(tuning, number, &trials);
+        let mut tried = SettingRuns::new(tuning, number, &trials);
         if let Some(model) = model {
             let interval = tuning.interval(number);
             let log = model.log_of(interval);

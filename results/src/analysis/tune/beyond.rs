@@ -48,8 +48,8 @@ impl Extrapolation {
         let trials = tuning.trials_of_target();
         let recoveries: Vec<&Recovered> =
             trials.flat_map(|trial| &trial.repeat.recoveries).collect();
-        let says = |one: &&Recovered| one.loaded_bytes.is_some();
-        if !recoveries.iter().any(says) {
+        let reports_load = |one: &&Recovered| one.loaded_bytes.is_some();
+        if !recoveries.iter().any(reports_load) {
             return None;
         }
         let load = |one: &Recovered| {

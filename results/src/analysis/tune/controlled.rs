@@ -44,7 +44,7 @@ impl ControlledExperiment {
         design: &Design,
         adjust: impl Fn(&mut VariantResult),
     ) -> Self {
-        let tested = |variant| VariantResult::of(tuning, design.method, variant);
+        let tested = |variant| VariantResult::new(tuning, design.method, variant);
         let mut found = Self {
             tested: (0..design.variants.len()).filter_map(tested).collect(),
             ..Self::default()
@@ -66,7 +66,7 @@ impl ControlledExperiment {
         }
         for one in &mut found.tested {
             adjust(one);
-            one.judge(tuning);
+            one.check_targets(tuning);
         }
         if let Some(factor) = tuned {
             found.choose(factor);
@@ -239,7 +239,7 @@ impl ControlledExperiment {
 
     fn choose(&mut self, factor: &Factor) {
         let levels = self.levels(factor);
-        let Some(today) = self.variant(BASELINE) else {
+        let Some(current) = self.variant(BASELINE) else {
             return;
         };
         // Recoveries that timed out yield no pairs, but they are a difference too.
@@ -247,9 +247,9 @@ impl ControlledExperiment {
         if !differs && self.effect(factor).is_none() {
             return;
         }
-        let chosen = if !differs && today.misses.is_empty() {
-            Some(today)
-        } else if !differs && today.misses.contains(&Miss::Rto) {
+        let chosen = if !differs && current.misses.is_empty() {
+            Some(current)
+        } else if !differs && current.misses.contains(&Miss::Rto) {
             // If the setting has no effect, another value meets the RTO only by chance.
             None
         } else {
@@ -276,10 +276,10 @@ fn shown(effect: &Effect) -> f64 {
 
 /// Formats the changes of a variant as `--set` takes them. The current variant is named after the tuned setting.
 fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
-    let today = tuned.and_then(|factor| design.settings.get_key_value(&factor.name));
+    let current = tuned.and_then(|factor| design.settings.get_key_value(&factor.name));
     let changes = design.variants[variant]
         .iter()
-        .chain(today.filter(|_| variant == BASELINE));
+        .chain(current.filter(|_| variant == BASELINE));
     let mut assignments = changes.map(|(key, value)| match key.as_str() {
         STATE_SIZE => format!("--{key} {value}"),
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),

@@ -111,8 +111,8 @@ impl Model {
 
     /// Returns the 95th percentile of the recovery time.
     pub fn likely_ms(&self, longest: f64) -> f64 {
-        let most = 10.0 * self.expected_ms(longest).max(1.0);
-        bisect((0.0, most), 24, |ms| self.share_within(ms, longest) < SHARE).0
+        let max = 10.0 * self.expected_ms(longest).max(1.0);
+        bisect((0.0, max), 24, |ms| self.share_within(ms, longest) < SHARE).0
     }
 
     /// Returns the longest log with which `share` of the recoveries finish within `ms`, or `None` if even an empty log
@@ -122,15 +122,15 @@ impl Model {
         if !does(0.0) {
             return None;
         }
-        let mut most = self.longest.max(1.0);
-        while does(most) {
-            most *= 2.0;
+        let mut max = self.longest.max(1.0);
+        while does(max) {
+            max *= 2.0;
             // The log length has no measurable effect.
-            if most > 100.0 * self.longest.max(1.0) {
-                return Some(most);
+            if max > 100.0 * self.longest.max(1.0) {
+                return Some(max);
             }
         }
-        Some(bisect((0.0, most), 24, does).0)
+        Some(bisect((0.0, max), 24, does).0)
     }
 
     /// Returns the longest log that a restart can find: one interval, plus the writes while the next checkpoint is

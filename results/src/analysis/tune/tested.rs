@@ -64,7 +64,7 @@ impl Candidate for VariantResult {
 
 impl VariantResult {
     /// Returns `None` if the variant has too few recoveries.
-    pub(super) fn of(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
+    pub(super) fn new(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
         let (mut recoveries, mut rounds, mut costs, mut log_entries) =
             (Vec::new(), BTreeMap::new(), Vec::new(), None);
         for trial in &tuning.trials {
@@ -121,7 +121,7 @@ impl VariantResult {
     }
 
     /// Checks it against the targets. A limit on something that was not measured counts as missed.
-    pub(super) fn judge(&mut self, tuning: &Tuning) {
+    pub(super) fn check_targets(&mut self, tuning: &Tuning) {
         let limits = tuning.limits;
         let bytes = |limit: Option<u64>| limit.map(|bytes| bytes as f64);
         let p95 = (!self.is_censored()).then_some(self.p95_ms);

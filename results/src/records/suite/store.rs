@@ -59,12 +59,12 @@ impl SuiteDir {
         let Some(path) = nights.pop() else {
             return Ok(None);
         };
-        let night = SuiteRunDir::at(&path);
-        if night.is_finished()? {
+        let suite_run = SuiteRunDir::at(&path);
+        if suite_run.is_finished()? {
             return Ok(None);
         }
-        let plan = night.header()?;
-        Ok(Some((night, plan)))
+        let plan = suite_run.header()?;
+        Ok(Some((suite_run, plan)))
     }
 
     /// Returns the runs of all suite runs. If a crash came between writing a line to `suite.jsonl` and to the history,
@@ -235,11 +235,11 @@ mod tests {
     fn a_line_missing_from_the_history_is_restored() {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = suite_dir(root.path());
-        let night = suite_dir.begin("n").unwrap();
-        night.write_header(&Plan::default()).unwrap();
+        let suite_run = suite_dir.begin("n").unwrap();
+        suite_run.write_header(&Plan::default()).unwrap();
         suite_dir.history().unwrap().append(&run(1)).unwrap();
-        night.append(&run(1)).unwrap();
-        night.append(&run(2)).unwrap();
+        suite_run.append(&run(1)).unwrap();
+        suite_run.append(&run(2)).unwrap();
         assert_eq!(suite_dir.history().unwrap().runs, [run(1), run(2)]);
         // The line is appended only once.
         assert_eq!(suite_dir.history().unwrap().runs.len(), 2);
@@ -249,7 +249,8 @@ mod tests {
     fn two_suite_runs_in_one_second_get_separate_directories() {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = suite_dir(root.path());
-        let names = [suite_dir.begin("t"), suite_dir.begin("t")].map(|night| night.unwrap().name());
+        let names =
+            [suite_dir.begin("t"), suite_dir.begin("t")].map(|suite_run| suite_run.unwrap().name());
         assert_eq!(names, ["t", "t.2"]);
     }
 
@@ -277,14 +278,14 @@ mod tests {
     fn a_violation_missing_from_the_corpus_is_restored() {
         let root = tempfile::tempdir().unwrap();
         let suite_dir = suite_dir(root.path());
-        let night = suite_dir.begin("n").unwrap();
-        night.write_header(&Plan::default()).unwrap();
+        let suite_run = suite_dir.begin("n").unwrap();
+        suite_run.write_header(&Plan::default()).unwrap();
         let invalid = Run {
             ended: RunOutcome::Invalid,
             seed: 5,
             ..run(1)
         };
-        night.append(&invalid).unwrap();
+        suite_run.append(&invalid).unwrap();
         for _ in 0..2 {
             let corpus = suite_dir.corpus(&suite_dir.history().unwrap()).unwrap();
             assert_eq!(corpus.failing.len(), 1);

@@ -83,12 +83,12 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         ]
     });
     let title = or_else(&group.name, "Metrics");
-    let picture = changes(group)
+    let plot = changes(group)
         .into_iter()
-        .map(|picture| Block::Picture(picture, false));
+        .map(|plot| Block::Picture(plot, false));
     let note = probe_latency_note(group.rows.iter().map(|row| row.metric.as_str()));
     let details = std::iter::once(Block::from(table)).chain(note.map(Block::from));
-    let details = Vec::from_iter(details.chain(picture));
+    let details = Vec::from_iter(details.chain(plot));
     let is_comparable = group.not_comparable.is_none();
     Section::new("", title)
         .push_all(is_comparable.then(|| headline::table(comparison, group)))

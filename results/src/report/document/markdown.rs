@@ -18,8 +18,8 @@ impl Document {
                 format!("## {} {}: {verdict}\n", tone.emoji(), line(&self.heading))
             }
         };
-        for said in &self.said {
-            text += &paragraph(said);
+        for sentence in &self.said {
+            text += &paragraph(sentence);
         }
         let facts = self.all_facts();
         text += &pairs(&facts);

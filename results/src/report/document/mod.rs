@@ -123,8 +123,8 @@ impl Document {
     /// Returns the facts followed by the descriptions of the key metrics.
     fn all_facts(&self) -> Facts {
         let facts = self.facts.clone();
-        let figures = self.figures.iter();
-        figures.fold(facts, |facts, figure| facts.with(figure.name, &figure.said))
+        let metrics = self.figures.iter();
+        metrics.fold(facts, |facts, metric| facts.with(metric.name, &metric.said))
     }
 }
 
@@ -187,13 +187,9 @@ impl Section {
     }
 
     /// Adds plots. `shared` is set if they use the run's time axis.
-    pub fn plots<P: Borrow<Plot>>(
-        self,
-        pictures: impl IntoIterator<Item = P>,
-        shared: bool,
-    ) -> Self {
-        let pictures = pictures.into_iter();
-        self.push_details(pictures.map(|picture| Block::Picture(picture.borrow().clone(), shared)))
+    pub fn plots<P: Borrow<Plot>>(self, plots: impl IntoIterator<Item = P>, shared: bool) -> Self {
+        let plots = plots.into_iter();
+        self.push_details(plots.map(|plot| Block::Picture(plot.borrow().clone(), shared)))
     }
 
     /// Adds blocks, each with a flag for whether the terminal shows it. Empty lists and tables are skipped.

@@ -44,10 +44,10 @@ impl Document {
                 @if let Some((tone, verdict)) = &self.verdict { (mark(*tone, verdict)) }
                 h1 { (self.heading) }
             }
-            @for said in &self.said { p.reason { (said) } }
+            @for sentence in &self.said { p.reason { (sentence) } }
             (facts(&self.facts, "facts"))
             @for (what, command) in &self.commands { (run(what, command)) }
-            @if !self.figures.is_empty() { div.tiles { @for figure in &self.figures { (tile(figure)) } } }
+            @if !self.figures.is_empty() { div.tiles { @for metric in &self.figures { (tile(metric)) } } }
         }
     }
 
@@ -207,23 +207,23 @@ fn run(what: &str, command: &str) -> Markup {
     html! { p.repeat { span { (capitalize(what)) } code { (command) } } }
 }
 
-fn tile(figure: &KeyMetric) -> Markup {
+fn tile(metric: &KeyMetric) -> Markup {
     html! {
-        div.tile.bad[figure.bad] {
-            div.name { (figure.name) } div.value { (figure.value) } div.note { (figure.said) }
+        div.tile.bad[metric.bad] {
+            div.name { (metric.name) } div.value { (metric.value) } div.note { (metric.said) }
         }
     }
 }
 
-pub(crate) fn figure(picture: &Plot) -> Markup {
-    framed(picture, false)
+pub(crate) fn figure(plot: &Plot) -> Markup {
+    framed(plot, false)
 }
 
-fn framed(picture: &Plot, shared: bool) -> Markup {
+fn framed(plot: &Plot, shared: bool) -> Markup {
     html! {
         figure.shared[shared] {
-            figcaption { (picture.title) }
-            div.scroll tabindex="0" { (PreEscaped(picture.inline())) }
+            figcaption { (plot.title) }
+            div.scroll tabindex="0" { (PreEscaped(plot.inline())) }
         }
     }
 }

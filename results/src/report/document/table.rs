@@ -29,7 +29,7 @@ pub(super) struct Row {
 
 /// A table builder, which holds one item for each row.
 pub struct Rows<T> {
-    of: Vec<T>,
+    items: Vec<T>,
     group: &'static str,
     wide: bool,
     table: Table,
@@ -37,16 +37,16 @@ pub struct Rows<T> {
 
 impl<T> Rows<T> {
     pub fn new(items: impl IntoIterator<Item = T>) -> Self {
-        let of: Vec<T> = items.into_iter().collect();
+        let items: Vec<T> = items.into_iter().collect();
         Self {
             group: "",
             wide: false,
             table: Table {
                 columns: Vec::new(),
                 stacked: false,
-                rows: vec![Row::default(); of.len()],
+                rows: vec![Row::default(); items.len()],
             },
-            of,
+            items,
         }
     }
 
@@ -71,7 +71,7 @@ impl<T> Rows<T> {
             number,
             wide: self.wide,
         });
-        for (row, item) in self.table.rows.iter_mut().zip(&self.of) {
+        for (row, item) in self.table.rows.iter_mut().zip(&self.items) {
             row.cells.push(cell(item).into());
         }
         self
@@ -104,7 +104,7 @@ impl<T> Rows<T> {
     }
 
     pub fn faint(mut self, is_faint: impl Fn(&T) -> bool) -> Self {
-        for (row, item) in self.table.rows.iter_mut().zip(&self.of) {
+        for (row, item) in self.table.rows.iter_mut().zip(&self.items) {
             row.faint = is_faint(item);
         }
         self

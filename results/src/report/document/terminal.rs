@@ -16,8 +16,8 @@ impl Document {
         if let Some((tone, verdict)) = &self.verdict {
             text += &format!("{}: ", colored(*tone, &verdict.to_uppercase(), colour));
         }
-        for said in &self.said {
-            text += &format!("{}\n", plain(said));
+        for sentence in &self.said {
+            text += &format!("{}\n", plain(sentence));
         }
         let facts = self.all_facts();
         if !facts.0.is_empty() {

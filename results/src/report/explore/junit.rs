@@ -14,7 +14,7 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
     let exploration = &summary.exploration;
     let commands = Commands::new(summary, directory);
     let class = format!("explore.{}", exploration.name);
-    let case = |name: &str, severity, reason: &str| Case::of(&class, name, severity, reason);
+    let case = |name: &str, severity, reason: &str| Case::new(&class, name, severity, reason);
     let mut cases = Vec::new();
     for merged in &summary.findings {
         let mut lines = finding::lines(merged);

@@ -68,10 +68,13 @@ fn an_unfinished_exploration_does_not_look_passed() {
 fn catch_ups_without_a_snapshot_are_pointed_out() {
     let mut summary = clean(&header());
     summary.sites[0].site.phase = CATCH_UP.into();
-    for (installed, is_said) in [(0, true), (1, false)] {
+    for (installed, is_reported) in [(0, true), (1, false)] {
         summary.snapshots_installed = Some(installed);
         let text = terminal(&summary);
-        assert_eq!(text.contains("No follower installed a snapshot"), is_said);
+        assert_eq!(
+            text.contains("No follower installed a snapshot"),
+            is_reported
+        );
     }
 }
 

@@ -48,7 +48,7 @@ pub struct Plots {
 
 impl Plots {
     pub fn all(&self) -> impl Iterator<Item = &Plot> {
-        let each = self.recovery.iter().map(|(_, picture)| picture);
+        let each = self.recovery.iter().map(|(_, plot)| plot);
         let single = self.recoveries.iter().chain(&self.chains);
         self.timeline.iter().chain(single).chain(each)
     }
@@ -73,11 +73,11 @@ pub fn draw(recorded: &Recorded, results: &Results) -> Plots {
 
 impl RunDir {
     pub fn write_plots(&self, plots: &Plots) -> Result<()> {
-        let folder = self.plots();
-        fs::create_dir_all(&folder).map_err(io_error("create", &folder))?;
-        for picture in plots.all() {
-            let path = folder.join(format!("{}.svg", picture.name));
-            replace(&path, picture.document().as_bytes())?;
+        let directory = self.plots();
+        fs::create_dir_all(&directory).map_err(io_error("create", &directory))?;
+        for plot in plots.all() {
+            let path = directory.join(format!("{}.svg", plot.name));
+            replace(&path, plot.document().as_bytes())?;
         }
         Ok(())
     }

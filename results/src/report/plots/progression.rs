@@ -87,14 +87,14 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
 pub fn trend(trend: &Trend) -> Plot {
     let Trend { metric, test, .. } = trend;
     let title = format!("{} of {test}: {}", metric.name, metric.help);
-    let nights = trend.points.iter().map(|(night, reading)| Dot {
+    let suite_runs = trend.points.iter().map(|(suite_run, reading)| Dot {
         reading: *reading,
-        label: night.clone(),
+        label: suite_run.clone(),
         bad: false,
     });
     progression(
         &title,
-        &nights.collect::<Vec<_>>(),
+        &suite_runs.collect::<Vec<_>>(),
         &trend.changes,
         metric.unit,
     )

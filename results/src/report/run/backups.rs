@@ -31,32 +31,32 @@ pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
 }
 
 pub(super) fn section(results: &Results) -> Option<Section> {
-    let figures =
-        BackupMetrics::from_checks(&results.checks).filter(|figures| figures.taken > 0)?;
+    let metrics =
+        BackupMetrics::from_checks(&results.checks).filter(|metrics| metrics.taken > 0)?;
     let mut summary = format!(
         "{} of {} and {} on average",
-        pluralize(figures.taken as usize, "backup"),
-        size(figures.bytes / figures.taken),
-        duration(figures.seconds * 1e3 / figures.taken as f64)
+        pluralize(metrics.taken as usize, "backup"),
+        size(metrics.bytes / metrics.taken),
+        duration(metrics.seconds * 1e3 / metrics.taken as f64)
     );
-    if figures.incremental > 0 {
-        summary += &format!(", {} of them incremental", figures.incremental);
+    if metrics.incremental > 0 {
+        summary += &format!(", {} of them incremental", metrics.incremental);
     }
-    if figures.failed > 0 {
+    if metrics.failed > 0 {
         summary += &format!(
             "; {} failed (backups.jsonl)",
-            pluralize(figures.failed as usize, "attempt")
+            pluralize(metrics.failed as usize, "attempt")
         );
     }
     let section = Section::new("backups", "Backups and restores").push(Text::from(summary + "."));
-    if figures.losses.is_empty() {
+    if metrics.losses.is_empty() {
         return Some(section);
     }
     let fault = |loss: &LossMetrics| results.faults.iter().find(|fault| fault.id == loss.fault);
     let part = |loss: &LossMetrics, at: usize| {
         optional(fault(loss).and_then(|fault| Some(fault.restore_parts_ms()?[at])))
     };
-    let rows = Rows::new(figures.losses.clone())
+    let rows = Rows::new(metrics.losses.clone())
         .number("fault", |loss| {
             link(loss.fault, format!("#fault-{}", loss.fault))
         })

@@ -70,7 +70,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         heading: format!("{} under {faults}", results.system).into(),
         said: texts(conclusions),
         facts: facts(results),
-        figures: figures(results),
+        figures: key_metrics(results),
         commands: match run.repeat.as_str() {
             "" => Vec::new(),
             command => vec![("repeat with", command.to_owned())],
@@ -128,7 +128,7 @@ fn facts(results: &Results) -> Facts {
 }
 
 /// Returns the four key metrics: RTO, RPO, availability and latency.
-fn figures(results: &Results) -> Vec<KeyMetric> {
+fn key_metrics(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
     let first = &rto.all.first_success;
     let service = &results.availability.service;
@@ -210,14 +210,14 @@ fn figures(results: &Results) -> Vec<KeyMetric> {
 }
 
 fn timeline(plots: &Plots) -> Section {
-    let pictures = plots.timeline.iter();
+    let charts = plots.timeline.iter();
     Section::new("time", "Over time")
         .explain("Each band is a fault, from when it took effect until it was healed. All plots share one time axis. Clients \
         wait for each response before sending the next request, whereas probes are sent on a fixed schedule. An operation \
         is ok if it happened, fail if it certainly did not, and unknown if its client never learned the outcome. Partly \
         means that only some of the probes were served.")
         .push_detail(Block::Drawn(cursor::readout(&plots.series), Vec::new()))
-        .plots(pictures, true)
+        .plots(charts, true)
 }
 
 fn latency(results: &Results) -> Section {

@@ -56,12 +56,13 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
         Some(explanation) => {
             details.remove(checker::explain::DETAIL);
             let nodes = process_nodes(verdict, &explanation, &results.run);
-            let asked = servers(&nodes);
-            let asked = asked.map(|servers| explained(format!("Nodes contacted: {servers}.")));
+            let requested = servers(&nodes);
+            let requested =
+                requested.map(|servers| explained(format!("Nodes contacted: {servers}.")));
             let found = Block::folded("Checker details", pairs(&details));
             [explanation::block(&explanation, &nodes)]
                 .into_iter()
-                .chain(asked)
+                .chain(requested)
                 .chain([found])
                 .collect()
         }
@@ -97,11 +98,11 @@ fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTr
 
 /// Describes which node each process in the diagram contacted: `n2 by processes 17, 24; n3 by process 5`.
 fn servers(nodes: &BTreeMap<u64, String>) -> Option<String> {
-    let mut asked: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
+    let mut requested: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
     for (process, node) in nodes {
-        asked.entry(node).or_default().insert(*process);
+        requested.entry(node).or_default().insert(*process);
     }
-    let mut formatted = asked.iter().map(|(node, processes)| {
+    let mut formatted = requested.iter().map(|(node, processes)| {
         let word = if processes.len() == 1 {
             "process"
         } else {
@@ -224,11 +225,11 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
         when requests succeeded again, and when performance returned to its baseline.")
         .push_details(results.faults.iter().map(|fault| {
             let mut blocks = proof(fault);
-            for (_, picture) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
+            for (_, plot) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
                 blocks.extend(if drawn.contains(&fault.id) {
-                    vec![Block::Picture(picture.clone(), false)]
+                    vec![Block::Picture(plot.clone(), false)]
                 } else {
-                    let file = format!("plots/{}.svg", picture.name);
+                    let file = format!("plots/{}.svg", plot.name);
                     let why = format!(" (this page embeds only the {MAX_EMBEDDED_PLOTS} slowest recoveries)");
                     vec![explained(Text::from("Timeline: ") + link(&file, &file) + why)]
                 });

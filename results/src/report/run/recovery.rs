@@ -16,12 +16,12 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
             .push_detail("No fault took effect, so there was nothing to recover from.")
             .push_detail(definitions(results));
     }
-    let pictures = plots.recoveries.iter();
+    let charts = plots.recoveries.iter();
     section
         .explain("Each row starts when the fault took effect (t0). The thick bar is the outage. The thin blue bar lasts until \
         throughput and p99 had recovered, and the green bar shows the targets catching up after the heal. The pale \
         background is the fault itself. The time to the first success is on the right.")
-        .plots(pictures, false)
+        .plots(charts, false)
         .push(kinds(results))
         .push_detail(heading("Fault by fault"))
         .push_detail(Block::Table(fault_by_fault(results)))

@@ -77,7 +77,7 @@ fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointMetrics)> {
     let nodes = found
         .by_node
         .iter()
-        .map(|(node, figures)| (node.as_str(), figures));
+        .map(|(node, metrics)| (node.as_str(), metrics));
     let all = (found.by_node.len() > 1).then_some(("all", &found.all));
     Rows::new(nodes.chain(all))
         .text("server", |(name, _)| *name)

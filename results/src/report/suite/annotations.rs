@@ -7,15 +7,15 @@ use text::shown::annotation;
 /// Returns the workflow commands, one per line.
 pub fn render(summary: &Summary) -> String {
     let mut text = String::new();
-    for red in summary.failures() {
-        let (level, what) = match red.outcome {
+    for failure in summary.failures() {
+        let (level, what) = match failure.outcome {
             Outcome::Invalid => ("error", "violation in"),
             Outcome::Broken => ("error", "could not be executed:"),
             Outcome::Missed => ("error", "threshold missed:"),
             Outcome::Unknown | Outcome::Valid => ("warning", "inconclusive:"),
         };
-        let title = format!("{}: {what} {}", summary.name, red.test);
-        text += &annotation(level, &title, &red.lines());
+        let title = format!("{}: {what} {}", summary.name, failure.test);
+        text += &annotation(level, &title, &failure.lines());
     }
     for shift in summary.shifts.iter().filter(|shift| shift.worse) {
         let title = format!("{}: {} became worse", summary.name, shift.metric);

@@ -48,22 +48,26 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         .with("started", &summary.started)
         .with_any("program", summary.program.as_ref());
     let can_resume = !summary.finished && !summary.resume.is_empty();
-    let reds = summary.failures();
-    let of = |outcome| reds.iter().filter(move |red| red.outcome == outcome);
+    let failures = summary.failures();
+    let of = |outcome| {
+        failures
+            .iter()
+            .filter(move |failure| failure.outcome == outcome)
+    };
     let listed = |id, title, outcome| {
-        let lines = of(outcome).map(|red| match red.run {
+        let lines = of(outcome).map(|failure| match failure.run {
             Some(run) => {
-                strong(red.test)
-                    + format!(", seed {}: {red} ", run.seed)
+                strong(failure.test)
+                    + format!(", seed {}: {failure} ", run.seed)
                     + links.run(summary, &run.run)
             }
-            None => strong(red.test) + format!(": {red}"),
+            None => strong(failure.test) + format!(": {failure}"),
         });
         Section::new(id, title).push(Block::List(lines.collect()))
     };
     let sections = [
         Section::new("violations", "Violations")
-            .push_all(of(Outcome::Invalid).map(|red| card(summary, red, links))),
+            .push_all(of(Outcome::Invalid).map(|failure| card(summary, failure, links))),
         listed("missed", "Thresholds missed", Outcome::Missed),
         listed("broken", "Could not be executed", Outcome::Broken),
         listed("unknown", "Inconclusive", Outcome::Unknown),
@@ -90,24 +94,27 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
     }
 }
 
-pub(super) fn card(summary: &Summary, red: &TestFailure, links: Links) -> Card {
-    let details = red
+pub(super) fn card(summary: &Summary, failure: &TestFailure, links: Links) -> Card {
+    let details = failure
         .details()
         .into_iter()
         .map(|detail| Block::Says((capitalize(&detail) + ".").into()));
-    let run = red.run.map_or("", |run| &run.run);
+    let run = failure.run.map_or("", |run| &run.run);
     // The commands refer to files of the run, so omit them if it has been removed.
-    let commands = red
+    let commands = failure
         .commands()
         .into_iter()
         .filter(|_| !summary.removed.contains(run));
     let commands = commands.map(|(what, command)| Block::Command(what, command));
-    let seed = red.run.map(|run| format!(", seed {}", run.seed));
+    let seed = failure.run.map(|run| format!(", seed {}", run.seed));
     Card {
-        verdict: (tone(red.outcome), red.outcome.to_string()),
-        name: red.test.to_owned() + &seed.unwrap_or_default(),
+        verdict: (tone(failure.outcome), failure.outcome.to_string()),
+        name: failure.test.to_owned() + &seed.unwrap_or_default(),
         meaning: None,
-        said: strong(format!("[{}] ", red.blame)) + &red.reason + " " + links.run(summary, run),
+        said: strong(format!("[{}] ", failure.blame))
+            + &failure.reason
+            + " "
+            + links.run(summary, run),
         blocks: details.chain(commands).collect(),
     }
 }
@@ -221,14 +228,14 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
     let Some(trends) = trends else {
         return section;
     };
-    let picture = |trend: &Trend| Block::Picture(plots::trend(trend), false);
+    let plot = |trend: &Trend| Block::Picture(plots::trend(trend), false);
     let (changed, same): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| !trend.changes.is_empty());
     let same = summary.tests.iter().filter_map(|test| {
         let test_trends = same.iter().filter(|trend| trend.test == test.name);
-        let pictures: Vec<Block> = test_trends.map(|trend| picture(trend)).collect();
+        let plots: Vec<Block> = test_trends.map(|trend| plot(trend)).collect();
         let title = format!("{}: metrics without a change point", test.name);
-        (!pictures.is_empty()).then(|| Block::folded(title, pictures))
+        (!plots.is_empty()).then(|| Block::folded(title, plots))
     });
     let remark = match (trends.is_empty(), summary.shifts.is_empty()) {
         (true, _) => Some("A trend needs a second suite run."),
@@ -237,7 +244,7 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
     };
     section
         .push_details(remark)
-        .push_details(changed.into_iter().map(picture))
+        .push_details(changed.into_iter().map(plot))
         .push_details(same)
 }
 

@@ -11,8 +11,11 @@ use crate::suite::{Outcome, RunReason, Summary};
 use itertools::Itertools;
 
 pub fn render(summary: &Summary) -> String {
-    let reds = summary.failures();
-    let tests = summary.tests.iter().map(|test| case(summary, test, &reds));
+    let failures = summary.failures();
+    let tests = summary
+        .tests
+        .iter()
+        .map(|test| case(summary, test, &failures));
     let unfinished = (!summary.finished).then(|| Case {
         class: summary.name.clone(),
         name: "the suite run finished".into(),
@@ -46,18 +49,21 @@ pub fn render(summary: &Summary) -> String {
     .render()
 }
 
-fn case(summary: &Summary, test: &TestSummary, reds: &[TestFailure]) -> Case {
+fn case(summary: &Summary, test: &TestSummary, failures: &[TestFailure]) -> Case {
     let runs = || summary.original_runs().filter(|run| run.test == test.name);
     let missing = || summary.missing.iter().filter(|run| run.test == test.name);
-    let reds: Vec<&TestFailure> = reds.iter().filter(|red| red.test == test.name).collect();
-    let failed = reds.first().map(|worst| {
+    let failures: Vec<&TestFailure> = failures
+        .iter()
+        .filter(|failure| failure.test == test.name)
+        .collect();
+    let failed = failures.first().map(|worst| {
         let (severity, kind) = match worst.outcome {
             Outcome::Invalid => (Severity::Failure, "violation"),
             Outcome::Missed => (Severity::Failure, "threshold"),
             Outcome::Broken => (Severity::Error, "broken"),
             Outcome::Unknown | Outcome::Valid => (Severity::Error, "unknown"),
         };
-        let text = reds.iter().map(|red| red.lines()).join("\n\n");
+        let text = failures.iter().map(|failure| failure.lines()).join("\n\n");
         Problem {
             severity,
             kind,

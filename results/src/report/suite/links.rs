@@ -17,11 +17,11 @@ pub enum Links<'a> {
 }
 
 impl Links<'_> {
-    pub(super) fn run(self, night: &Summary, run: &str) -> Text {
-        let below = format!("{}/{run}", night.night);
+    pub(super) fn run(self, suite_run: &Summary, run: &str) -> Text {
+        let below = format!("{}/{run}", suite_run.night);
         match self {
             _ if run.is_empty() => Text::default(),
-            _ if night.removed.contains(run) => "(the run was removed)".into(),
+            _ if suite_run.removed.contains(run) => "(the run was removed)".into(),
             Links::Night => report_of(run),
             Links::Suite => report_of(&below),
             Links::Served(suite) => Text::from("report").linked_to(&encoded(
@@ -31,12 +31,12 @@ impl Links<'_> {
         }
     }
 
-    pub(super) fn night(self, night: &Summary, text: Text) -> Text {
+    pub(super) fn night(self, suite_run: &Summary, text: Text) -> Text {
         let address = match self {
             Links::Night | Links::Nowhere => return text,
-            Links::Suite => format!("./{}/report.html", night.night),
+            Links::Suite => format!("./{}/report.html", suite_run.night),
             Links::Served(suite) => {
-                format!("/collection/{suite}/{}", night.night).replace("//", "/")
+                format!("/collection/{suite}/{}", suite_run.night).replace("//", "/")
             }
         };
         text.linked_to(&encoded(&address))

@@ -23,12 +23,12 @@ pub mod page {
 
 /// Renders a suite run as Markdown, for a CI job summary or a pull request.
 pub mod markdown {
-    /// Renders the report. `folder` is the directory of the suite run.
-    pub fn render(summary: &super::Summary, folder: &str) -> String {
+    /// Renders the report. `directory` is the directory of the suite run.
+    pub fn render(summary: &super::Summary, directory: &str) -> String {
         let mut document = super::document(summary, None);
         document.facts = document
             .facts
-            .with("directory", crate::report::document::code(folder));
+            .with("directory", crate::report::document::code(directory));
         document.markdown()
     }
 }

@@ -31,12 +31,20 @@ struct SuiteRun<'a> {
 
 impl<'a> SuiteRun<'a> {
     fn new(summary: &'a Summary) -> Self {
-        let reds = Vec::from_iter(summary.failures().into_iter().unique_by(|red| red.test));
-        Self { summary, reds }
+        let failures = Vec::from_iter(
+            summary
+                .failures()
+                .into_iter()
+                .unique_by(|failure| failure.test),
+        );
+        Self {
+            summary,
+            reds: failures,
+        }
     }
 
     fn red(&self, test: &str) -> Option<&TestFailure<'a>> {
-        self.reds.iter().find(|red| red.test == test)
+        self.reds.iter().find(|failure| failure.test == test)
     }
 
     fn has_run(&self, test: &str) -> bool {
@@ -58,9 +66,9 @@ impl<'a> SuiteRun<'a> {
     }
 }
 
-/// Builds the overview. `nights` are the suite runs of one suite, newest first.
-pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
-    let nights: Vec<SuiteRun> = nights.iter().map(SuiteRun::new).collect();
+/// Builds the overview. `suite_runs` are the suite runs of one suite, newest first.
+pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
+    let suite_runs: Vec<SuiteRun> = suite_runs.iter().map(SuiteRun::new).collect();
     let empty = Document {
         title: format!("suite runs of {suite}"),
         heading: format!("Suite runs of {suite}").into(),
@@ -68,7 +76,7 @@ pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
         footer: footer(env!("CARGO_PKG_VERSION"), &[]),
         ..Document::default()
     };
-    let Some(last) = nights.first() else {
+    let Some(last) = suite_runs.first() else {
         return empty;
     };
     let summary = last.summary;
@@ -92,23 +100,23 @@ pub fn document(suite: &str, nights: &[Summary], links: Links) -> Document {
             (!summary.finished).then(|| ("resume with", summary.resume.clone())),
         ),
         sections: vec![
-            failing(&nights, links),
-            grid(&nights, links),
-            list(&nights, links),
+            failing(&suite_runs, links),
+            grid(&suite_runs, links),
+            list(&suite_runs, links),
         ],
         ..empty
     }
 }
 
 /// Lists the tests that did not pass the last time they ran.
-fn failing(nights: &[SuiteRun], links: Links) -> Section {
-    let cards = nights[0].summary.tests.iter().filter_map(|test| {
-        let ran: Vec<&SuiteRun> = nights
+fn failing(suite_runs: &[SuiteRun], links: Links) -> Section {
+    let cards = suite_runs[0].summary.tests.iter().filter_map(|test| {
+        let ran: Vec<&SuiteRun> = suite_runs
             .iter()
-            .filter(|night| night.has_run(&test.name))
+            .filter(|suite_run| suite_run.has_run(&test.name))
             .collect();
-        let red = ran.first()?.red(&test.name)?;
-        let is_red = |night: &&&SuiteRun| night.red(&test.name).is_some();
+        let failure = ran.first()?.red(&test.name)?;
+        let is_red = |suite_run: &&&SuiteRun| suite_run.red(&test.name).is_some();
         let (streak, all) = (
             ran.iter().take_while(is_red).count(),
             ran.iter().filter(is_red).count(),
@@ -132,40 +140,42 @@ fn failing(nights: &[SuiteRun], links: Links) -> Section {
                     + format!("; it failed in {all} of {} suite runs.", ran.len())
             }
         };
-        let mut card = card(ran[0].summary, red, links);
+        let mut card = card(ran[0].summary, failure, links);
         card.blocks.insert(0, Block::Says(since + passed));
-        Some(((red.outcome != Outcome::Invalid, streak), card))
+        Some(((failure.outcome != Outcome::Invalid, streak), card))
     });
     // Sort violations first, and then the most recent failures.
     let cards = cards.sorted_by_key(|(order, _)| *order);
     Section::new("failing", "Failing").push_all(cards.map(|(_, card)| card))
 }
 
-fn grid(nights: &[SuiteRun], links: Links) -> Section {
-    let nights = &nights[..nights.len().min(MAX_COLUMNS)];
-    let tests = nights.iter().flat_map(|night| &night.summary.tests);
+fn grid(suite_runs: &[SuiteRun], links: Links) -> Section {
+    let suite_runs = &suite_runs[..suite_runs.len().min(MAX_COLUMNS)];
+    let tests = suite_runs
+        .iter()
+        .flat_map(|suite_run| &suite_run.summary.tests);
     let tests = tests.map(|test| test.name.as_str()).unique();
-    let is_daily = nights
+    let is_daily = suite_runs
         .windows(2)
         .all(|pair| pair[0].start_time().get(..10) != pair[1].start_time().get(..10));
     let mut rows = Rows::new(tests).text("test", |test| *test);
-    for (at, night) in nights.iter().enumerate() {
-        let day = night
+    for (at, suite_run) in suite_runs.iter().enumerate() {
+        let day = suite_run
             .start_time()
             .get(5..if is_daily { 10 } else { 16 })
             .unwrap_or_default()
             .to_owned();
         rows = rows
             .wide(at >= MAX_TERMINAL_COLUMNS)
-            .text(day, |test| match night.red(test) {
-                Some(red) => {
-                    let cell = match red.outcome {
-                        Outcome::Unknown => strong(format!("? {}", red.blame)),
-                        _ => bad(format!("✗ {}", red.blame)),
+            .text(day, |test| match suite_run.red(test) {
+                Some(failure) => {
+                    let cell = match failure.outcome {
+                        Outcome::Unknown => strong(format!("? {}", failure.blame)),
+                        _ => bad(format!("✗ {}", failure.blame)),
                     };
-                    links.night(night.summary, cell.hint(Some(&red.reason)))
+                    links.night(suite_run.summary, cell.hint(Some(&failure.reason)))
                 }
-                None if night.has_run(test) => good("✓"),
+                None if suite_run.has_run(test) => good("✓"),
                 None => "-".into(),
             });
     }
@@ -174,22 +184,23 @@ fn grid(nights: &[SuiteRun], links: Links) -> Section {
         .explain("The newest suite run is first. ✓ passed, ✗ failed, ? inconclusive, - did not run. A failure names its likely cause.")
 }
 
-fn list(nights: &[SuiteRun], links: Links) -> Section {
-    let lines = nights.iter().map(|night| {
-        let (tone, word) = verdict(night.summary);
-        let cut = if night.summary.finished {
+fn list(suite_runs: &[SuiteRun], links: Links) -> Section {
+    let lines = suite_runs.iter().map(|suite_run| {
+        let (tone, word) = verdict(suite_run.summary);
+        let cut = if suite_run.summary.finished {
             ""
         } else {
             "; not finished"
         };
-        let head = night.named(links)
+        let head = suite_run.named(links)
             + " "
             + badged(tone, word)
-            + format!(" {}{cut}", night.summary.size());
-        let reasons = night.reds.iter().take(MAX_REASONS);
-        let reasons = reasons.map(|red| format!("{}: {}", red.test, truncated(red.to_string())));
-        let more = (night.reds.len() > MAX_REASONS)
-            .then(|| format!("and {} more", night.reds.len() - MAX_REASONS));
+            + format!(" {}{cut}", suite_run.summary.size());
+        let reasons = suite_run.reds.iter().take(MAX_REASONS);
+        let reasons =
+            reasons.map(|failure| format!("{}: {}", failure.test, truncated(failure.to_string())));
+        let more = (suite_run.reds.len() > MAX_REASONS)
+            .then(|| format!("and {} more", suite_run.reds.len() - MAX_REASONS));
         reasons
             .chain(more)
             .fold(head, |line, reason| line + below(reason))

@@ -2,7 +2,7 @@ use super::{markdown, page};
 use crate::analysis::suite::summary::tests::{plan, run};
 use crate::suite::{Run, RunOutcome, Summary};
 
-fn night(runs: Vec<Run>) -> String {
+fn suite_run(runs: Vec<Run>) -> String {
     page::render(
         &Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new()),
         &[],
@@ -11,7 +11,7 @@ fn night(runs: Vec<Run>) -> String {
 
 #[test]
 fn violations_come_before_everything_else() {
-    let page = night(vec![
+    let page = suite_run(vec![
         run(1, "a", 1, RunOutcome::Unknown),
         run(2, "a", 2, RunOutcome::Invalid),
     ]);
@@ -28,7 +28,7 @@ fn default_metrics_are_shown_without_a_threshold() {
     let measures = [("availability.up", 0.875), ("rpo.lost", 123.0)];
     let measures = measures.map(|(name, value)| (name.to_owned(), value));
     measured.metrics.extend(measures);
-    let page = night(vec![measured]);
+    let page = suite_run(vec![measured]);
     let column = |name: &str| page.contains(&format!(">{name}</th>"));
     assert!(column("throughput.ok") && column("availability.up") && column("rpo.lost"));
     assert!(page.contains("<td class=\"n\">123</td>"));
@@ -54,7 +54,7 @@ fn probe_latency_is_explained_only_if_it_has_a_column() {
 
 #[test]
 fn recorded_text_is_escaped_and_links_stay_in_the_directory() {
-    let page = night(vec![Run {
+    let page = suite_run(vec![Run {
         reason: "<script>alert(1)</script>".into(),
         run: "../../etc".into(),
         ..run(2, "a", 2, RunOutcome::Invalid)
@@ -100,21 +100,21 @@ fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
         because: crate::suite::RunReason::Rerun,
         ..quick.clone()
     };
-    let page = night(vec![quick, again]);
+    let page = suite_run(vec![quick, again]);
     assert!(page.contains(">&lt; 20 ms<") && !page.contains(">0 ms<"));
     assert!(page.contains("1 test, 1 run and 1 rerun"));
 }
 
 #[test]
 fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
-    let (red, green) = (Some(RunOutcome::Invalid), Some(RunOutcome::Valid));
-    let nights = [
+    let (failure, green) = (Some(RunOutcome::Invalid), Some(RunOutcome::Valid));
+    let suite_runs = [
         (6, None),
-        (5, red),
+        (5, failure),
         (4, None),
-        (3, red),
+        (3, failure),
         (2, green),
-        (1, red),
+        (1, failure),
     ]
     .map(|(day, ended)| {
         let runs = Vec::from_iter(ended.map(|ended| run(1, "a", 1, ended)));
@@ -123,7 +123,7 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
             ..Summary::new(&plan(&[("a", &[1])]), runs, false, Vec::new())
         }
     });
-    let text = super::nights::document("s", &nights, super::Links::Nowhere).terminal(false);
+    let text = super::nights::document("s", &suite_runs, super::Links::Nowhere).terminal(false);
     for expected_text in [
         "UNKNOWN: Latest suite run has not finished",
         "[store] invalid because",

@@ -175,36 +175,50 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
     let restarts = chart.scenario.restarts()
         && (chart.measure == Measure::Restart || chart.scenario.hits_all());
     let phases = restarts.then(|| phases(chart)).flatten();
-    let pictures = std::iter::once(durations(chart, &marks(findings, chart))).chain(phases);
-    let pictures = pictures.map(|picture| (false, Block::Picture(picture, false)));
-    let places = chart
-        .curves
-        .iter()
-        .flat_map(|curve| curve.places.iter().map(|place| (&curve.name, place)));
-    let rows = Rows::new(places)
+    let plots = std::iter::once(durations(chart, &marks(findings, chart))).chain(phases);
+    let plots = plots.map(|plot| (false, Block::Picture(plot, false)));
+    let curve_cells = chart.curves.iter().flat_map(|curve| {
+        curve
+            .places
+            .iter()
+            .map(|curve_cell| (&curve.name, curve_cell))
+    });
+    let rows = Rows::new(curve_cells)
         .text("settings", |(name, _): &(&String, &CurveCell)| code(name))
-        .number("interval", |(_, place)| interval_words(place.interval))
+        .number("interval", |(_, curve_cell)| {
+            interval_words(curve_cell.interval)
+        })
         .wide(true)
-        .number("cell", |(_, place)| place.cell)
+        .number("cell", |(_, curve_cell)| curve_cell.cell)
         .wide(false)
-        .number("n", |(_, place)| place.summary.n)
-        .number("unfinished", |(_, place)| place.summary.censored)
-        .number("mean (95 %)", |(_, place)| words::mean(&place.summary))
-        .number("predicted", |(_, place)| optional(place.predicted_ms))
+        .number("n", |(_, curve_cell)| curve_cell.summary.n)
+        .number("unfinished", |(_, curve_cell)| curve_cell.summary.censored)
+        .number("mean (95 %)", |(_, curve_cell)| {
+            words::mean(&curve_cell.summary)
+        })
+        .number("predicted", |(_, curve_cell)| {
+            optional(curve_cell.predicted_ms)
+        })
         .wide(true)
-        .number("predicted for uniform ages", |(_, place)| {
-            optional(place.expected_ms)
+        .number("predicted for uniform ages", |(_, curve_cell)| {
+            optional(curve_cell.expected_ms)
         })
         .wide(false)
-        .number("p50", |(_, place)| words::quantile(place.summary.p50))
-        .number("p95", |(_, place)| words::quantile(place.summary.p95))
-        .wide(true)
-        .number("p95 upper bound", |(_, place)| {
-            optional(place.summary.p95.and_then(|p95| p95.high_ms))
+        .number("p50", |(_, curve_cell)| {
+            words::quantile(curve_cell.summary.p50)
         })
-        .number("max", |(_, place)| words::quantile(place.summary.max));
+        .number("p95", |(_, curve_cell)| {
+            words::quantile(curve_cell.summary.p95)
+        })
+        .wide(true)
+        .number("p95 upper bound", |(_, curve_cell)| {
+            optional(curve_cell.summary.p95.and_then(|p95| p95.high_ms))
+        })
+        .number("max", |(_, curve_cell)| {
+            words::quantile(curve_cell.summary.max)
+        });
     std::iter::once((true, heading(title)))
-        .chain(pictures)
+        .chain(plots)
         .chain([
             (true, rows.into()),
             (true, Text::from(words::fit(&chart.fit)).into()),
@@ -215,7 +229,8 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
 /// Returns marks for the optimum intervals, if the scenario replays a log and the intervals count entries.
 fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
     let mut intervals = chart.curves.iter().flat_map(|curve| &curve.places);
-    let in_entries = intervals.any(|place| matches!(place.interval, Interval::Entries(_)));
+    let in_entries =
+        intervals.any(|curve_cell| matches!(curve_cell.interval, Interval::Entries(_)));
     if !in_entries || !chart.scenario.restarts() {
         return Vec::new();
     }
@@ -293,10 +308,10 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
         .wide(false)
         .number("disk", |cost| words::bytes(cost.disk_bytes))
         .number("memory", |cost| words::bytes(cost.resident_bytes));
-    let pictures = costs(&findings.costs).into_iter();
+    let plots = costs(&findings.costs).into_iter();
     Section::new("cost", "Cost")
         .explain("Costs are measured in runs with the same load and no faults.")
-        .plots(pictures, false)
+        .plots(plots, false)
         .push(rows)
         .push_detail(heading("Optimum interval"))
         .push_details(optimum(findings))

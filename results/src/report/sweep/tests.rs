@@ -1,11 +1,11 @@
 //! Tests the reports of synthetic sweeps with known parameters.
 
 use super::*;
-use crate::analysis::sweep::made_up::MadeUp;
+use crate::analysis::sweep::synthetic::Synthetic;
 use crate::sweep::*;
 
-fn findings(made_up: &MadeUp, target: Target) -> Findings {
-    analyse(&made_up.sweep(), target)
+fn findings(synthetic: &Synthetic, target: Target) -> Findings {
+    analyse(&synthetic.sweep(), target)
 }
 
 fn chart(findings: &Findings, scenario: Scenario, measure: Measure) -> &Chart {
@@ -23,7 +23,7 @@ fn rto(ms: f64) -> Target {
 
 #[test]
 fn durations_that_follow_the_model_have_a_good_fit() {
-    let findings = findings(&MadeUp::default(), Target::default());
+    let findings = findings(&Synthetic::default(), Target::default());
     for (scenario, measure) in [
         (Scenario::KillFollower, Measure::Restart),
         (Scenario::KillAll, Measure::Service),
@@ -35,24 +35,28 @@ fn durations_that_follow_the_model_have_a_good_fit() {
             "{scenario} {fit:?}"
         );
     }
-    let doubts = findings
+    let warnings = findings
         .remarks
         .iter()
         .filter(|one| one.contains("Prediction"));
-    assert_eq!(doubts.collect::<Vec<_>>(), Vec::<&String>::new());
+    assert_eq!(warnings.collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
 #[test]
 fn durations_that_deviate_from_the_model_cause_a_warning() {
-    let made_up = MadeUp {
+    let synthetic = Synthetic {
         slower: 3.0,
-        ..MadeUp::default()
+        ..Synthetic::default()
     };
-    let findings = findings(&made_up, Target::default());
+    let findings = findings(&synthetic, Target::default());
     let fit = &chart(&findings, Scenario::KillFollower, Measure::Restart).fit;
     assert!(fit.replay_r_squared.unwrap() < 0.5, "{fit:?}");
-    let said = |one: &String| one.starts_with("Prediction of restart of kill-follower: R²");
-    assert!(findings.remarks.iter().any(said), "{:?}", findings.remarks);
+    let has_remark = |one: &String| one.starts_with("Prediction of restart of kill-follower: R²");
+    assert!(
+        findings.remarks.iter().any(has_remark),
+        "{:?}",
+        findings.remarks
+    );
     let why =
         |one: &String| one.contains("replayed 33,333 entries/s in the runs of the cells, 100,000");
     assert!(findings.remarks.iter().any(why), "{:?}", findings.remarks);
@@ -60,7 +64,7 @@ fn durations_that_deviate_from_the_model_cause_a_warning() {
 
 #[test]
 fn each_mode_has_a_curve_from_the_shortest_interval_to_never() {
-    let findings = findings(&MadeUp::default(), Target::default());
+    let findings = findings(&Synthetic::default(), Target::default());
     let chart = chart(&findings, Scenario::KillFollower, Measure::Restart);
     let names: Vec<&str> = chart
         .curves
@@ -68,17 +72,17 @@ fn each_mode_has_a_curve_from_the_shortest_interval_to_never() {
         .map(|curve| curve.name.as_str())
         .collect();
     assert_eq!(names, ["checkpoint.mode=full", "checkpoint.mode=levels"]);
-    let places = &chart.curves[0].places;
-    assert_eq!(places.len(), 6);
-    assert_eq!(places[0].interval, Interval::Entries(100));
-    assert_eq!(places[5].interval, Interval::Never);
-    assert_eq!(places[5].expected_ms, None);
-    assert_eq!(places[0].points.len(), 20);
+    let curve_cells = &chart.curves[0].places;
+    assert_eq!(curve_cells.len(), 6);
+    assert_eq!(curve_cells[0].interval, Interval::Entries(100));
+    assert_eq!(curve_cells[5].interval, Interval::Never);
+    assert_eq!(curve_cells[5].expected_ms, None);
+    assert_eq!(curve_cells[0].points.len(), 20);
 }
 
 #[test]
 fn settings_without_an_interval_have_their_recoveries_in_a_table() {
-    let mut sweep = MadeUp::default().sweep();
+    let mut sweep = Synthetic::default().sweep();
     for cell in &mut sweep.cells {
         cell.interval = None;
     }
@@ -100,7 +104,7 @@ fn settings_without_an_interval_have_their_recoveries_in_a_table() {
 
 #[test]
 fn losses_are_checked_against_the_durability_settings() {
-    let findings = findings(&MadeUp::default(), Target::default());
+    let findings = findings(&Synthetic::default(), Target::default());
     let power: Vec<&Loss> = findings
         .losses
         .iter()
@@ -119,7 +123,7 @@ fn losses_are_checked_against_the_durability_settings() {
 fn the_cheapest_setting_that_meets_the_target_is_recommended() {
     // The fixed 440 ms leave time to replay about 41,000 entries, so an interval of 10,000 meets the RTO and 50,000
     // does not.
-    let findings = findings(&MadeUp::default(), rto(850.0));
+    let findings = findings(&Synthetic::default(), rto(850.0));
     let recommendation = &findings.recommendation;
     let chosen = recommendation.chosen().expect("one meets it");
     let settings = "checkpoint.every=10000 checkpoint.mode=levels";
@@ -132,7 +136,7 @@ fn the_cheapest_setting_that_meets_the_target_is_recommended() {
 
 #[test]
 fn a_target_that_nothing_meets_has_no_recommendation_but_a_closest() {
-    let findings = findings(&MadeUp::default(), rto(100.0));
+    let findings = findings(&Synthetic::default(), rto(100.0));
     let recommendation = &findings.recommendation;
     assert_eq!(recommendation.chosen, None);
     let closest = recommendation.closest().unwrap();
@@ -144,7 +148,7 @@ fn a_target_that_nothing_meets_has_no_recommendation_but_a_closest() {
 
 #[test]
 fn lossy_durability_is_not_recommended_for_an_rpo_of_zero() {
-    let recommendation = findings(&MadeUp::default(), rto(1e9)).recommendation;
+    let recommendation = findings(&Synthetic::default(), rto(1e9)).recommendation;
     let lossy = |one: &&CheckedCandidate| one.settings.contains("sync=never");
     let lossy = recommendation.judged.iter().find(lossy).unwrap();
     assert!(lossy.misses[0].contains("of writes lost"), "{lossy:?}");
@@ -152,12 +156,15 @@ fn lossy_durability_is_not_recommended_for_an_rpo_of_zero() {
 
 #[test]
 fn an_incomplete_sweep_reports_missing_data() {
-    let mut sweep = MadeUp::default().sweep();
+    let mut sweep = Synthetic::default().sweep();
     sweep.repeats.retain(|repeat| repeat.cell < 10);
     sweep.calibration = Calibration::default();
     let findings = analyse(&sweep, rto(500.0));
-    let said = |text: &str| findings.remarks.iter().any(|one| one.contains(text));
-    assert!(said("No recovery has been measured yet") && said("Not calibrated: replay rate"));
+    let has_remark = |text: &str| findings.remarks.iter().any(|one| one.contains(text));
+    assert!(
+        has_remark("No recovery has been measured yet")
+            && has_remark("Not calibrated: replay rate")
+    );
     assert_eq!(findings.charts[0].fit.r_squared, None);
 }
 
@@ -169,7 +176,7 @@ fn an_empty_sweep_does_not_panic() {
 
 #[test]
 fn a_censored_recovery_is_counted_and_leaves_no_mean() {
-    let mut sweep = MadeUp::default().sweep();
+    let mut sweep = Synthetic::default().sweep();
     let cell = sweep
         .cells
         .iter()
@@ -183,14 +190,17 @@ fn a_censored_recovery_is_counted_and_leaves_no_mean() {
     of_cell.next().unwrap().recoveries[0].service = Some(WaitTime::LongerThanMs(60_000.0));
     let findings = analyse(&sweep, rto(1e6));
     let chart = chart(&findings, Scenario::KillAll, Measure::Service);
-    let place = &chart.curves[0].places[0];
-    assert_eq!((place.summary.censored, place.summary.mean_ms), (1, None));
-    assert_eq!(place.points.len(), 20);
+    let curve_cell = &chart.curves[0].places[0];
+    assert_eq!(
+        (curve_cell.summary.censored, curve_cell.summary.mean_ms),
+        (1, None)
+    );
+    assert_eq!(curve_cell.points.len(), 20);
 }
 
 #[test]
 fn all_formats_state_the_recommendation_and_html_is_escaped() {
-    let mut sweep = MadeUp::default().sweep();
+    let mut sweep = Synthetic::default().sweep();
     sweep.name = "<b>night</b>".into();
     let findings = analyse(&sweep, rto(850.0));
     let page = page(&sweep, &findings);
@@ -203,14 +213,14 @@ fn all_formats_state_the_recommendation_and_html_is_escaped() {
         "{page}"
     );
     assert!(!page.contains("<b>night") && !page.contains("http://") && !page.contains("<script"));
-    for said in [text(&sweep, &findings), markdown(&sweep, &findings)] {
-        assert!(said.contains(answer), "{said}");
+    for has_remark in [text(&sweep, &findings), markdown(&sweep, &findings)] {
+        assert!(has_remark.contains(answer), "{has_remark}");
     }
 }
 
 #[test]
 fn incomplete_and_empty_sweeps_can_be_rendered() {
-    let mut half = MadeUp::default().sweep();
+    let mut half = Synthetic::default().sweep();
     half.repeats.truncate(7);
     half.calibration = Calibration::default();
     for sweep in [half, Sweep::default()] {
@@ -222,7 +232,7 @@ fn incomplete_and_empty_sweeps_can_be_rendered() {
 
 #[test]
 fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
-    let mut sweep = MadeUp::default().sweep();
+    let mut sweep = Synthetic::default().sweep();
     let is_control = |cell: &&Cell| cell.scenario == Scenario::Control;
     let is_checkpointed = |cell: &&Cell| matches!(cell.interval, Some(Interval::Entries(_)));
     let control = sweep.cells.iter().filter(is_control).find(is_checkpointed);

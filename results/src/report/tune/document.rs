@@ -1,7 +1,7 @@
 //! The report of a tuning. Without a sizing, the page has a slider for trying other targets.
 
 use super::controlled::{DesignReport, targets};
-use super::picture::{Scale, entry, picture};
+use super::picture::{Scale, entry, plot};
 use super::words::{SizedFindings, fault_name, rate, sentences};
 use crate::amounts::{duration, optional, size};
 use crate::records::tune::Trial;
@@ -34,15 +34,15 @@ pub(super) fn build(
         .with("seed", tuning.seed)
         .with_any("program", tuning.program.as_ref())
         .with_all(&tuning.machine);
-    let said = DesignReport::new(tuning, answer, sized);
-    let mut sections = said
+    let report = DesignReport::new(tuning, answer, sized);
+    let mut sections = report
         .as_ref()
         .map_or_else(|| vec![tried(answer)], DesignReport::results);
     sections.extend(sized.is_none().then(|| curve(tuning, answer)));
-    sections.extend(said.as_ref().map(DesignReport::conditions));
+    sections.extend(report.as_ref().map(DesignReport::conditions));
     sections.extend(answer.beyond.as_ref().map(further));
     sections.push(runs(tuning));
-    let method = said.as_ref().map_or(
+    let method = report.as_ref().map_or(
         "The first run had no checkpoints, so that its log kept growing. Later runs tested the resulting setting and one with a \
         longer interval. Faults were injected at random times, so that they hit checkpoints of all ages.",
         DesignReport::method,
@@ -52,7 +52,7 @@ pub(super) fn build(
             .push_detail(method)
             .push_detail(facts),
     );
-    let control = said.as_ref().and_then(DesignReport::control);
+    let control = report.as_ref().and_then(DesignReport::control);
     let mut commands = Vec::from_iter(control.map(|command| ("repeat the control with", command)));
     commands.push(("resume with", format!("{} --for 10m", tuning.resume)));
     Document {
@@ -84,12 +84,12 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
             fault_name(tuning.after)
         ),
     );
-    let Some(scale) = Scale::of(tuning, answer) else {
+    let Some(scale) = Scale::new(tuning, answer) else {
         return section;
     };
     section
         .push_detail(Block::Drawn(
-            PreEscaped(picture(tuning, answer, &scale).within(400, 1.6)),
+            PreEscaped(plot(tuning, answer, &scale).within(400, 1.6)),
             Vec::new(),
         ))
         .explain("Each point is a recovery. The line is the 95th percentile.")

@@ -23,21 +23,21 @@ pub(super) struct Scale {
 
 impl Scale {
     /// Returns `None` if there is nothing to plot.
-    pub fn of(tuning: &Tuning, answer: &Answer) -> Option<Self> {
+    pub fn new(tuning: &Tuning, answer: &Answer) -> Option<Self> {
         let tried = answer.tried.iter().filter_map(|one| one.per_hour);
         let computed = answer.choices.iter().map(|one| one.per_hour);
         let rates = tried.chain(computed).filter(|rate| *rate > 0.0);
         rates.clone().next()?;
         let times = answer.choices.iter().map(|one| one.target_ms);
         let seen = points(tuning, answer).into_iter().map(|(_, ms)| ms);
-        let most = times
+        let max = times
             .chain(seen)
             .chain(answer.tried.iter().filter_map(|one| one.likely_ms))
             .chain(tuning.target.rto_ms)
             .fold(1.0, f64::max);
         Some(Self {
             per_hour: Axis::decades(rates, (FRAME.left, FRAME.right)),
-            ms: FRAME.y(0.0, most * 1.05),
+            ms: FRAME.y(0.0, max * 1.05),
         })
     }
 }
@@ -72,7 +72,7 @@ fn points(tuning: &Tuning, answer: &Answer) -> Vec<(f64, f64)> {
         .collect()
 }
 
-pub(super) fn picture(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Plot {
+pub(super) fn plot(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Plot {
     let (left, right, bottom) = (FRAME.left, FRAME.right, FRAME.bottom);
     let (x, y) = (&scale.per_hour, &scale.ms);
     let title = "Recovery time against checkpoints per hour";

@@ -100,10 +100,10 @@ fn a_borderline_setting_is_distinguished_from_one_that_misses_the_target() {
     assert_eq!(number(answer.chosen()), Some(40_000));
     assert_eq!(number(answer.cheaper()), Some(100_000));
     assert_eq!(number(answer.unsure().first()), Some(60_000));
-    let said = text(&tuning, &answer);
+    let output = text(&tuning, &answer);
     assert!(
-        said.contains("met it in 5 of 6, too few to be sure"),
-        "{said}"
+        output.contains("met it in 5 of 6, too few to be sure"),
+        "{output}"
     );
 }
 
@@ -127,10 +127,10 @@ fn a_target_below_every_recovery_is_impossible() {
     tuning.target.rto_ms = Some(400.0);
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Impossible);
-    let said = text(&tuning, &answer);
+    let output = text(&tuning, &answer);
     assert!(
-        said.contains("No value of every meets RTO 400 ms"),
-        "{said}"
+        output.contains("No value of every meets RTO 400 ms"),
+        "{output}"
     );
 }
 
@@ -140,10 +140,10 @@ fn without_runs_nothing_is_claimed() {
     tuning.trials.clear();
     let answer = Answer::explained(&tuning);
     assert_eq!(answer.outcome, Outcome::Unsure);
-    let said = text(&tuning, &answer);
+    let output = text(&tuning, &answer);
     assert!(
-        said.contains("resume with: shakedown tune FOLDER"),
-        "{said}"
+        output.contains("resume with: shakedown tune FOLDER"),
+        "{output}"
     );
 }
 
@@ -204,13 +204,13 @@ fn uncontrolled_runs_claim_no_cause_and_no_infinite_margin() {
     {
         recovery.service = Some(WaitTime::Ms(0.0));
     }
-    let said = text(&tuning, &Answer::explained(&tuning));
+    let output = text(&tuning, &Answer::explained(&tuning));
     assert!(
-        said.contains("meets RTO") && said.contains("do not isolate the effect of the setting"),
-        "{said}"
+        output.contains("meets RTO") && output.contains("do not isolate the effect of the setting"),
+        "{output}"
     );
     assert!(
-        !said.contains("infx") && !said.contains("thousand entries"),
-        "{said}"
+        !output.contains("infx") && !output.contains("thousand entries"),
+        "{output}"
     );
 }

@@ -44,15 +44,15 @@ pub(super) fn sentences(
             lines.push(next(tuning, answer, chosen));
         }
         (Outcome::Impossible, _) => {
-            let least = answer.tried.first();
-            let least = least.map_or(String::new(), |one| {
+            let min = answer.tried.first();
+            let min = min.map_or(String::new(), |one| {
                 format!(
                     " The fastest recovery takes about {}, with {}. That time is spent on startup, loading and leader election.",
                     words::quantile(one.waited.p95),
                     one.assignment
                 )
             });
-            lines.push(format!("No value of {} meets {target}.{least}", tuning.setting));
+            lines.push(format!("No value of {} meets {target}.{min}", tuning.setting));
         }
         _ => lines.push(format!(
             "The time ran out before there was an answer: {}. Pass --for to add time, and resume with: {}",

@@ -54,11 +54,11 @@ pub struct Entry {
 
 impl Entry {
     pub fn new(collection: Collection) -> Self {
-        let night = collection.night.as_ref();
+        let suite_run = collection.night.as_ref();
         Self {
             kind: collection.kind.word(),
-            verdict: night.map(verdict),
-            size: night.map_or_else(|| pluralize(collection.runs, "run"), Summary::size),
+            verdict: suite_run.map(verdict),
+            size: suite_run.map_or_else(|| pluralize(collection.runs, "run"), Summary::size),
             collection,
         }
     }

@@ -155,7 +155,7 @@ fn table(rows: &[&Row]) -> Markup {
 
 fn line(row: &Row) -> Markup {
     let whole = matches!(row.state, State::Judged(_));
-    let figures = row.measured.as_ref();
+    let metrics = row.measured.as_ref();
     html! {
         tr data-run {
             (checkboxes(&row.id, whole))
@@ -165,12 +165,12 @@ fn line(row: &Row) -> Markup {
             td data-name="system" { (row.system) }
             td data-name="environment" { (row.environment) }
             td data-name="faults" { @if row.nemesis.is_empty() { "none" } @else { (row.nemesis.join(", ")) } }
-            td.n data-name="effective" { @if let Some(m) = figures { (m.faults_effective) " of " (m.faults) } @else { "-" } }
-            td.n data-name="RTO" { @if let Some(m) = figures { (m.rto) } @else { "-" } }
-            td.n data-name="RPO" { @match figures.and_then(|m| m.rpo_lost) {
+            td.n data-name="effective" { @if let Some(m) = metrics { (m.faults_effective) " of " (m.faults) } @else { "-" } }
+            td.n data-name="RTO" { @if let Some(m) = metrics { (m.rto) } @else { "-" } }
+            td.n data-name="RPO" { @match metrics.and_then(|m| m.rpo_lost) {
                 Some(0) => "0 lost", Some(lost) => strong.text-invalid { (count(lost)) " lost" }, None => "-",
             } }
-            td.n data-name="load" { @if let Some(m) = figures { (duration(m.load_seconds.round() * 1e3)) } @else { "-" } }
+            td.n data-name="load" { @if let Some(m) = metrics { (duration(m.load_seconds.round() * 1e3)) } @else { "-" } }
         }
     }
 }

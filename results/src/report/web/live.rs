@@ -96,7 +96,7 @@ fn status_line(row: &Row, known: &LiveState) -> String {
 fn charts(follow: &Follow) -> Markup {
     html! {
         @if follow.ok + follow.fail + follow.unknown == 0 { p.lead { "No operation has completed yet." } }
-        @else { @for picture in plots::growing(&follow.series(), &follow.faults) { (figure(&picture)) } }
+        @else { @for plot in plots::growing(&follow.series(), &follow.faults) { (figure(&plot)) } }
     }
 }
 

@@ -30,11 +30,11 @@ pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> Strin
 }
 
 /// Renders one suite run. `suite` is the directory of its suite.
-pub fn one(suite: &str, night: &Summary, has_report: bool) -> String {
-    let document = linked(night, None, Links::Served(suite));
-    let dir = encoded(&format!("{suite}/{}/", night.night));
+pub fn one(suite: &str, suite_run: &Summary, has_report: bool) -> String {
+    let document = linked(suite_run, None, Links::Served(suite));
+    let dir = encoded(&format!("{suite}/{}/", suite_run.night));
     let content = html! {
-        p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Suite runs of " (night.name) } " / " (night.night) }
+        p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Suite runs of " (suite_run.name) } " / " (suite_run.night) }
         (document.head())
         nav {
             a href={ "/?q=" (dir) } { "List its runs" }

@@ -23,7 +23,7 @@ pub fn render(row: &Row, results: Option<&Results>, files: &[File]) -> String {
     let has = |name: &str| files.iter().any(|file| file.name == name);
     let content = html! {
         p.crumbs { a href="/" { "Runs" } " / " a href={ "/?name=" (encoded(&row.name)) } { (row.name) } " / " (leaf(&row.id)) }
-        @if let Some(night) = &row.night { p.crumbs { a href={ "/collection/" (night) } { "Back to its suite run, " (leaf(night)) } } }
+        @if let Some(suite_run) = &row.night { p.crumbs { a href={ "/collection/" (suite_run) } { "Back to its suite run, " (leaf(suite_run)) } } }
         @if results.is_none() {
             div.verdict { (row.state.badge()) h1 { (row.name) @if let Some(seed) = row.seed { " seed " (seed) } } }
         }

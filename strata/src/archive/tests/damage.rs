@@ -26,7 +26,7 @@ fn object(objects: &MemoryObjects, part: &str) -> String {
         .unwrap()
 }
 
-fn piece(objects: &MemoryObjects, index: u64) -> String {
+fn chunk(objects: &MemoryObjects, index: u64) -> String {
     object(objects, &format!("/log/{index:020}"))
 }
 
@@ -35,7 +35,7 @@ fn a_log_gap_is_reported_and_an_earlier_state_is_restored_only_on_request() {
     for damage_object in DAMAGES {
         let objects = MemoryObjects::default();
         Counter::new(&objects, 100, NEVER).count_to(29);
-        damage_object(&objects, &piece(&objects, 25));
+        damage_object(&objects, &chunk(&objects, 25));
         for point in [
             Point::Latest,
             Point::Index(27),
@@ -61,7 +61,7 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
     for name in valid.names() {
         for (removes, damage_object) in [true, false].into_iter().zip(DAMAGES) {
             // The removal of the last chunk cannot be detected.
-            if removes && name == piece(&valid, 35) {
+            if removes && name == chunk(&valid, 35) {
                 continue;
             }
             let objects = valid.copy();
@@ -73,7 +73,7 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
             match count(&objects, &latest()) {
                 Ok(found) => assert_eq!(found, 35, "{name}"),
                 Err(error) => assert!(
-                    (32..=35).any(|index| name == piece(&valid, index)),
+                    (32..=35).any(|index| name == chunk(&valid, index)),
                     "{name}: {error}"
                 ),
             }
@@ -149,7 +149,7 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
     for shard in [0, 1] {
         Counter::shard(&objects, shard, NEVER).count_to(29);
     }
-    objects.damage(&piece(&objects, 25), 30);
+    objects.damage(&chunk(&objects, 25), 30);
     let disk = Arc::new(SimDisk::new());
     let restore = |wanted: &RestoreTarget| restore(&objects, wanted, disk.clone());
     let error = restore(&latest()).unwrap_err().to_string();

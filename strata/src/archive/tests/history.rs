@@ -194,14 +194,14 @@ impl Objects for Watched {
         self.objects.read(name)
     }
 
-    fn list(&self, folder: &str) -> Result<Vec<Listed>> {
-        let listed = self.objects.list(folder)?;
+    fn list(&self, directory: &str) -> Result<Vec<Listed>> {
+        let listed = self.objects.list(directory)?;
         *self.listed.lock() += listed.len();
         Ok(listed)
     }
 
-    fn folders(&self, folder: &str) -> Result<Vec<String>> {
-        self.objects.folders(folder)
+    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+        self.objects.folders(directory)
     }
 
     fn remove(&self, name: &str) -> Result<()> {

@@ -317,7 +317,7 @@ impl Description {
             }
         }
         let server = &self.server;
-        let upkeep = self
+        let maintenance = self
             .upkeep
             .values()
             .map(|task| ("maintenance", &task.requests.0[..]));
@@ -327,7 +327,7 @@ impl Description {
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
         ];
-        for (path, requests) in own.into_iter().chain(upkeep) {
+        for (path, requests) in own.into_iter().chain(maintenance) {
             if self.client.is_none() && requests.iter().any(|request| !request.client.is_empty()) {
                 return refuse(path, "`client` needs a client program");
             }

@@ -37,7 +37,7 @@ pub struct ClientPool {
     command: Mutex<Vec<String>>,
     /// The container to run the program in, if any.
     container: Mutex<Option<Container>>,
-    folder: Mutex<PathBuf>,
+    directory: Mutex<PathBuf>,
     /// Files that the program needs in its working directory.
     files: &'static [(&'static str, &'static str)],
     /// The file that receives the standard error of the processes.
@@ -99,7 +99,7 @@ impl ClientPool {
             command: Mutex::new(located(command.unwrap_or_default(), &program)),
             program,
             container: Mutex::new(container),
-            folder: Mutex::new(description.folder.clone()),
+            directory: Mutex::new(description.folder.clone()),
             files: description.files,
             log: Mutex::default(),
             idle: Mutex::default(),
@@ -130,7 +130,7 @@ impl ClientPool {
             let path = dir.join(name);
             std::fs::write(&path, text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", path.display())))?;
-            *self.folder.lock() = dir.to_owned();
+            *self.directory.lock() = dir.to_owned();
         }
         Ok(())
     }
@@ -142,7 +142,7 @@ impl ClientPool {
             container.visible.push(dir.to_owned());
             container.folder = dir.to_owned();
             container.hosts = hosts;
-            container.workdir = self.folder.lock().clone();
+            container.workdir = self.directory.lock().clone();
         }
     }
 
@@ -224,7 +224,7 @@ impl ClientPool {
         let child = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--"])
             .args(command)
-            .current_dir(self.folder.lock().as_path())
+            .current_dir(self.directory.lock().as_path())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(errors)

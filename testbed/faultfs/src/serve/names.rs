@@ -67,12 +67,12 @@ impl DiskState {
     }
 
     /// Journals that a file or directory was created.
-    pub(super) fn record_creation(&self, name: Name<'_>, made: &FileAttr) {
-        let kind = match made.kind {
+    pub(super) fn record_creation(&self, name: Name<'_>, created: &FileAttr) {
+        let kind = match created.kind {
             FileType::Directory => OperationKind::Mkdir,
             _ => OperationKind::Create,
         };
-        self.record_addition(self.describe(kind, &[subject(name)]), name, made);
+        self.record_addition(self.describe(kind, &[subject(name)]), name, created);
     }
 
     fn record_addition(&self, description: Option<String>, name: Name<'_>, file: &FileAttr) {

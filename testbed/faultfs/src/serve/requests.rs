@@ -58,7 +58,7 @@ impl Server {
         self.mutate(
             mutation,
             move |disk, _| disk.make(parent, &name, owner, make),
-            |_, made| entry(reply, made.map(|(found, ())| found)),
+            |_, created| entry(reply, created.map(|(found, ())| found)),
         );
     }
 

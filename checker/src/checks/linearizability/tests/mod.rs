@@ -49,10 +49,14 @@ fn decided<M: Model>(initial: M, prepared: &Entries<'_, M>, answer: Answer) -> b
 
 /// Returns the result of each strategy, with and without look-ahead and with both kinds of slot sets, and the result of
 /// the online check.
-fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>]) -> Vec<bool> {
-    let mut answers = Vec::new();
+fn results_of_all_searches<M: Model>(
+    initial: &M,
+    history: &History,
+    operations: &[Operation<'_>],
+) -> Vec<bool> {
+    let mut results_of_all_searches = Vec::new();
     for look_ahead in [true, false] {
-        answers.push(decide(initial.clone(), operations, look_ahead));
+        results_of_all_searches.push(decide(initial.clone(), operations, look_ahead));
         let mut prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), look_ahead);
         for wide in [false, true] {
             if wide && prepared.answer.is_none() {
@@ -65,7 +69,7 @@ fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>
                 let answer = search_with_strategy(&prepared, strategy, wide, limits()).answer;
                 // The relaxed strategy may be inconclusive.
                 if strategy != Strategy::Relaxed || !matches!(answer, Answer::OutOf(_)) {
-                    answers.push(decided(initial.clone(), &prepared, answer));
+                    results_of_all_searches.push(decided(initial.clone(), &prepared, answer));
                 }
             }
         }
@@ -79,13 +83,13 @@ fn answers<M: Model>(initial: &M, history: &History, operations: &[Operation<'_>
             online.observe(event);
         }
         match online.finish().valid {
-            Validity::Valid => answers.push(true),
-            Validity::Invalid => answers.push(false),
+            Validity::Valid => results_of_all_searches.push(true),
+            Validity::Invalid => results_of_all_searches.push(false),
             // No operation succeeded.
             Validity::Unknown => {}
         }
     }
-    answers
+    results_of_all_searches
 }
 
 /// Asserts that a witness is legal, respects real time, and contains every successful operation.
@@ -136,24 +140,31 @@ fn compare(shape: Shape) {
         let mut rng = Pcg64::seed_from_u64(seed);
         let history = random_history(&mut rng, shape);
         let operations = history.operations().unwrap();
-        let (truth, answers) = if shape.lists {
+        let (truth, results_of_all_searches) = if shape.lists {
             let log = Log::default();
             (
                 linearizable(&log, &operations),
-                answers(&log, &history, &operations),
+                results_of_all_searches(&log, &history, &operations),
             )
         } else {
             let register = Register::with_initial(shape.initial());
-            let mut all = answers(&register, &history, &operations);
+            let mut all = results_of_all_searches(&register, &history, &operations);
             // A history has many windows, so try them only for some seeds.
             if seed % 4 == 0 && refuted_by_a_window(&register, &operations) {
                 all.push(false);
             }
-            all.extend(answers(&Opaque(register.clone()), &history, &operations));
+            all.extend(results_of_all_searches(
+                &Opaque(register.clone()),
+                &history,
+                &operations,
+            ));
             (linearizable(&register, &operations), all)
         };
-        for answer in &answers {
-            assert_eq!(*answer, truth, "seed {seed}: {answers:?} in {history:#?}");
+        for answer in &results_of_all_searches {
+            assert_eq!(
+                *answer, truth,
+                "seed {seed}: {results_of_all_searches:?} in {history:#?}"
+            );
         }
         if truth {
             good += 1;

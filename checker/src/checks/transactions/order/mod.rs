@@ -40,7 +40,7 @@ use search::{Solution, search};
 use subproblem::Subproblem;
 
 /// The result of the search for a version order.
-pub(super) enum Answer {
+pub(super) enum SearchResult {
     /// The model allows some version order.
     Allowed,
     /// The model allows no version order.
@@ -105,20 +105,20 @@ fn by_stronger_model(
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
-) -> Result<Answer, Exhausted> {
+) -> Result<SearchResult, Exhausted> {
     use Isolation::{Prefix, Serializable, SnapshotIsolation};
     let stronger = [SnapshotIsolation, Serializable, Prefix].into_iter();
     for constraints in stronger
         .filter(|stronger| stronger.implies(model))
         .filter_map(Constraints::for_model)
     {
-        if let Answer::Allowed =
+        if let SearchResult::Allowed =
             meter.scoped(|meter| repair::repair(constraints, order, data, versions, meter))?
         {
-            return Ok(Answer::Allowed);
+            return Ok(SearchResult::Allowed);
         }
     }
-    Ok(Answer::Open(TOO_MANY_ORDERS.to_owned()))
+    Ok(SearchResult::Open(TOO_MANY_ORDERS.to_owned()))
 }
 
 const TOO_MANY_ORDERS: &str =
@@ -138,7 +138,7 @@ pub(super) fn decide(
     executed: Option<Execution>,
     model: Isolation,
     meter: &mut Meter,
-) -> Result<Option<Answer>, Exhausted> {
+) -> Result<Option<SearchResult>, Exhausted> {
     let Some(constraints) = Constraints::for_model(model) else {
         return Ok(None);
     };
@@ -147,11 +147,11 @@ pub(super) fn decide(
         .ids()
         .filter(|id| transactions.happened(*id))
         .collect();
-    let mut answer = Answer::Open(TOO_MANY_ORDERS.to_owned());
+    let mut answer = SearchResult::Open(TOO_MANY_ORDERS.to_owned());
     if members.len() > MAX_DIRECT_SIZE {
         let is_registers = versions.certain.is_empty();
         if is_registers && has_commit_order(constraints, data, versions, meter)? {
-            return Ok(Some(Answer::Allowed));
+            return Ok(Some(SearchResult::Allowed));
         }
         // Real time allows the fewest orders, and a strictly serializable order satisfies every model.
         let strict = Constraints::for_model(Isolation::StrictSerializable).unwrap_or(constraints);
@@ -160,24 +160,24 @@ pub(super) fn decide(
             None => sweep::sweep(transactions, versions, meter)?,
         };
         answer = repair::repair(strict, &order, data, versions, meter)?;
-        if !matches!(answer, Answer::Allowed) && constraints != strict {
+        if !matches!(answer, SearchResult::Allowed) && constraints != strict {
             answer = match constraints.visibility {
                 Visibility::All => repair::repair(constraints, &order, data, versions, meter)?,
                 _ if members.len() > MAX_FALLBACK_SIZE => {
                     by_stronger_model(model, &order, data, versions, meter)?
                 }
-                _ => Answer::Open(TOO_MANY_ORDERS.to_owned()),
+                _ => SearchResult::Open(TOO_MANY_ORDERS.to_owned()),
             };
         }
     }
-    if members.len() > MAX_FALLBACK_SIZE || !matches!(answer, Answer::Open(_)) {
+    if members.len() > MAX_FALLBACK_SIZE || !matches!(answer, SearchResult::Open(_)) {
         return Ok(Some(answer));
     }
     meter.stage("searching for a version order")?;
     let subproblem = Subproblem::new(constraints, members, data, versions, meter)?;
     Ok(Some(match search(&subproblem, meter)? {
-        Solution::Order(_) => Answer::Allowed,
-        Solution::Refuted(refutation) => Answer::Forbidden(proof::explain(
+        Solution::Order(_) => SearchResult::Allowed,
+        Solution::Refuted(refutation) => SearchResult::Forbidden(proof::explain(
             &subproblem,
             &refutation,
             data,

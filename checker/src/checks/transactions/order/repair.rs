@@ -14,7 +14,7 @@ use super::proof;
 use super::search::{Solution, search};
 use super::subproblem::Subproblem;
 use super::versions::Versions;
-use super::{Answer, TOO_MANY_ORDERS};
+use super::{SearchResult, TOO_MANY_ORDERS};
 use crate::graph::{Components, Paths, components, keep_shorter};
 use crate::meter::{Exhausted, Meter};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -65,7 +65,7 @@ pub(super) fn repair(
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
-) -> Result<Answer, Exhausted> {
+) -> Result<SearchResult, Exhausted> {
     let candidate = CandidateOrder::new(order, versions, meter)?;
     let mut positions = vec![0; data.transactions().all.len()];
     for (position, id) in (1..).zip(order) {
@@ -82,7 +82,7 @@ pub(super) fn repair(
         let mut cyclic =
             state.cyclic_components(&Selection::All(data.transactions()), data, meter)?;
         if cyclic.is_empty() {
-            return Ok(Answer::Allowed);
+            return Ok(SearchResult::Allowed);
         }
         // New cycles usually appear near the reordered transactions, so check only that neighborhood first.
         while !cyclic.is_empty() {
@@ -101,7 +101,7 @@ pub(super) fn repair(
             cyclic = state.cyclic_components(&Selection::Some(near), data, meter)?;
         }
     }
-    Ok(Answer::Open(TOO_MANY_ORDERS.to_owned()))
+    Ok(SearchResult::Open(TOO_MANY_ORDERS.to_owned()))
 }
 
 struct Repair<'v> {
@@ -133,7 +133,7 @@ impl Repair<'_> {
         component_txns: Vec<TxnId>,
         data: &impl Evidence,
         meter: &mut Meter,
-    ) -> Result<Result<Vec<TxnId>, Answer>, Exhausted> {
+    ) -> Result<Result<Vec<TxnId>, SearchResult>, Exhausted> {
         let versions = self.candidate.versions;
         let mut members: BTreeSet<TxnId> = component_txns.into_iter().collect();
         let sources = members.iter().flat_map(|id| versions.reads(*id));
@@ -152,9 +152,9 @@ impl Repair<'_> {
             Solution::Order(order) => self.candidate.rearrange(&subproblem, &order),
             Solution::Refuted(refutation) => {
                 let anomaly = proof::explain(&subproblem, &refutation, data, versions, meter)?;
-                return Ok(Err(Answer::Forbidden(anomaly)));
+                return Ok(Err(SearchResult::Forbidden(anomaly)));
             }
-            Solution::Open => return Ok(Err(Answer::Open(TOO_MANY_ORDERS.to_owned()))),
+            Solution::Open => return Ok(Err(SearchResult::Open(TOO_MANY_ORDERS.to_owned()))),
         }
         self.together.keep(members);
         Ok(Ok(list))

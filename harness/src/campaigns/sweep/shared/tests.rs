@@ -16,7 +16,7 @@ controls: 1
 control_time: 5s
 ";
 
-fn made(text: &str) -> (SweepSpec, Grid) {
+fn build(text: &str) -> (SweepSpec, Grid) {
     let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
     // Any executable can stand in for the server.
     let grid = grid(&sweep, &Some("/bin/true".into())).unwrap();
@@ -32,20 +32,20 @@ fn tasks(grid: &Grid) -> Vec<(&Point, Task)> {
     tasks
 }
 
-fn choose<'a>(sweep: &SweepSpec, tasks: &[(&'a Point, Task)], most: Duration) -> PlannedRun<'a> {
-    PlannedRun::shared(sweep, tasks, Some(1_000.0), most, 3).unwrap()
+fn choose<'a>(sweep: &SweepSpec, tasks: &[(&'a Point, Task)], max: Duration) -> PlannedRun<'a> {
+    PlannedRun::shared(sweep, tasks, Some(1_000.0), max, 3).unwrap()
 }
 
 #[test]
 fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
-    let (sweep, grid) = made(SPEC);
+    let (sweep, grid) = build(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
-    let never = |piece: &RunSegment| piece.point.cell.interval == Some(Interval::Never);
+    let never = |segment: &RunSegment| segment.point.cell.interval == Some(Interval::Never);
     // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 2 * 5);
     assert!(run.pieces[..2].iter().all(never) && !run.pieces[2..].iter().any(never));
-    let power_loss = |piece: &RunSegment| piece.point.cell.scenario == Scenario::PowerLoss;
+    let power_loss = |segment: &RunSegment| segment.point.cell.scenario == Scenario::PowerLoss;
     assert!(!run.pieces.iter().any(power_loss));
     let changes = run
         .spec
@@ -72,15 +72,15 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
 
 #[test]
 fn each_restart_applies_the_settings_that_changed() {
-    let (sweep, grid) = made(SPEC);
+    let (sweep, grid) = build(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
     let mut now = run.spec.system_settings();
-    for piece in &run.pieces {
-        if let Some(number) = piece.changed_by {
+    for segment in &run.pieces {
+        if let Some(number) = segment.changed_by {
             now.extend(run.spec.schedule[number as usize - 1].settings.clone());
         }
-        for (name, value) in &piece.point.cell.settings {
+        for (name, value) in &segment.point.cell.settings {
             assert_eq!(now.get(name), Some(value), "{name}");
         }
     }
@@ -88,7 +88,7 @@ fn each_restart_applies_the_settings_that_changed() {
 
 #[test]
 fn a_run_respects_its_time_limit_but_serves_at_least_one_cell() {
-    let (sweep, grid) = made(SPEC);
+    let (sweep, grid) = build(SPEC);
     let tasks = tasks(&grid);
     let short = choose(&sweep, &tasks, Duration::from_secs(1));
     assert_eq!(short.pieces.len(), 1);
@@ -104,17 +104,21 @@ fn a_run_respects_its_time_limit_but_serves_at_least_one_cell() {
 
 #[test]
 fn each_lossless_power_loss_is_a_task_of_a_shared_run() {
-    let (sweep, grid) = made(SPEC);
-    let most = Duration::from_secs(600);
-    let run = choose(&sweep, &losses(&grid), most);
+    let (sweep, grid) = build(SPEC);
+    let max = Duration::from_secs(600);
+    let run = choose(&sweep, &losses(&grid), max);
     // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 5 * 4);
-    assert!(run.pieces.iter().all(|piece| piece.first == piece.last));
+    assert!(
+        run.pieces
+            .iter()
+            .all(|segment| segment.first == segment.last)
+    );
 }
 
 #[test]
 fn later_writes_are_not_attributed_to_a_power_loss() {
-    let (sweep, grid) = made(SPEC);
+    let (sweep, grid) = build(SPEC);
     let run = choose(&sweep, &losses(&grid), Duration::from_secs(600));
     let step = |fault: u32, step: Step, seconds: u64| FaultRecord {
         fault,
@@ -146,20 +150,20 @@ fn later_writes_are_not_attributed_to_a_power_loss() {
         ..Recorded::default()
     });
     let second = &run.pieces[1];
-    let stretch = second.stretch(&results).unwrap();
-    assert_eq!((stretch.from, stretch.to), (2_000_000_000, 5_000_000_000));
-    let at_stake = second.at_stake(&stretch, &results).unwrap();
+    let interval = second.stretch(&results).unwrap();
+    assert_eq!((interval.from, interval.to), (2_000_000_000, 5_000_000_000));
+    let at_stake = second.at_stake(&interval, &results).unwrap();
     assert_eq!((at_stake.from, at_stake.to), (2_000_000_000, 3_000_000_000));
 }
 
 #[test]
 fn lossy_power_losses_and_older_sweeps_do_not_share_runs() {
-    let most = Duration::from_secs(600);
+    let max = Duration::from_secs(600);
     let loses = "{disk: power-loss, sync: never}";
-    let (sweep, grid) = made(&SPEC.replace("{disk: power-loss}", loses));
-    assert!(PlannedRun::shared(&sweep, &losses(&grid), None, most, 3).is_none());
-    let (sweep, grid) = made(&SPEC.replace("shared: true", ""));
-    assert!(PlannedRun::shared(&sweep, &tasks(&grid), None, most, 3).is_none());
+    let (sweep, grid) = build(&SPEC.replace("{disk: power-loss}", loses));
+    assert!(PlannedRun::shared(&sweep, &losses(&grid), None, max, 3).is_none());
+    let (sweep, grid) = build(&SPEC.replace("shared: true", ""));
+    assert!(PlannedRun::shared(&sweep, &tasks(&grid), None, max, 3).is_none());
 }
 
 fn losses(grid: &Grid) -> Vec<(&Point, Task)> {
@@ -169,7 +173,7 @@ fn losses(grid: &Grid) -> Vec<(&Point, Task)> {
 
 #[test]
 fn the_faults_of_a_task_span_one_interval() {
-    let (sweep, grid) = made(SPEC);
+    let (sweep, grid) = build(SPEC);
     let point = &grid.points[0];
     let spread = |every: u64, faults: u32| {
         let mut point = Point {

@@ -216,7 +216,7 @@ impl Planner<'_> {
             values.extend(self.sizing.store_default.clone());
         }
         // The current value comes first, so that it survives if another value has the same number.
-        values.splice(0..0, layout.today(setting.key));
+        values.splice(0..0, layout.current_value(setting.key));
         values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
         values.dedup_by_key(|value| number_of(setting, value));
         // States are written in the order of their variants, and the two extremes matter most.

@@ -62,9 +62,9 @@ impl Restarts {
         let count = (absence.seconds * absence.design.writes_per_s) as u64;
         let writes = overwrites(&checked.spec, count, absence.seed);
         let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
-        let upkeep = Maintenance::new(system, &checked.spec, progress)
+        let maintenance = Maintenance::new(system, &checked.spec, progress)
             .with_max_period(super::tail::MAX_UPKEEP_PERIOD);
-        upkeep
+        maintenance
             .beside(|| nominal_time(&writes, absence.design), load)
             .await?;
         self.await_idle(checked).await;

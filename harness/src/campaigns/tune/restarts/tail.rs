@@ -9,9 +9,9 @@ use crate::campaigns::tune::design::sized::{target_log, writes_per_unit};
 use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
+use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedSpec;
-use crate::run::upkeep::Maintenance;
 use results::amounts::count;
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
@@ -54,7 +54,7 @@ struct Writer<'a> {
     restarts: &'a Restarts,
     tail: &'a Tail<'a>,
     checked: &'a ValidatedSpec,
-    upkeep: Maintenance<'a>,
+    maintenance: Maintenance<'a>,
 }
 
 impl Restarts {
@@ -79,7 +79,7 @@ impl Restarts {
             restarts: self,
             tail,
             checked,
-            upkeep: Maintenance::new(system, &checked.spec, tail.progress)
+            maintenance: Maintenance::new(system, &checked.spec, tail.progress)
                 .with_max_period(MAX_UPKEEP_PERIOD),
         };
         let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
@@ -155,7 +155,7 @@ impl Writer<'_> {
         }
         let mut attempt = 0;
         loop {
-            self.upkeep.once().await;
+            self.maintenance.once().await;
             self.restarts.settle(self.checked).await;
             let log = self.restarts.log(self.checked).await;
             let checkpoint_bytes = log
@@ -224,7 +224,7 @@ impl Writer<'_> {
         let expected = Duration::from_secs_f64(total as f64 / design.writes_per_s);
         let load = self.restarts.send(system, &writes, expected);
         let latencies = tokio::select! {
-            done = self.upkeep.beside(|| nominal_time(&writes, design), load) => done?,
+            done = self.maintenance.beside(|| nominal_time(&writes, design), load) => done?,
             never = marking => never,
         };
         marks.push(mark(total));

@@ -14,7 +14,7 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
 /// Returns the spec whose schedule the script should follow, unless the recorded requests and faults can be repeated by time.
 pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
-    let path = case.folder.join("finding.yaml");
+    let path = case.directory.join("finding.yaml");
     let spec = match std::fs::read_to_string(&path) {
         Ok(text) => Spec::parse(&text, "finding.yaml").map_err(|error| error.to_string())?,
         Err(_) => case.stored.spec.clone(),

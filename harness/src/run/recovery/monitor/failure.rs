@@ -22,7 +22,8 @@ impl Monitor<'_> {
         let mut is_certain = false;
         for server in &self.servers {
             is_certain = is_certain
-                || self.has_failed(server, now) && self.doubt(server, now, cluster).await.is_none();
+                || self.has_failed(server, now)
+                    && self.uncertainty(server, now, cluster).await.is_none();
         }
         if !is_certain {
             return Ok(false);
@@ -57,7 +58,7 @@ impl Monitor<'_> {
     }
 
     /// Returns why the store may not be to blame for the state of this server.
-    async fn doubt(&self, server: &Server, now: u64, cluster: &Cluster) -> Option<String> {
+    async fn uncertainty(&self, server: &Server, now: u64, cluster: &Cluster) -> Option<String> {
         let crash_loop = self.control.supervisor.crash_loop(&server.node, now);
         let is_damaged = |other: &Server| self.is_exempt(other) && !other.progress.is_recovered;
         let is_exiting = |other: &Server| {
@@ -151,8 +152,8 @@ impl Monitor<'_> {
         {
             let mut finding = self.finding(server, now, cluster);
             let is_advancing = now < server.progress.stuck_since() + self.stall_timeout();
-            let why = match self.doubt(server, now, cluster).await {
-                Some(doubt) => doubt,
+            let why = match self.uncertainty(server, now, cluster).await {
+                Some(uncertainty) => uncertainty,
                 None if is_advancing => {
                     "it may only be slow; raise `startup-timeout` to wait longer".into()
                 }

@@ -22,7 +22,7 @@ fn recorded() -> Vec<(&'static Metric, Vec<f64>)> {
 
 /// Simulates a suite run by sampling `repeats` recorded runs. It adds 1 % of noise, because ties would suppress all
 /// alarms.
-fn night(runs: &[f64], repeats: usize, random: &mut Random) -> f64 {
+fn suite_run(runs: &[f64], repeats: usize, random: &mut Random) -> f64 {
     let drawn = (0..repeats).map(|_| runs[random.below(runs.len())]);
     median_or_zero(&drawn.collect::<Vec<_>>()) + 0.01 * random.normal()
 }
@@ -33,19 +33,21 @@ fn at_most_one_suite_run_in_a_thousand_is_a_false_alarm() {
     // Simulate long and short histories. In the last case, one suite run in twenty gets a machine of half the speed.
     for (repeats, life, slow) in [(1, SUITE_RUNS, 0.0), (3, 40, 0.0), (3, 500, 0.05)] {
         let mut random = Random::new(1);
-        let mut red = 0;
+        let mut failure = 0;
         for _ in 0..SUITE_RUNS / life {
             let mut all = vec![Series::new(recorded.len()); recorded.len()];
             for _ in 0..life {
                 let machine = if random.unit() < slow { 2f64.ln() } else { 0.0 };
                 for (series, (_, runs)) in all.iter_mut().zip(&recorded) {
-                    series.push(machine + night(runs, repeats, &mut random));
+                    series.push(machine + suite_run(runs, repeats, &mut random));
                 }
-                red += usize::from(all.iter().any(|series| !series.worse.is_empty()));
+                failure += usize::from(all.iter().any(|series| !series.worse.is_empty()));
             }
         }
-        println!("{repeats} repeats, histories of {life} suite runs: {red} of {SUITE_RUNS} failed");
-        assert!(red * 1_000 <= SUITE_RUNS, "{red}");
+        println!(
+            "{repeats} repeats, histories of {life} suite runs: {failure} of {SUITE_RUNS} failed"
+        );
+        assert!(failure * 1_000 <= SUITE_RUNS, "{failure}");
     }
 }
 
@@ -59,18 +61,18 @@ fn a_20_percent_regression_is_found_within_three_suite_runs_at_4_percent_noise()
         .iter()
         .filter(|(metric, _)| metric.name != "outage.longest")
     {
-        let mut nights =
-            |repeats| Vec::from_iter((0..500).map(|_| night(runs, repeats, &mut random)));
+        let mut suite_runs =
+            |repeats| Vec::from_iter((0..500).map(|_| suite_run(runs, repeats, &mut random)));
         let mut more = [1, 3, 5, 9, 15, 25, 45, 75, 125, 225, 401]
             .into_iter()
-            .map(|repeats| (repeats, nights(repeats)));
-        let steady = more.find(|(_, nights)| variance(nights).unwrap().sqrt() <= 0.04);
-        let (repeats, nights) = steady.unwrap_or_else(|| panic!("{metric:?} stays noisy"));
+            .map(|repeats| (repeats, suite_runs(repeats)));
+        let steady = more.find(|(_, suite_runs)| variance(suite_runs).unwrap().sqrt() <= 0.04);
+        let (repeats, suite_runs) = steady.unwrap_or_else(|| panic!("{metric:?} stays noisy"));
         let planted = (sign(metric) * TARGET_CHANGE).ln_1p().abs();
         let found = (0..TRIES).filter(|_| {
             let mut series = Series::new(recorded.len());
             for worse in [0.0; 50].into_iter().chain([planted; 3]) {
-                series.push(worse + nights[random.below(nights.len())]);
+                series.push(worse + suite_runs[random.below(suite_runs.len())]);
             }
             !series.worse.is_empty()
         });
@@ -101,15 +103,17 @@ fn a_threshold_has_the_sensitivity_that_it_reports() {
 /// Returns the summary of the last of daily suite runs in January. Each segment is a number of days, a throughput and a
 /// load.
 fn after(expected: &str, segments: &[(usize, f64, &str)]) -> Summary {
-    let nights = segments
+    let suite_runs = segments
         .iter()
-        .flat_map(|(nights, level, load)| vec![(*level, *load); *nights]);
-    let runs = nights.zip(1..).map(|((level, load), day): (_, u32)| Run {
-        night: format!("202601{day:02}T020000Z"),
-        metrics: [("throughput.ok".to_owned(), level + f64::from(day % 3))].into(),
-        load: load.into(),
-        ..run(1, "a", 1, RunOutcome::Valid)
-    });
+        .flat_map(|(suite_runs, level, load)| vec![(*level, *load); *suite_runs]);
+    let runs = suite_runs
+        .zip(1..)
+        .map(|((level, load), day): (_, u32)| Run {
+            night: format!("202601{day:02}T020000Z"),
+            metrics: [("throughput.ok".to_owned(), level + f64::from(day % 3))].into(),
+            load: load.into(),
+            ..run(1, "a", 1, RunOutcome::Valid)
+        });
     let history: Vec<Run> = runs.collect();
     let last = history.last().unwrap();
     let mut plan = plan(&[("a", &[1])]);

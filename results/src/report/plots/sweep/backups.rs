@@ -55,7 +55,7 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
             None,
         ),
     ];
-    let scale = Scale::of(cells.iter().map(|cell| cell.interval()));
+    let scale = Scale::new(cells.iter().map(|cell| cell.interval()));
     let draw = |(name, title, values, target): PlotSpec| {
         let columns = Vec::from_iter(
             cells

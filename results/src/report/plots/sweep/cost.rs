@@ -58,8 +58,8 @@ fn alone(value: Option<f64>) -> Option<Spread> {
 
 /// Returns a plot for each metric that has data.
 pub fn costs(costs: &[Costs]) -> Vec<Plot> {
-    let pictures = PANELS.iter().filter_map(|panel| draw(panel, costs));
-    pictures.collect()
+    let plots = PANELS.iter().filter_map(|panel| draw(panel, costs));
+    plots.collect()
 }
 
 fn draw(panel: &Panel, costs: &[Costs]) -> Option<Plot> {
@@ -71,7 +71,7 @@ fn draw(panel: &Panel, costs: &[Costs]) -> Option<Plot> {
         return None;
     }
     let curves = shown.iter().map(|(name, ..)| *name).unique().collect_vec();
-    let scale = Scale::of(shown.iter().map(|(_, interval, _)| *interval));
+    let scale = Scale::new(shown.iter().map(|(_, interval, _)| *interval));
     let tops = shown
         .iter()
         .map(|(.., spread)| spread.high.unwrap_or(spread.mean));

@@ -12,10 +12,10 @@ use itertools::Itertools;
 
 /// Plots the recoveries, means and predictions of one scenario.
 pub fn durations(chart: &Chart, marks: &[Mark]) -> Plot {
-    let places = || chart.curves.iter().flat_map(|curve| &curve.places);
-    let scale = Scale::of(places().map(|place| place.interval));
-    let points = places().flat_map(|place| &place.points);
-    let predicted = places().filter_map(|place| place.predicted_ms);
+    let curve_cells = || chart.curves.iter().flat_map(|curve| &curve.places);
+    let scale = Scale::new(curve_cells().map(|curve_cell| curve_cell.interval));
+    let points = curve_cells().flat_map(|curve_cell| &curve_cell.points);
+    let predicted = curve_cells().filter_map(|curve_cell| curve_cell.predicted_ms);
     let y = up_to(
         points
             .map(|point| point.waited.reading().known())
@@ -33,7 +33,7 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Plot {
             draw(canvas, curve, color(at), aside(chart, at), &scale, &y);
         }
         let mut key = key(chart.curves.iter().map(|curve| curve.name.as_str()));
-        if places().any(|place| place.summary.censored > 0) {
+        if curve_cells().any(|curve_cell| curve_cell.summary.censored > 0) {
             key.push(("▲ did not finish", Color::Ink));
         }
         canvas.key(&key);
@@ -46,9 +46,9 @@ fn aside(chart: &Chart, curve: usize) -> i32 {
 }
 
 fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Scale, y: &Axis) {
-    for place in &curve.places {
-        let x = scale.x(place.interval) + aside;
-        for (at, point) in place.points.iter().enumerate() {
+    for curve_cell in &curve.places {
+        let x = scale.x(curve_cell.interval) + aside;
+        for (at, point) in curve_cell.points.iter().enumerate() {
             // A deterministic jitter keeps points with the same duration apart.
             let x = x - 5 + (at as i32 * 7) % 11;
             match point.waited.reading() {
@@ -56,7 +56,7 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
                 Reading::Exactly(ms) => canvas.dot((x, y.at(ms)), 2, color, 0.45),
             }
         }
-        let summary = &place.summary;
+        let summary = &curve_cell.summary;
         if let Some(mean) = summary.mean_ms.map(|mean| y.at(mean)) {
             canvas.bar((x - 8, x + 8), (mean - 1, mean + 1), color, 1.0);
         }
@@ -64,10 +64,12 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
             canvas.line((x, y.at(low)), (x, y.at(high)), color);
         }
     }
-    let predicted = curve
-        .places
-        .iter()
-        .filter_map(|place| Some((scale.x(place.interval) + aside, y.at(place.predicted_ms?))));
+    let predicted = curve.places.iter().filter_map(|curve_cell| {
+        Some((
+            scale.x(curve_cell.interval) + aside,
+            y.at(curve_cell.predicted_ms?),
+        ))
+    });
     canvas.path(predicted, color, Line::Dashed(1));
 }
 
@@ -81,8 +83,8 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         Color::Green,
         Color::Pink,
     ];
-    let places = || chart.curves.iter().flat_map(|curve| &curve.places);
-    let order = Vec::from_iter(places().flat_map(own).map(|(name, _)| name).unique());
+    let curve_cells = || chart.curves.iter().flat_map(|curve| &curve.places);
+    let order = Vec::from_iter(curve_cells().flat_map(own).map(|(name, _)| name).unique());
     if order.is_empty() {
         return None;
     }
@@ -91,9 +93,9 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         .map(String::as_str)
         .zip(COLORS.into_iter().cycle())
         .collect();
-    let scale = Scale::of(places().map(|place| place.interval));
-    let total = |place: &CurveCell| own(place).iter().map(|(_, ms)| ms).sum::<f64>();
-    let y = up_to(places().map(total));
+    let scale = Scale::new(curve_cells().map(|curve_cell| curve_cell.interval));
+    let total = |curve_cell: &CurveCell| own(curve_cell).iter().map(|(_, ms)| ms).sum::<f64>();
+    let y = up_to(curve_cells().map(total));
     let several = chart.curves.len() > 1;
     let title = format!(
         "Mean phases of a restart after {}, as the servers report them{}",
@@ -109,14 +111,14 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         canvas.rows(&y, y.steps(6), duration);
         scale.draw(canvas);
         for (at, curve) in chart.curves.iter().enumerate() {
-            for place in &curve.places {
-                let x = scale.x(place.interval) + aside(chart, at);
+            for curve_cell in &curve.places {
+                let x = scale.x(curve_cell.interval) + aside(chart, at);
                 let mut below = 0.0;
-                for (name, ms) in own(place) {
-                    let stretch = (y.at(below + ms), y.at(below));
+                for (name, ms) in own(curve_cell) {
+                    let extent = (y.at(below + ms), y.at(below));
                     let color = key.iter().find(|(known, _)| *known == name);
                     let color = color.map_or(Color::Muted, |(_, color)| *color);
-                    canvas.bar((x - 6, x + 6), stretch, color, 1.0);
+                    canvas.bar((x - 6, x + 6), extent, color, 1.0);
                     below += ms;
                 }
                 if below > 0.0 && several {
@@ -132,9 +134,9 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
 }
 
 /// Returns the top-level phases that the servers report.
-fn own(place: &CurveCell) -> Vec<(String, f64)> {
+fn own(curve_cell: &CurveCell) -> Vec<(String, f64)> {
     let account = Recovery {
-        phases_ms: place.phases_ms.clone(),
+        phases_ms: curve_cell.phases_ms.clone(),
         ..Recovery::default()
     };
     let own = account.phases().filter(|(name, _)| {

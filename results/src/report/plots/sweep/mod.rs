@@ -37,40 +37,40 @@ fn key<'a>(curves: impl Iterator<Item = &'a str>) -> Vec<(&'a str, Color)> {
 
 /// Returns a vertical axis for these values, with a margin above the highest.
 fn up_to(values: impl Iterator<Item = f64>) -> Axis {
-    let most = values.filter(|value| value.is_finite()).fold(0.0, f64::max);
-    FRAME.y(0.0, if most > 0.0 { most * 1.12 } else { 1.0 })
+    let max = values.filter(|value| value.is_finite()).fold(0.0, f64::max);
+    FRAME.y(0.0, if max > 0.0 { max * 1.12 } else { 1.0 })
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::analysis::sweep::made_up::MadeUp;
+    use crate::analysis::sweep::synthetic::Synthetic;
     use crate::report::plots::Plot;
     use crate::sweep::{Scenario, Target, WaitTime, analyse};
 
-    fn count(picture: &Plot, what: &str) -> usize {
-        picture.inline().matches(what).count()
+    fn count(plot: &Plot, what: &str) -> usize {
+        plot.inline().matches(what).count()
     }
 
     #[test]
     fn every_recovery_is_a_point() {
-        let sweep = MadeUp::default().sweep();
+        let sweep = Synthetic::default().sweep();
         let findings = analyse(&sweep, Target::default());
         let chart = &findings.charts[0];
         let points: usize = chart
             .curves
             .iter()
             .flat_map(|curve| &curve.places)
-            .map(|place| place.points.len())
+            .map(|curve_cell| curve_cell.points.len())
             .sum();
-        let picture = super::durations(chart, &[]);
+        let plot = super::durations(chart, &[]);
         assert!(points >= 240);
-        assert_eq!(count(&picture, "<circle"), points);
-        assert!(picture.inline().contains("never\n"));
+        assert_eq!(count(&plot, "<circle"), points);
+        assert!(plot.inline().contains("never\n"));
     }
 
     #[test]
     fn censored_recoveries_are_marked_and_not_omitted() {
-        let mut sweep = MadeUp::default().sweep();
+        let mut sweep = Synthetic::default().sweep();
         let killed = |cell: &&crate::sweep::Cell| cell.scenario == Scenario::KillFollower;
         let cell = sweep.cells.iter().find(killed).unwrap().number;
         for repeat in sweep
@@ -81,13 +81,13 @@ mod tests {
             repeat.recoveries[0].restart = Some(WaitTime::LongerThanMs(700.0));
         }
         let findings = analyse(&sweep, Target::default());
-        let picture = super::durations(&findings.charts[0], &[]);
-        assert_eq!(count(&picture, "<polygon"), 20);
+        let plot = super::durations(&findings.charts[0], &[]);
+        assert_eq!(count(&plot, "<polygon"), 20);
     }
 
     #[test]
     fn a_sweep_with_few_runs_can_be_plotted() {
-        let mut sweep = MadeUp::default().sweep();
+        let mut sweep = Synthetic::default().sweep();
         sweep.repeats.truncate(25);
         let findings = analyse(&sweep, Target::default());
         for chart in &findings.charts {

@@ -24,7 +24,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    pub fn of(intervals: impl Iterator<Item = Interval>) -> Self {
+    pub fn new(intervals: impl Iterator<Item = Interval>) -> Self {
         let mut scale = Self {
             intervals: Vec::new(),
             never: false,
@@ -66,11 +66,11 @@ impl Scale {
 
     pub fn draw(&self, canvas: &mut Canvas) {
         let never = self.never.then(|| (self.x(Interval::Never), "never"));
-        let places = self.intervals.iter();
-        let places = places.map(|(amount, text)| (self.at(*amount), text.as_str()));
+        let ticks = self.intervals.iter();
+        let ticks = ticks.map(|(amount, text)| (self.at(*amount), text.as_str()));
         let bottom = FRAME.bottom;
         let mut free = i32::MIN;
-        for (x, text) in places.chain(never) {
+        for (x, text) in ticks.chain(never) {
             canvas.line((x, bottom), (x, bottom + 4), Color::Muted);
             let half = width(text) / 2;
             // A label that would overlap the previous one moves down a line.

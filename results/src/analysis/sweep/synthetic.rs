@@ -14,7 +14,7 @@ const RESTART: f64 = 90.0;
 const COLD: f64 = 420.0;
 const INTERVALS: [u64; 6] = [100, 1_000, 10_000, 50_000, 100_000, 0];
 
-pub struct MadeUp {
+pub struct Synthetic {
     pub seed: u64,
     /// Relative standard deviation of a duration.
     pub noise: f64,
@@ -23,7 +23,7 @@ pub struct MadeUp {
     pub slower: f64,
 }
 
-impl Default for MadeUp {
+impl Default for Synthetic {
     fn default() -> Self {
         Self {
             seed: 1,
@@ -34,7 +34,7 @@ impl Default for MadeUp {
     }
 }
 
-impl MadeUp {
+impl Synthetic {
     pub fn sweep(&self) -> Sweep {
         let mut random = Random::new(self.seed);
         let mut sweep = Sweep {

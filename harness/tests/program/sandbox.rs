@@ -5,11 +5,11 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 /// A temporary working directory in which `shakedown` is run.
-pub struct Workplace {
+pub struct Sandbox {
     pub dir: tempfile::TempDir,
 }
 
-impl Workplace {
+impl Sandbox {
     pub fn new() -> Self {
         Self {
             dir: tempfile::tempdir().unwrap(),
