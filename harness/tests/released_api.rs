@@ -337,7 +337,7 @@ paths! {
         MAX_VALUE, MAX_WAITING, TooLarge, check};
     use strata::archive::{ArchiveError, ArchiveReport, ArchiveWork, Claim, FIRST_SHARD, Manifest, MemoryObjects,
         Objects, Order, Report, Result, Settings, Work, Writer, catalog, entries, joined, layout, manifest, named,
-        objects, sandbox, restore, running, stock, verify, writer};
+        objects, place, restore, running, stock, verify, writer};
     use strata::archive::catalog::{Catalog, Unreadable, clusters};
     use strata::archive::entries::Entries;
     use strata::archive::joined::Joining;
@@ -345,7 +345,7 @@ paths! {
     use strata::archive::manifest::{Archived, Manifest, Part};
     use strata::archive::named::{NamedPoint, keep, names, release};
     use strata::archive::objects::{Listed, MemoryObjects, Objects};
-    use strata::archive::sandbox::{Place, open};
+    use strata::archive::place::{Place, open};
     use strata::archive::restore::{AT_ONCE, Restored, RestoredCluster, Stock, Wanted, Which, accepting_loss, clusters,
         newest_snapshot, restore, restore_folder, stocks};
     use strata::archive::running::{Running, Servers};
@@ -414,7 +414,7 @@ paths! {
     use systems::null::{NAME, Null};
     use systems::registry::{Options, SystemDoc, by_name, described, file, list};
     use systems::strata::{CARRIED, CLIENT_PORT, NAME, PEER_PORT, Strata, operations, settings};
-    use systems::strata::operations::{Exchange, Failure, ClusterPermit, supports};
+    use systems::strata::operations::{Exchange, Failure, Turn, supports};
     use systems::strata::settings::docs;
     use systems::suggest::{hint, nearest};
     use testbed::{ClockOffset, Environment, Error, Gap, Link, LinkCounters, LinkQuality, Network, Node, NodeId, Process,
@@ -429,7 +429,7 @@ paths! {
     use testbed::loopback::Loopback;
     use testbed::netns::{Entered, Netns, clock, enter, is_inside};
     use testbed::netns::clock::{unavailable, unfit};
-    use testbed::process::{Place, Spawner, Sandbox, await_state, boot, close_files_on_exec, end_foreign, stat, usage,
+    use testbed::process::{Place, Spawner, Workplace, await_state, boot, close_files_on_exec, end_foreign, stat, usage,
         within};
     use testbed::process::stat::{Stat, boot, identify, machine, parse, processor_time, read, state};
     use testbed::process::usage::Usage;
@@ -692,7 +692,7 @@ methods! {
     strata::archive::manifest::Manifest: checkpoints, decode, encode, first, newest, oldest, read, retain, tip;
     strata::archive::named::NamedPoint: archive, read, wanted;
     strata::archive::objects::MemoryObjects: copy, cut_off, cut_off_after, damage, names;
-    strata::archive::sandbox::Place: open, parse;
+    strata::archive::place::Place: open, parse;
     strata::archive::restore::Wanted: flags;
     strata::archive::running::Running: find;
     strata::archive::stock::Stock: end, gaps_after, look_back, reach, read;
@@ -743,13 +743,13 @@ methods! {
     strata::replica::Replica: broken, checkpoint_if_due, checkpoints_fall_behind, cluster, has_joined, machine, new,
         paused, raft, record_applied, replayed, standing, status, step, take_applied, without_state;
     strata::server::config::Config: checkpoint_policy, lease, memory_of_shard, own_address, replica, segments;
-    strata::shards::layout::Layout: all, bounds, clip, end_of, even, fingerprint, sandbox, shard_of, shards, with_bounds;
+    strata::shards::layout::Layout: all, bounds, clip, end_of, even, fingerprint, place, shard_of, shards, with_bounds;
     strata::store::Opened: load, load_shards, load_shards_later;
     strata::store::RecoveredShard: begin;
     strata::transfer::Captures: hold, keep, read;
     strata::types::Lineage: fits, is_restored;
     strata::types::Membership: contains, everyone, is_joint, is_voter;
-    strata::types::ShardId: sandbox;
+    strata::types::ShardId: place;
     systems::Processes: adopt, clear, exit_report, forget, get, logs, of, start, stop;
     systems::Releases: choose, new_program, of, offer;
     systems::client_clocks::ClientClocks: read, set_right, set_wrong, wrong_readings;
@@ -773,7 +773,7 @@ methods! {
     testbed::loopback::Loopback: new;
     testbed::netns::Netns: new;
     testbed::process::Spawner: among_others, end, new, signal, spawn;
-    testbed::process::Sandbox: open;
+    testbed::process::Workplace: open;
     testbed::process::usage::Usage: of;
     testbed::remote::Probes: arrival, doubled, open, port, send;
     testbed::remote::Remote: clocks, keep_clients_in, new;

@@ -3,7 +3,7 @@
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, code_of};
 use crate::flags::{CheckLimits, Input, Output, heading};
-use crate::run::{run_checkers, watched};
+use crate::run::{judge, watched};
 use crate::spec::Size;
 use checker::explain::headline;
 use checker::formats::{self, FileVerdicts, ParsedHistory};
@@ -240,7 +240,7 @@ impl CheckJob {
         let memory = memory.max(limit / MEMORY_SHARE).max(MEMORY_MIN);
         let names = self.checkers.iter().map(|checker| checker.name());
         let names: Vec<&str> = names.filter(|name| *name != "stats").collect();
-        let time = run_checkers::total_time_limit(&self.checkers, self.budget);
+        let time = judge::total_time_limit(&self.checkers, self.budget);
         let budget = Budget {
             time: self.budget.time,
             memory: memory as usize,
@@ -275,7 +275,7 @@ impl CheckJob {
         results: &std::sync::mpsc::Sender<BTreeMap<String, Verdict>>,
     ) {
         let began = Instant::now();
-        let mut verdicts = run_checkers::verdicts(&self.history, &self.checkers, budget);
+        let mut verdicts = judge::verdicts(&self.history, &self.checkers, budget);
         // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
@@ -290,7 +290,7 @@ impl CheckJob {
                 time: time.saturating_sub(began.elapsed()),
                 ..budget
             };
-            run_checkers::explain(&self.history, &self.checkers, &mut verdicts, left);
+            judge::explain(&self.history, &self.checkers, &mut verdicts, left);
             let _ = results.send(verdicts);
         }
     }

@@ -298,7 +298,7 @@ impl ValidatedSpec {
         }
         let capabilities = Capabilities {
             name: environment.to_owned(),
-            ..surroundings(&self.spec, requested_environment(&self.spec)?)
+            ..capabilities(&self.spec, requested_environment(&self.spec)?)
         };
         let (supported, more) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
         missing.extend(more);
@@ -309,7 +309,7 @@ impl ValidatedSpec {
     pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
         let capabilities = Capabilities {
             name: environment.to_owned(),
-            ..surroundings(&self.spec, requested_environment(&self.spec)?)
+            ..capabilities(&self.spec, requested_environment(&self.spec)?)
         };
         Ok(nemesis::available(kinds, &capabilities, self.system.as_ref()).0)
     }

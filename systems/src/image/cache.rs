@@ -3,7 +3,7 @@
 
 use super::manifest::{self, Manifest, Store};
 use super::registry::Registry;
-use super::{Defaults, Image, Source, processor};
+use super::{Defaults, Image, Source, linux_arch};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};
@@ -100,7 +100,7 @@ impl Image {
             digest: note.digest.clone(),
             root: dir.join("root"),
             configuration,
-            processor: parsed.architecture.map(|name| processor(&name).to_owned()),
+            processor: parsed.architecture.map(|name| linux_arch(&name).to_owned()),
             defaults: parsed.config.unwrap_or_default(),
             _used: used,
         })

@@ -1,6 +1,6 @@
 //! Finds the configuration and layers of an image, in the OCI and `docker save` formats.
 
-use super::processor;
+use super::linux_arch;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -123,7 +123,7 @@ fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
             .is_none_or(|platform| platform.os == "linux")
     });
     let is_foreign =
-        |platform: &Platform| processor(&platform.architecture) != std::env::consts::ARCH;
+        |platform: &Platform| linux_arch(&platform.architecture) != std::env::consts::ARCH;
     let best = for_linux.min_by_key(|one| one.platform.as_ref().is_some_and(is_foreign));
     best.ok_or_else(|| {
         io::Error::other("it has no Linux image in the OCI or Docker schema 2 format")

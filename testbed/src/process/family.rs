@@ -121,18 +121,15 @@ mod tests {
         let sleeping = |pid: &i32| {
             fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name.trim() == "sleep")
         };
-        while descendants(root.pid)
-            .iter()
-            .filter(|pid| sleeping(pid))
-            .count()
-            < 2
-        {
-            assert!(Instant::now() < end, "{:?}", descendants(root.pid));
+        // A single scan can miss a process whose parent exits meanwhile.
+        let members = loop {
+            let found = Vec::from_iter(descendants(root.pid).into_iter().filter(sleeping));
+            if found.len() == 2 {
+                break found.into_iter();
+            }
+            assert!(Instant::now() < end, "{found:?}");
             tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        let members = descendants(root.pid)
-            .into_iter()
-            .filter(|pid| sleeping(pid));
+        };
         let members = members.map(|pid| Process {
             node: root.node.clone(),
             pid,

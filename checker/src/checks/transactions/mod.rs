@@ -46,7 +46,7 @@ use crate::{Budget, Checker, History, Op, Ret, Validity, Verdict};
 use findings::{Findings, Order};
 use infer::{Evidence, lists, registers};
 use intern::{CheckError, Transactions};
-use order::{Answer, Execution, Versions};
+use order::{Execution, SearchResult, Versions};
 
 pub(super) static LIST_APPEND: Definition = Definition {
     name: "list-append",
@@ -185,12 +185,12 @@ impl TransactionChecker {
             return Ok(());
         }
         match order::decide(data, &versions, executed, self.model, meter)? {
-            Some(Answer::Allowed) => findings.order = Order::Cycles,
-            Some(Answer::Forbidden(anomaly)) => {
+            Some(SearchResult::Allowed) => findings.order = Order::Cycles,
+            Some(SearchResult::Forbidden(anomaly)) => {
                 debug_assert!(self.model.forbids(anomaly.name), "{anomaly:#?}");
                 findings.cycles.push(anomaly);
             }
-            Some(Answer::Open(why)) => findings.order = Order::Open(why),
+            Some(SearchResult::Open(why)) => findings.order = Order::Open(why),
             None => {}
         }
         Ok(())

@@ -132,7 +132,7 @@ fn crashes(case: &Case) -> Vec<Block> {
 /// If the run is part of a suite run, returns a sentence on how often its test failed the same check there.
 fn suite_failure_rate(case: &Case) -> Option<String> {
     let suite_run = case
-        .folder
+        .directory
         .ancestors()
         .nth(2)
         .filter(|directory| SuiteRunDir::exists_at(directory))?;

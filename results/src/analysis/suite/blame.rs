@@ -121,8 +121,9 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::measure::measure;
+    use crate::records::recorded::Recorded;
     use crate::records::suite::ThresholdResult;
-    use crate::{Recorded, measure};
 
     #[test]
     fn a_stored_failure_is_attributed_to_the_store_the_test_or_the_machine() {

@@ -211,7 +211,7 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus>
 
 /// Returns the value of each suite run that used the same load as the latest. A censored value counts as its lower
 /// bound.
-fn nights<'a>(
+fn values_by_suite_run<'a>(
     runs: impl DoubleEndedIterator<Item = &'a Run>,
     metric: &Metric,
 ) -> Vec<(&'a str, f64)> {

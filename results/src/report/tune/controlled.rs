@@ -315,13 +315,13 @@ impl<'a> DesignReport<'a> {
     }
 
     pub fn verdict(&self, one: &VariantResult) -> Text {
-        let names = one.misses.iter().map(|miss| match miss {
-            Miss::Rto => "RTO",
-            Miss::Unbounded => "a bound on the log",
-            Miss::Rpo => "RPO",
-            Miss::Memory => "memory",
-            Miss::P99 => "p99",
-            Miss::Disk => "disk",
+        let names = one.misses.iter().filter_map(|miss| match miss {
+            Miss::Rto => Some("RTO"),
+            Miss::Unbounded => None,
+            Miss::Rpo => Some("RPO"),
+            Miss::Memory => Some("memory"),
+            Miss::P99 => Some("p99"),
+            Miss::Disk => Some("disk"),
         });
         let is_open = self
             .sized
