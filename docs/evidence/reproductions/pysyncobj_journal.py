@@ -1,0 +1,58 @@
+"""Reproduces a defect of PySyncObj, with the example server. ../findings.md explains it."""
+
+import sys
+
+from sandbox import EXAMPLES, Defect, ExampleServer, Run, find_leader, main, wait_for
+
+ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
+ENTRIES_BETWEEN_DUMPS = 50
+
+
+def create_server(run: Run, name: str) -> ExampleServer:
+    data = run.directory / name
+    data.mkdir()
+    peers = ",".join(f"{address}:9000" for peer, address in ADDRESSES.items() if peer != name)
+    python = ["env", f"PYTHONPATH={run.release}", sys.executable, "-S", EXAMPLES / "pysyncobj/server.py"]
+    server = ExampleServer(name, ADDRESSES[name], [*python, ADDRESSES[name], data, peers, ENTRIES_BETWEEN_DUMPS], run.directory)
+    run.servers.append(server)
+    return server
+
+
+def cleared_journal(run: Run) -> None:
+    """A follower is killed after it has renamed a dump, and before it trims its journal. The control lets it trim the journal."""
+    servers = [create_server(run, name) for name in ADDRESSES]
+    for server in servers:
+        server.start()
+    leader = find_leader(servers)
+    follower, absent = (server for server in servers if server is not leader)
+    wait_for("both followers", lambda: min(follower.status("applied"), absent.status("applied")) > 1)
+    absent.kill()
+
+    dump = run.directory / follower.name / "dump"
+    follower.stall("/^rename", when="exit", path=dump.with_suffix(".tmp"))
+    acknowledged = [str(value) for value in range(ENTRIES_BETWEEN_DUMPS + 20)]
+    for value in acknowledged:
+        leader.post("/append/list", value)
+    wait_for("the follower's dump", dump.exists)
+    print(f"{leader.name} and {follower.name} acknowledged {len(acknowledged)} appends while {absent.name} was down")
+    if run.control:
+        follower.resume()
+        wait_for("the follower to trim its journal", lambda: follower.status("first") > 1)
+
+    print(f"{follower.name} is killed with the entries {follower.status('first')} to {follower.status('last')} in its journal")
+    leader.kill()
+    follower.kill()
+    follower.start()
+    wait_for("the follower to load its dump", lambda: follower.status("applied") > 1)
+    print(f"{follower.name} restarts with the entries {follower.status('first')} to {follower.status('last')}")
+    absent.start()
+    find_leader([follower, absent])
+    leader.start()
+    wait_for("the old leader to rejoin", leader.accepts_writes)
+    values = find_leader(servers).post("/list/list")
+    if values != acknowledged:
+        raise Defect(f"with all three servers up, the list has {len(values)} of {len(acknowledged)} acknowledged values")
+
+
+if __name__ == "__main__":
+    main({"cleared-journal": cleared_journal}, "the directory that PySyncObj is installed in")
