@@ -8,7 +8,7 @@ use cluster::api::Scan;
 use cluster::archive::restore::{
     ClusterSelector, RestoreTarget, clusters, inventories, newest_snapshot, restore,
 };
-use cluster::archive::{Objects, sandbox};
+use cluster::archive::{Objects, place};
 use cluster::checkpoint::{Policy, RetentionPolicy, chain::Mode};
 use cluster::disk::{Disk, SimDisk};
 use cluster::log::Segments;
@@ -174,7 +174,7 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
         ]);
         assert_eq!(code, 0, "seed {seed}: {stdout}{stderr}");
         let archive = sandbox.dir.path().join("runs/latest/nodes/archive");
-        let objects = sandbox::open(archive.to_str().unwrap(), false).unwrap();
+        let objects = place::open(archive.to_str().unwrap(), false).unwrap();
         let (cluster, manifest) = clusters(objects.as_ref()).unwrap().pop().unwrap();
         let shard_inventories = inventories(objects.as_ref(), cluster, &manifest).unwrap();
         let (mut until, mut whole, mut sent) = (u64::MAX, 0, 0);
