@@ -168,7 +168,8 @@ mod tests {
         assert!(pending.send(&mut taken).unwrap());
         assert!(pending.is_empty() && !pending.send(&mut taken).unwrap());
         assert_eq!(taken, b"abc");
-        drop(far);
+        // Dropping it is not enough while a process that another test has just forked still holds a copy.
+        far.shutdown(std::net::Shutdown::Both).unwrap();
         assert!(pending.fill(&mut near).is_err());
     }
 }
