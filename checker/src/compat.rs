@@ -111,7 +111,7 @@ mod methods {
     #[cfg(feature = "formats")]
     use crate::formats::Format;
     use crate::history::faults::{FaultRecord, FaultTraits};
-    use crate::history::{Header, History, Op};
+    use crate::history::{History, Op};
     use crate::ledger::{Ledger, LedgerReport};
     use crate::linearizability::OnlineLinearizable;
     use crate::model::{KeyValue, Model, MultiRegister, Register};
@@ -148,7 +148,8 @@ mod methods {
         }
     }
 
-    impl Header {
+    #[cfg(feature = "formats")]
+    impl crate::history::Header {
         #[deprecated(note = "use `has_only_session_order`")]
         pub fn is_of_sessions(&self) -> bool {
             self.has_only_session_order()

@@ -95,6 +95,14 @@ impl Monitor<'_> {
         if let Some(fault) = in_force {
             return Some(format!("fault {fault} could not be healed"));
         }
+        // While a machine is unreachable, healing cannot restart its server, nor those that come after it.
+        let is_recent = |back| now < self.ctx.clock.time_of(back) + self.stall_timeout();
+        let mut gaps = self.ctx.env.gaps().into_iter();
+        if crash_loop.is_none()
+            && let Some(gap) = gaps.find(|gap| !gap.asked_for && gap.back.is_none_or(is_recent))
+        {
+            return Some(format!("the controller had no connection to {}", gap.node));
+        }
         if let Some(CrashLoop {
             host_lost,
             first_error,
