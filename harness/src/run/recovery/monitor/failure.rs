@@ -95,11 +95,10 @@ impl Monitor<'_> {
         if let Some(fault) = in_force {
             return Some(format!("fault {fault} could not be healed"));
         }
-        // While a machine is unreachable, healing cannot restart its server, nor those that come after it.
-        let is_recent = |back| now < self.ctx.clock.time_of(back) + self.stall_timeout();
+        // Healing that failed at an unreachable machine may have left servers stopped for the rest of the run.
         let mut gaps = self.ctx.env.gaps().into_iter();
         if crash_loop.is_none()
-            && let Some(gap) = gaps.find(|gap| !gap.asked_for && gap.back.is_none_or(is_recent))
+            && let Some(gap) = gaps.find(|gap| !gap.asked_for)
         {
             return Some(format!("the controller had no connection to {}", gap.node));
         }
