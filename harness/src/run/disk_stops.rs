@@ -4,10 +4,10 @@
 //! checks `crashes` and `log-patterns` excuse that. `recovery` and the history still require the server to come back
 //! without having lost anything.
 
+use super::consequences::{Consequences, DiskEffect};
 use super::recovery::SECOND;
 use super::server_logs::ServerLogs;
 use checker::fault_windows::FaultWindow;
-use nemesis::Kind;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -47,11 +47,10 @@ impl DiskStops {
     pub fn new(node: &str, faults: &[FaultWindow], logs: &ServerLogs) -> Self {
         let mut periods = Vec::new();
         for fault in faults.iter().filter(|fault| fault.hits(node)) {
-            let end = match fault.kind.parse() {
-                Ok(Kind::DiskFull | Kind::DiskError | Kind::DiskHang) => fault.to,
-                // A server may find the damage, or a copy that it made of it, at any later time.
-                Ok(Kind::Corrupt) => None,
-                _ => continue,
+            let end = match Consequences::from_name(&fault.kind).disk {
+                DiskEffect::Errors => fault.to,
+                DiskEffect::Corruption => None,
+                DiskEffect::None => continue,
             };
             periods.push(fault.from..=end.map_or(u64::MAX, |end| end + GRACE));
         }

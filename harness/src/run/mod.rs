@@ -7,6 +7,7 @@ pub(crate) mod background;
 mod backups;
 mod checked;
 mod client_errors;
+mod consequences;
 mod crash_points;
 mod disk_stops;
 mod faults;

@@ -3,9 +3,9 @@
 //! A server that restarts under full load is often so far behind that it receives a snapshot, which repairs any damage
 //! from its crash before that can be detected.
 
+use super::consequences::Consequences;
 use super::recovery::Control;
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::Kind;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,10 +28,7 @@ impl Recovering {
 
     /// Starts a recovery when a disruptive fault is healed.
     pub fn note(&self, record: &FaultRecord) {
-        let is_harmless = [Kind::Transfer, Kind::Maintenance]
-            .map(Kind::name)
-            .contains(&record.kind.as_str());
-        if record.step == Step::Heal && !is_harmless {
+        if record.step == Step::Heal && Consequences::from_name(&record.kind).needs_recovery {
             *self.since.lock() = Some(Instant::now());
         }
     }

@@ -1,5 +1,6 @@
 //! Follows the fault journal to know when the cluster is free of faults, and what past faults excuse.
 
+use crate::run::consequences::{Consequences, DiskEffect, FailedHeal};
 use checker::history::faults::{FaultRecord, Step};
 use nemesis::Kind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ pub struct FaultState {
 
 struct InForce {
     kind: Option<Kind>,
+    consequences: Consequences,
     targets: Vec<String>,
     /// Whether it deletes or rolls back the servers' data.
     resets_data: bool,
@@ -55,16 +57,18 @@ impl FaultState {
     fn begin(&mut self, record: &FaultRecord) {
         let (kind, traits) = (record.kind.parse().ok(), record.traits());
         let targets = record.targets.clone();
-        match kind {
-            Some(Kind::Corrupt) => self.corrupted.extend(targets.clone()),
-            Some(Kind::DiskFull | Kind::DiskError | Kind::DiskHang) => {
+        let consequences = Consequences::from_name(&record.kind);
+        match consequences.disk {
+            DiskEffect::Corruption => self.corrupted.extend(targets.clone()),
+            DiskEffect::Errors => {
                 self.disk_faulted.extend(targets.clone());
                 self.newly_disk_faulted.extend(targets.clone());
             }
-            _ => {}
+            DiskEffect::None => {}
         }
         let fault = InForce {
             kind,
+            consequences,
             targets,
             resets_data: traits.removes_data || traits.takes_back,
             from: record.time,
@@ -76,8 +80,7 @@ impl FaultState {
         self.in_force.insert(record.fault, fault);
     }
 
-    /// Healing waits for the server, so it fails when the server does not recover. Such a fault still counts as healed.
-    /// If healing does more, such as adding a member, the harness may be to blame, so the fault stays in force.
+    /// Ends a fault whose injection or healing failed, unless it may still be in force.
     fn fail(&mut self, record: &FaultRecord) {
         let Some(fault) = self.in_force.get(&record.fault) else {
             return;
@@ -85,13 +88,12 @@ impl FaultState {
         let error = record.error.as_deref().unwrap_or_default();
         let is_undone = fault.heal_began.is_none() && !error.contains(nemesis::runner::NOT_UNDONE);
         self.healing_failed |= fault.heal_began.is_some();
-        match fault.kind {
-            Some(Kind::Kill | Kind::PowerLoss) => {
+        match fault.consequences.failed_heal {
+            FailedHeal::OverAtRestart => {
                 self.end(record.fault, fault.heal_began.unwrap_or(record.time));
             }
-            Some(Kind::Lag | Kind::Corrupt | Kind::Reboot) => self.end(record.fault, record.time),
-            kind if is_undone || is_disk_fault(kind) => self.end(record.fault, record.time),
-            _ => {}
+            FailedHeal::StaysInForce if !is_undone => {}
+            FailedHeal::OverAtFailure | FailedHeal::StaysInForce => self.end(record.fault, record.time),
         }
     }
 
@@ -120,7 +122,7 @@ impl FaultState {
     /// Returns whether a fault may make the status of this node stale: its threads wait for the disk or the CPU.
     pub fn stalls(&self, node: &str) -> bool {
         self.hitting(node)
-            .any(|fault| is_disk_fault(fault.kind) || fault.kind == Some(Kind::Starve))
+            .any(|fault| fault.consequences.stalls)
     }
 
     /// Returns whether a fault makes this node forget its term legitimately.
@@ -132,13 +134,6 @@ impl FaultState {
         let faults = self.in_force.values();
         faults.filter(move |fault| fault.targets.iter().any(|target| target == node))
     }
-}
-
-fn is_disk_fault(kind: Option<Kind>) -> bool {
-    matches!(
-        kind,
-        Some(Kind::DiskFull | Kind::DiskError | Kind::DiskHang | Kind::DiskSlow)
-    )
 }
 
 #[cfg(test)]

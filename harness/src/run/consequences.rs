@@ -1,0 +1,101 @@
+//! What each kind of fault does to a server, as far as the checks of the servers must allow for it.
+
+use nemesis::Kind;
+
+/// The consequences of a fault for the nodes that it targets.
+#[derive(Clone, Copy)]
+pub(super) struct Consequences {
+    pub disk: DiskEffect,
+    /// Whether the server's status may be stale, because its threads wait for the disk or the CPU.
+    pub stalls: bool,
+    /// Whether the servers have to recover after the fault is healed.
+    pub needs_recovery: bool,
+    pub failed_heal: FailedHeal,
+}
+
+/// A disk problem at which a server is allowed to stop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum DiskEffect {
+    None,
+    /// Operations fail or hang while the fault is in force.
+    Errors,
+    /// Data is damaged. A server may find the damage, or a copy that it made of it, at any later time.
+    Corruption,
+}
+
+/// When a fault counts as over if healing it fails. Healing waits for the server, so it fails when the server does not
+/// recover.
+#[derive(Clone, Copy)]
+pub(super) enum FailedHeal {
+    /// When healing began, since it only restarts the server.
+    OverAtRestart,
+    /// When healing gave up.
+    OverAtFailure,
+    /// Never. Healing does more than wait, such as adding a member, so the harness may be to blame.
+    StaysInForce,
+}
+
+impl Consequences {
+    /// A disruption that excuses nothing.
+    const STRICT: Self = Self {
+        disk: DiskEffect::None,
+        stalls: false,
+        needs_recovery: true,
+        failed_heal: FailedHeal::StaysInForce,
+    };
+
+    /// Looks up a fault by its name in the journal. A name from a later release excuses nothing.
+    pub fn from_name(name: &str) -> Self {
+        name.parse().map_or(Self::STRICT, Self::new)
+    }
+
+    // There is no wildcard arm, so that a new fault does not compile until its consequences are stated.
+    fn new(kind: Kind) -> Self {
+        match kind {
+            Kind::Kill | Kind::PowerLoss => Self {
+                failed_heal: FailedHeal::OverAtRestart,
+                ..Self::STRICT
+            },
+            Kind::Lag | Kind::Reboot => Self {
+                failed_heal: FailedHeal::OverAtFailure,
+                ..Self::STRICT
+            },
+            Kind::Corrupt => Self {
+                disk: DiskEffect::Corruption,
+                failed_heal: FailedHeal::OverAtFailure,
+                ..Self::STRICT
+            },
+            Kind::DiskFull | Kind::DiskError | Kind::DiskHang => Self {
+                disk: DiskEffect::Errors,
+                stalls: true,
+                failed_heal: FailedHeal::OverAtFailure,
+                ..Self::STRICT
+            },
+            Kind::DiskSlow => Self {
+                stalls: true,
+                failed_heal: FailedHeal::OverAtFailure,
+                ..Self::STRICT
+            },
+            Kind::Starve => Self {
+                stalls: true,
+                ..Self::STRICT
+            },
+            Kind::Transfer | Kind::Maintenance => Self {
+                needs_recovery: false,
+                ..Self::STRICT
+            },
+            Kind::Pause
+            | Kind::Partition
+            | Kind::Members
+            | Kind::SlowLink
+            | Kind::Clock
+            | Kind::LoseEverything
+            | Kind::Archive
+            | Kind::Upgrade
+            | Kind::Hold
+            | Kind::ClientClock
+            | Kind::Wipe
+            | Kind::Join => Self::STRICT,
+        }
+    }
+}
