@@ -12,7 +12,7 @@ use super::template::{Placeholder, Resolver};
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
-use checker::{Op, Outcome, Reason};
+use checker::{Op, Outcome, Reason, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -71,6 +71,10 @@ impl RequestClient {
             return (Outcome::Fail(reason), None);
         };
         let names = names_of(op, &self.node, deadline);
+        if matches!(op, Op::Cas { from: Value::Nil, .. }) && !supports(self.description, op) {
+            let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
+            return (Outcome::Fail(Reason::new(reason)), None);
+        }
         let server = self.node.server(request.port);
         if let Some(events) = &request.events {
             let result = events

@@ -111,3 +111,29 @@ fn a_store_counts_as_installed_only_if_all_its_programs_are() {
         assert!(error.contains(missing), "{error}");
     }
 }
+
+#[tokio::test]
+async fn a_cas_that_expects_a_missing_key_fails_without_being_sent() {
+    use checker::{Op, Outcome, Value};
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("my.yaml");
+    let operations = "operations: {read: {get: /}, cas: {put: '/{key}/{from}/{to}'}}\n";
+    std::fs::write(&path, format!("{HEAD}{operations}")).unwrap();
+    let description = Description::open(&path).unwrap();
+    let nodes = dir.path().join("nodes");
+    let env = testbed::loopback::Loopback::new(1, &nodes).await.unwrap();
+    let deployment = deployment::Deployment::new(description, Default::default());
+    deployment.begin(env.clone()).await.unwrap();
+    let node = deployment.on(&testbed::NodeId::new("n1")).unwrap();
+    let mut client = client::RequestClient::new(description, node).unwrap();
+    let cas = Op::Cas {
+        key: 7.into(),
+        from: Value::Nil,
+        to: 1.into(),
+    };
+    let outcome = client.invoke(&cas, Duration::from_secs(1)).await;
+    assert!(
+        matches!(&outcome, Outcome::Fail(reason) if reason.to_string().contains("expects a missing key")),
+        "{outcome:?}"
+    );
+}
