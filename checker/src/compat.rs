@@ -15,6 +15,7 @@ pub(crate) mod crashes {
 }
 
 pub(crate) mod explain {
+    pub use crate::explain::wording as words;
     pub use crate::explain::{
         Counterexample as Core, CycleStep as Step, DEFAULT_TIME_LIMIT as TIME,
         DrawnOperation as Shown, DrawnOutcome as Ending, DrawnOutcome as Fate,
@@ -26,8 +27,8 @@ pub(crate) mod explain_claims {
     pub use crate::explain::claims::{confirm as shown, confirm_list_violation as of_lists};
 }
 
-pub(crate) mod explain_words {
-    pub use crate::explain::words::{action as did, describe as told, timestamp as moment};
+pub(crate) mod explain_wording {
+    pub use crate::explain::wording::{action as did, describe as told, timestamp as moment};
 }
 
 #[cfg(feature = "formats")]
@@ -42,6 +43,7 @@ pub(crate) mod generate {
 
 pub(crate) mod history {
     pub use crate::history::MopResult as Seen;
+    pub use crate::history::rollback as taken_back;
 }
 
 #[cfg(feature = "formats")]

@@ -81,21 +81,21 @@ impl<'h> Unchecked<'h> {
 
     /// Returns the part of the history that cannot depend on the unchecked operations.
     pub fn unaffected(&self, history: &History) -> History {
-        let mut is_kept = vec![true; history.events.len()];
+        let mut is_retained = vec![true; history.events.len()];
         for (operation, is_affected) in self.operations.iter().zip(&self.is_affected) {
             for at in operation
                 .completed_at
                 .into_iter()
                 .chain([operation.invoked_at])
             {
-                is_kept[at] = !is_affected;
+                is_retained[at] = !is_affected;
             }
         }
-        let events = history.events.iter().zip(is_kept);
+        let events = history.events.iter().zip(is_retained);
         History {
             header: history.header.clone(),
             events: events
-                .filter(|(_, is_kept)| *is_kept)
+                .filter(|(_, is_retained)| *is_retained)
                 .map(|(event, _)| event.clone())
                 .collect(),
             nemesis: history.nemesis.clone(),

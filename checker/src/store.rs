@@ -369,7 +369,7 @@ impl Store {
 mod tests {
     use super::*;
 
-    fn shown(store: &mut Store, op: Op) -> String {
+    fn describe(store: &mut Store, op: Op) -> String {
         match store.apply(&op) {
             Ok(Ret::Done) => "done".into(),
             Ok(Ret::Value(value)) => value.to_string(),
@@ -428,7 +428,7 @@ mod tests {
             (Op::Delete { key: key(1) }, "done"),
             (all(), "nil 3"),
         ] {
-            assert_eq!(shown(&mut store, op.clone()), expected, "{op:?}");
+            assert_eq!(describe(&mut store, op.clone()), expected, "{op:?}");
         }
         assert_eq!(store.changes(), 6);
     }
@@ -437,13 +437,13 @@ mod tests {
     fn a_counter_begins_at_zero() {
         let key = || key(COUNTERS.start + 3);
         let mut store = Store::default();
-        assert_eq!(shown(&mut store, Op::Read { key: key() }), "0");
+        assert_eq!(describe(&mut store, Op::Read { key: key() }), "0");
         let add = Op::Add {
             key: key(),
             value: -2,
         };
-        assert_eq!(shown(&mut store, add), "done");
-        assert_eq!(shown(&mut store, Op::Read { key: key() }), "-2");
+        assert_eq!(describe(&mut store, add), "done");
+        assert_eq!(describe(&mut store, Op::Read { key: key() }), "-2");
     }
 
     #[test]
@@ -453,16 +453,16 @@ mod tests {
         let append = |value| Op::Append { key: key(1), value };
         let add = |value| Op::Add { key: set(), value };
         for op in [append(2), append(1), append(2), add(9), add(-1), add(9)] {
-            assert_eq!(shown(&mut store, op), "done");
+            assert_eq!(describe(&mut store, op), "done");
         }
-        assert_eq!(shown(&mut store, Op::List { key: key(1) }), "[2, 1, 2]");
-        assert_eq!(shown(&mut store, Op::List { key: set() }), "[-1, 9]");
+        assert_eq!(describe(&mut store, Op::List { key: key(1) }), "[2, 1, 2]");
+        assert_eq!(describe(&mut store, Op::List { key: set() }), "[-1, 9]");
         let remove = Op::Remove {
             key: set(),
             value: -1,
         };
-        assert_eq!(shown(&mut store, remove), "done");
-        assert_eq!(shown(&mut store, Op::List { key: set() }), "[9]");
+        assert_eq!(describe(&mut store, remove), "done");
+        assert_eq!(describe(&mut store, Op::List { key: set() }), "[9]");
     }
 
     #[test]
@@ -478,7 +478,7 @@ mod tests {
                 .unwrap();
             store.apply(&Op::Push { key, value }).unwrap();
         }
-        let mut three = |op: Op| [(); 3].map(|()| shown(&mut store, op.clone())).join(" ");
+        let mut three = |op: Op| [(); 3].map(|()| describe(&mut store, op.clone())).join(" ");
         assert_eq!(three(Op::Dequeue { key: key(1) }), "1 2 nil");
         assert_eq!(three(Op::Pop { key: key(1) }), "2 1 nil");
         assert_eq!(three(Op::Generate { key: key(1) }), "1 2 3");
@@ -509,7 +509,7 @@ mod tests {
             (release(sem, 7), "done"),
             (acquire(sem, 8), "3"),
         ] {
-            assert_eq!(shown(&mut store, op.clone()), expected, "{op:?}");
+            assert_eq!(describe(&mut store, op.clone()), expected, "{op:?}");
         }
         assert_eq!(permits(&key(sem + BLOCK)), 3);
     }

@@ -138,19 +138,19 @@ fn the_search_matches_brute_force_on_fresh_histories() {
     fresh(|seed| {
         let mut bytes = [0; 40];
         Pcg64::seed_from_u64(seed).fill(&mut bytes[..]);
-        fuzz::judge(&bytes);
+        fuzz::linearizability(&bytes);
     });
 }
 
 #[test]
 fn the_search_matches_brute_force() {
-    for bytes in corpus("judge") {
-        fuzz::judge(&bytes);
+    for bytes in corpus("linearizability") {
+        fuzz::linearizability(&bytes);
     }
     for seed in 0..RANDOM_HISTORIES {
         let mut bytes = [0; 40];
         Pcg64::seed_from_u64(seed).fill(&mut bytes[..]);
-        fuzz::judge(&bytes);
+        fuzz::linearizability(&bytes);
     }
 }
 

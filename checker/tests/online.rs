@@ -58,7 +58,7 @@ fn online_and_offline_verdicts_agree() {
 
 #[test]
 fn memory_does_not_grow_with_the_history() {
-    let held_at_most = |operations| {
+    let max_buffered = |operations| {
         let shape = Shape {
             operations,
             values: None,
@@ -73,7 +73,7 @@ fn memory_does_not_grow_with_the_history() {
         assert_eq!(online.finish().valid, Validity::Valid);
         held
     };
-    let (short, long) = (held_at_most(5_000), held_at_most(40_000));
+    let (short, long) = (max_buffered(5_000), max_buffered(40_000));
     // Of the 35,000 additional operations, only some of the 180 with an unknown outcome may be retained.
     assert!(long < short + 400, "{short} held, then {long}");
 }

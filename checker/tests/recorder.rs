@@ -51,12 +51,12 @@ fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
         }
         call.ok(held);
     }
-    let judgement = recorder.check_linearizable(Sum(0));
-    let explanation = Explanation::from_verdict(&judgement.verdicts()["linearizable"]).unwrap();
+    let result = recorder.check_linearizable(Sum(0));
+    let explanation = Explanation::from_verdict(&result.verdicts()["linearizable"]).unwrap();
     let labels = Vec::from_iter(explanation.operations.iter().map(|one| &one.label));
-    assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{judgement}");
+    assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{result}");
     assert!(explanation.witness.confirmed && explanation.witness.independent);
-    let panic = std::panic::catch_unwind(|| judgement.assert()).unwrap_err();
+    let panic = std::panic::catch_unwind(|| result.assert()).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(
         message.contains("3 of 6001 operations are shown; they start from Sum(1999)"),

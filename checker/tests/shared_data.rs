@@ -20,8 +20,8 @@ const BUDGET: Budget = Budget {
 };
 
 fn data_dir() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data");
-    let data_dir = std::env::var_os("SHAKEDOWN_SHARED_DATA").map_or(beside, PathBuf::from);
+    let adjacent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data");
+    let data_dir = std::env::var_os("SHAKEDOWN_SHARED_DATA").map_or(adjacent, PathBuf::from);
     if data_dir.join("VERDICTS.tsv").is_file() {
         return Some(data_dir);
     }
@@ -229,7 +229,7 @@ fn inputs_that_were_misread_get_their_exit_codes() {
             };
         let is_untrue = ["got no token", "no read ever succeeded"]
             .iter()
-            .any(|words| message.contains(words));
+            .any(|phrase| message.contains(phrase));
         if code != expected || is_untrue || message.len() > 1_000 {
             wrong.push(format!("{file}: {code}, expected {expected}: {message}"));
         }

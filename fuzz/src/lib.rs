@@ -33,7 +33,7 @@ pub fn parse(format: Format, bytes: &[u8]) {
 }
 
 /// Checks that the linearizability search agrees with brute force.
-pub fn judge(bytes: &[u8]) {
+pub fn linearizability(bytes: &[u8]) {
     let history = history(bytes);
     let operations = history
         .operations()

@@ -3,6 +3,7 @@
 //! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
 //! former names of methods.
 
+mod environment;
 pub mod matrix;
 
 pub(crate) mod root {
@@ -13,8 +14,12 @@ pub(crate) mod campaigns {
     pub use crate::campaigns::{ConsecutiveErrors as Unmade, lock as hold, new_dir as new_folder};
 }
 
-pub(crate) mod campaigns_compare_alike {
-    pub use crate::campaigns::compare::alike::align as make_alike;
+pub(crate) mod campaigns_compare {
+    pub use crate::campaigns::compare::alignment as alike;
+}
+
+pub(crate) mod campaigns_compare_alignment {
+    pub use crate::campaigns::compare::alignment::align as make_alike;
 }
 
 pub(crate) mod campaigns_compare_origin {
@@ -26,6 +31,7 @@ pub(crate) mod campaigns_compare_subject {
 }
 
 pub(crate) mod campaigns_shrink {
+    pub use crate::campaigns::shrink::storage as kept;
     pub use crate::campaigns::shrink::{
         AttemptEnd as Ended, PendingCandidate as Unanswered, SearchLimits as Limits,
         StopReason as Why,
@@ -36,8 +42,8 @@ pub(crate) mod campaigns_shrink_attempts {
     pub use crate::campaigns::shrink::attempts::AttemptEnd as Ended;
 }
 
-pub(crate) mod campaigns_shrink_kept {
-    pub use crate::campaigns::shrink::kept::save as keep;
+pub(crate) mod campaigns_shrink_storage {
+    pub use crate::campaigns::shrink::storage::save as keep;
 }
 
 pub(crate) mod campaigns_shrink_reduce {
@@ -79,18 +85,20 @@ pub(crate) mod campaigns_suite_runner {
 
 pub(crate) mod campaigns_sweep {
     pub use crate::campaigns::sweep::{SweepEnd as Ended, SweepEngine as Engine};
+    pub use crate::campaigns::sweep::{executor as maker, shared_setup as common};
     pub use crate::campaigns::vary as axes;
 }
 
-pub(crate) mod campaigns_sweep_common {
-    pub use crate::campaigns::sweep::common::SharedSetup as Common;
+pub(crate) mod campaigns_sweep_shared_setup {
+    pub use crate::campaigns::sweep::shared_setup::SharedSetup as Common;
 }
 
-pub(crate) mod campaigns_sweep_maker {
-    pub use crate::campaigns::sweep::maker::{RunExecutor as Maker, RunRequest as Wanted};
+pub(crate) mod campaigns_sweep_executor {
+    pub use crate::campaigns::sweep::executor::{RunExecutor as Maker, RunRequest as Wanted};
 }
 
 pub(crate) mod campaigns_sweep_queue {
+    pub use crate::campaigns::sweep::queue::extra_runs as makeup;
     pub use crate::campaigns::sweep::queue::{
         contribution as brought, relative_half_width as reach,
     };
@@ -137,11 +145,12 @@ pub(crate) mod progress {
 }
 
 pub(crate) mod run {
+    pub use crate::run::{evaluation as judge, watchdog as watched};
     pub use crate::spec::stored;
 }
 
-pub(crate) mod run_judge {
-    pub use crate::run::judge::{
+pub(crate) mod run_evaluation {
+    pub use crate::run::evaluation::{
         CheckedRun as Judged, check_run as judge, measure_interval as judge_stretch,
         total_time_limit as time_of, write_reports as show,
     };
@@ -156,6 +165,7 @@ pub(crate) mod run_prefill {
 }
 
 pub(crate) mod run_prepare {
+    pub use super::environment::create as environment;
     pub use crate::run::prepare::{ValidatedSpec as Checked, requested_environment as wanted};
 }
 
@@ -175,8 +185,8 @@ pub(crate) mod run_vagrant {
     pub use crate::run::vagrant::{directory as folder, halt_started_machines as leave_as_found};
 }
 
-pub(crate) mod run_watched {
-    pub use crate::run::watched::{
+pub(crate) mod run_watchdog {
+    pub use crate::run::watchdog::{
         WatchdogStop as End, peak_resident_bytes as held_at_most, resident_bytes as held,
     };
 }
@@ -187,6 +197,10 @@ pub(crate) mod run_workload {
 
 pub(crate) mod run_store {
     pub use crate::run_store::walk as folders;
+}
+
+pub(crate) mod serve_store {
+    pub use crate::serve::store::Listing as Found;
 }
 
 pub(crate) mod spec_files {
@@ -208,23 +222,30 @@ pub(crate) mod watch_status {
 mod methods {
     use crate::campaigns::ConsecutiveErrors;
     use crate::campaigns::compare::origin::{Origin, Origins};
-    use crate::campaigns::sweep::common::SharedSetup;
+    use crate::campaigns::sweep::grid::Point;
+    use crate::campaigns::sweep::queue::Task;
+    use crate::campaigns::sweep::shared::{PlannedRun, RunSegment};
+    use crate::campaigns::sweep::shared_setup::SharedSetup;
+    use crate::campaigns::sweep::spec::SweepSpec;
     use crate::campaigns::tune::design::Candidates;
     use crate::exit::{Failure, Result};
     use crate::interpreter::Recorder;
     use crate::interrupt::Interrupt;
     use crate::run::prepare::{Prepared, ValidatedSpec};
     use crate::run_store::Contents;
+    use crate::serve::store::Id;
     use crate::spec::Spec;
     use crate::spec::repeat::Repeat;
     use crate::spec::stored::StoredSpec;
     use crate::watch::Observation;
     use crate::watch::recent::Recent;
     use checker::history::Event;
-    use results::records::folder::RunDir;
+    use results::records::run_dir::RunDir;
     use results::records::sweep::Scenario;
+    use results::{Results, RunInterval};
     use std::fmt;
-    use std::path::Path;
+    use std::path::{Path, PathBuf};
+    use std::time::Duration;
     use systems::System;
 
     impl ConsecutiveErrors {
@@ -320,6 +341,33 @@ mod methods {
         #[deprecated(note = "use `observe`")]
         pub fn see(&self, observation: &Observation) {
             self.observe(observation)
+        }
+    }
+
+    impl crate::serve::store::Store {
+        #[deprecated(note = "use `directory`")]
+        pub fn folder(&self, id: &Id) -> Option<PathBuf> {
+            self.directory(id)
+        }
+    }
+
+    impl<'a> PlannedRun<'a> {
+        #[deprecated(note = "use `shared`")]
+        pub fn choose(
+            sweep: &SweepSpec,
+            tasks: &[(&'a Point, Task)],
+            write_per_s: Option<f64>,
+            max: Duration,
+            seed: u64,
+        ) -> Option<Self> {
+            Self::shared(sweep, tasks, write_per_s, max, seed)
+        }
+    }
+
+    impl RunSegment<'_> {
+        #[deprecated(note = "use `interval`")]
+        pub fn stretch(&self, results: &Results) -> Option<RunInterval> {
+            self.interval(results)
         }
     }
 }

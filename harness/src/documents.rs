@@ -61,10 +61,10 @@ fn parts<'a>(text: &'a str, language: &str) -> (Vec<&'a str>, Vec<&'a str>) {
 
 /// Returns the URL fragment that GitHub generates for a heading.
 fn fragment(heading: &str) -> String {
-    let kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
+    let is_allowed = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
     let text = heading.trim_start_matches('#').trim().to_lowercase();
     text.chars()
-        .filter(kept)
+        .filter(is_allowed)
         .collect::<String>()
         .replace(' ', "-")
 }
@@ -105,17 +105,17 @@ fn every_link_resolves_to_a_file_and_a_heading() {
 
 /// Returns the `shakedown` arguments of a shell command, if it runs `shakedown` or its subcommand `strata`.
 fn arguments(command: &str) -> Option<Vec<String>> {
-    let words = shell::split(command).unwrap();
-    let mut words = words
+    let args = shell::split(command).unwrap();
+    let mut args = args
         .into_iter()
         .skip_while(|word| word.contains('=') || word == "sudo")
         .peekable();
-    let program = words.next()?;
+    let program = args.next()?;
     let own = match program.rsplit('/').next()? {
         "shakedown" => vec!["shakedown".to_owned()],
         "strata" => vec!["shakedown".to_owned(), "strata".to_owned()],
-        "cargo" if words.next_if(|word| word == "run").is_some() => {
-            words.by_ref().find(|word| word == "--")?;
+        "cargo" if args.next_if(|word| word == "run").is_some() => {
+            args.by_ref().find(|word| word == "--")?;
             vec!["shakedown".to_owned()]
         }
         _ => return None,
@@ -123,7 +123,7 @@ fn arguments(command: &str) -> Option<Vec<String>> {
     let is_shell_operator = |word: &String| [">", "&", "|"].contains(&word.as_str());
     Some(
         own.into_iter()
-            .chain(words.take_while(|word| !is_shell_operator(word)))
+            .chain(args.take_while(|word| !is_shell_operator(word)))
             .collect(),
     )
 }

@@ -1,7 +1,7 @@
 //! Walks the runs directory, classifies its subdirectories, and removes server data from runs.
 
 use crate::exit::{At as _, Result};
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -98,12 +98,12 @@ pub fn remove_data(run: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Like [`remove_data`], for all runs under `folder` that were killed or failed to start.
+/// Like [`remove_data`], for all runs under `directory` that were killed or failed to start.
 pub fn remove_data_of_unfinished(directory: &Path) -> Result<()> {
     for found in walk(directory) {
         if let (run, Contents::Run) = found?
             && !run.join("results.json").exists()
-            && let Some(_hold) = DirLock::take(&run).harness_at(&run)?
+            && let Some(_lock) = DirLock::take(&run).harness_at(&run)?
             && nemesis::heal(&run)?.is_clean()
         {
             remove_data(&run)?;

@@ -803,3 +803,21 @@ methods! {
     workloads::transactions::Transactions: new;
     workloads::transfers::Transfers: new;
 }
+
+// Items of the earlier releases 8515fba and 8ebd162 that the baseline lacks.
+paths! {
+    use harness::run::prepare::environment;
+    use harness::serve::store::Found;
+    use results::folder::{Lines, Read, read_lines};
+    use results::suite::store::Place;
+    use results::table::{count, duration, percent, size};
+}
+
+methods! {
+    cluster::replica::Replica: waiting_requests;
+    harness::sweep::shared::SharedRun: choose;
+    nemesis::view::View: blemish;
+    results::suite::store::Night: open, page, path, write;
+    results::sweep::Store: append, create, open, path, report, runs, spec, write_markdown, write_report, write_results;
+    results::tune::Store: append, create, is_one, open, path, report, runs, settle, spec;
+}

@@ -31,14 +31,14 @@ impl Plan {
             let mut earliest_ms = (interval_ms + ages.below(interval_ms)).min(last_ms);
             self.faults.retain(|fault| {
                 let is_loss = fault.kind == Kind::LoseEverything;
-                let is_kept = !is_loss || fault.start_ms >= earliest_ms;
-                if is_loss && is_kept {
+                let is_retained = !is_loss || fault.start_ms >= earliest_ms;
+                if is_loss && is_retained {
                     earliest_ms = fault.start_ms
                         + fault.duration_ms
                         + BACKUPS_BETWEEN_LOSSES * interval_ms
                         + ages.below(interval_ms);
                 }
-                is_kept
+                is_retained
             });
             (1..)
                 .zip(&mut self.faults)

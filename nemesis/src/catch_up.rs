@@ -45,7 +45,7 @@ impl Goal {
         if !has_raft_log && let Some(marker) = write_marker(ctx, absent).await {
             return Self::Marker(marker);
         }
-        if has_raft_log || view.answers().any(|(_, status)| status.applied.is_some()) {
+        if has_raft_log || view.responses().any(|(_, status)| status.applied.is_some()) {
             Self::Index(index)
         } else {
             Self::Ready
@@ -111,7 +111,7 @@ impl Goal {
 
 /// Returns the highest index that is known to be committed. Not every store reports a commit index.
 pub(crate) fn highest_index(view: &View) -> u64 {
-    let applied = view.answers().filter_map(|(_, status)| status.applied);
+    let applied = view.responses().filter_map(|(_, status)| status.applied);
     applied.fold(view.committed(), u64::max)
 }
 

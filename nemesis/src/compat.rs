@@ -52,6 +52,11 @@ mod methods {
     }
 
     impl View {
+        #[deprecated(note = "use `why_unhealthy`")]
+        pub fn blemish(&self) -> Option<String> {
+            self.why_unhealthy()
+        }
+
         #[deprecated(note = "use `reports_roles`")]
         pub fn tells_leader(&self) -> bool {
             self.reports_roles()

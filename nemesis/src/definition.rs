@@ -14,10 +14,13 @@ pub struct Definition {
     pub name: &'static str,
     /// One line for `shakedown list`.
     pub description: &'static str,
+    /// Minimum number of nodes that the fault needs.
     pub least_nodes: usize,
     /// The required capabilities, in the order in which they are checked.
     pub needs: &'static [Need],
+    /// How frequently a random schedule injects the fault.
     pub rhythm: Frequency,
+    /// The fault's lifetime.
     pub lasts: Lifetime,
     /// Average time for selecting targets, verifying the effect and healing, in milliseconds.
     pub overhead_ms: u64,

@@ -137,9 +137,11 @@ impl PlannedFault {
             .or(outside("delay_ms", details.delay_ms, 10, 10_000))
             .or_else(|| details.filler()?.why_invalid())
             .or_else(|| {
-                let piece = details.piece.filter(|piece| ![512, 4096].contains(piece))?;
+                let sector = details
+                    .piece
+                    .filter(|sector| ![512, 4096].contains(sector))?;
                 Some(format!(
-                    "sector_bytes: {piece} is neither 512 (a sector) nor 4096 (a page)"
+                    "sector_bytes: {sector} is neither 512 (a sector) nor 4096 (a page)"
                 ))
             })
             .or_else(|| {

@@ -51,7 +51,7 @@ pub(crate) const TARGETS: &[Target] = &[Target::Leader, Target::Follower, Target
 
 pub(crate) struct DiskNemesis {
     kind: Kind,
-    trouble: DiskFault,
+    fault: DiskFault,
     /// Set if the fault affects only the operation at a crash point, and not the whole disk.
     at_point: Option<PointAction>,
     /// The affected servers. Recorded before their disks are changed.
@@ -76,7 +76,7 @@ impl DiskNemesis {
     fn boxed(kind: Kind, fault: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
         Box::new(Self {
             kind,
-            trouble: fault,
+            fault,
             at_point,
             hit: Servers::default(),
             met: BTreeMap::new(),
@@ -212,9 +212,9 @@ impl Nemesis for DiskNemesis {
         for server in self.hit.iter() {
             ctx.impairments.disks.begin_disk_fault(server);
         }
-        disks.iter().for_each(|disk| disk.set_trouble(self.trouble));
+        disks.iter().for_each(|disk| disk.set_trouble(self.fault));
         let at = ctx.clock.now();
-        let (fault, at_point) = (self.trouble, self.at_point);
+        let (fault, at_point) = (self.fault, self.at_point);
         let probes = target
             .nodes
             .iter()

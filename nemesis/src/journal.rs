@@ -65,6 +65,7 @@ impl FaultJournal {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub version: u32,
+    /// The scope in which the process IDs are valid.
     #[serde(flatten)]
     pub place: ProcessScope,
     /// The harness's pid. `started` is its start time.

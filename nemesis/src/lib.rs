@@ -230,7 +230,7 @@ pub trait Nemesis: Send {
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         Ok(if fault.traits().ends_servers {
-            servers::aim_at(nodes, view)
+            servers::target_nodes(nodes, view)
         } else {
             FaultTarget::for_serving_nodes(nodes, view)
         })

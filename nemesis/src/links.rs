@@ -122,7 +122,7 @@ mod tests {
         (1..=n).map(|i| NodeId::new(format!("n{i}"))).collect()
     }
 
-    fn shown(n: usize, cuts: &[Link]) -> String {
+    fn describe(n: usize, cuts: &[Link]) -> String {
         let lines = reachable(&nodes(n), cuts).into_iter().map(|(node, seen)| {
             let seen: Vec<_> = seen.iter().map(NodeId::as_str).collect();
             format!("{node}: {}\n", seen.join(" "))
@@ -162,7 +162,7 @@ mod tests {
     fn groups_that_are_isolated_see_only_themselves() {
         let five = nodes(5);
         assert_eq!(
-            shown(5, &isolate(&five[..2], &five)),
+            describe(5, &isolate(&five[..2], &five)),
             "n1: n1 n2\nn2: n1 n2\nn3: n3 n4 n5\nn4: n3 n4 n5\nn5: n3 n4 n5\n"
         );
     }

@@ -238,11 +238,11 @@ impl fmt::Display for Plan {
             let during = self
                 .in_force_at(fault_index)
                 .map(|other| format!(", during {}", other.number));
-            let (at, lasts) = (seconds(fault.start_ms), seconds(fault.duration_ms));
+            let (at, duration) = (seconds(fault.start_ms), seconds(fault.duration_ms));
             let (title, pause) = (fault.title(), seconds(fault.pause_ms));
             writeln!(
                 f,
-                "{:>3}  {at:>7}  {title:<24} {:<9} for {lasts}, then {pause}{}{}{}",
+                "{:>3}  {at:>7}  {title:<24} {:<9} for {duration}, then {pause}{}{}{}",
                 fault.number,
                 fault.target,
                 with_settings(&fault.settings),

@@ -137,7 +137,10 @@ impl AbsentServer {
 
     /// Starts the server, makes it a member, and waits until it has caught up. Returns the effect with its last status and the
     /// number of snapshots that it has counted.
-    pub async fn bring_back(&mut self, ctx: &Context) -> Result<(Effect, ServerStatus, u64)> {
+    pub async fn start_and_catch_up(
+        &mut self,
+        ctx: &Context,
+    ) -> Result<(Effect, ServerStatus, u64)> {
         let goal = Goal::set(ctx, &self.node).await;
         self.prepare(ctx).await?;
         let (node, began) = (&self.node, ctx.clock.now());

@@ -18,7 +18,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) struct Servers(Vec<Process>);
 
 /// Returns the [`FaultTarget`] for taking these nodes down, with its impact.
-pub(crate) fn aim_at(nodes: Vec<NodeId>, view: &View) -> FaultTarget {
+pub(crate) fn target_nodes(nodes: Vec<NodeId>, view: &View) -> FaultTarget {
     let impact = impact::compute(&view.nodes(), view.leader(), &nodes, &[]);
     FaultTarget {
         leader: view.leader().cloned(),

@@ -62,7 +62,7 @@ impl View {
     }
 
     /// Returns the statuses of the servers that responded.
-    pub(crate) fn answers(&self) -> impl Iterator<Item = (&NodeId, &ServerStatus)> {
+    pub(crate) fn responses(&self) -> impl Iterator<Item = (&NodeId, &ServerStatus)> {
         self.servers
             .iter()
             .filter_map(|(node, response)| Some((node, response.as_ref().ok()?)))
@@ -75,7 +75,9 @@ impl View {
 
     /// Returns the server that reports itself as the leader. If several do, the one with the highest term wins.
     pub fn leader(&self) -> Option<&NodeId> {
-        let leading = self.answers().filter(|(_, status)| status.role == "leader");
+        let leading = self
+            .responses()
+            .filter(|(_, status)| status.role == "leader");
         Some(leading.max_by_key(|(_, status)| status.term)?.0)
     }
 
@@ -87,7 +89,8 @@ impl View {
 
     /// Returns whether servers report their roles. Some systems have no leader, or do not expose it.
     pub fn reports_roles(&self) -> bool {
-        self.answers().next().is_none() || self.answers().any(|(_, status)| !status.role.is_empty())
+        self.responses().next().is_none()
+            || self.responses().any(|(_, status)| !status.role.is_empty())
     }
 
     /// Returns why the cluster is not healthy, or `None` if every server responds and follows the same leader.
@@ -108,7 +111,7 @@ impl View {
         let Some(leader) = self.leader() else {
             return Some(format!("no server is the leader: {}", self.summary()));
         };
-        self.answers()
+        self.responses()
             .find_map(|(node, status)| match &status.leader {
                 Some(followed) if followed == leader.as_str() => None,
                 Some(other) => Some(format!("{node} follows {other}, not {leader}")),

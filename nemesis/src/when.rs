@@ -135,7 +135,7 @@ impl ConditionWatcher {
         self.note(view);
         self.term = self
             .term
-            .or(view.answers().map(|(_, status)| status.term).max());
+            .or(view.responses().map(|(_, status)| status.term).max());
         let at_least = |threshold: u64, found: Option<(u64, &NodeId)>, what: &str| match found {
             Some((count, node)) if count >= threshold => {
                 Ok((node.clone(), format!("{node} has {count} {what}")))
@@ -174,7 +174,7 @@ impl ConditionWatcher {
     }
 
     fn note(&mut self, view: &View) {
-        for (node, now) in view.answers() {
+        for (node, now) in view.responses() {
             let bytes = now.snapshot_bytes_received;
             let earlier = match self.known.insert(node.clone(), now.clone()) {
                 Some(was) if installed(&was) != installed(now) => bytes,
@@ -209,7 +209,7 @@ impl ConditionWatcher {
 
     fn snapshot_percent<'v>(&self, view: &'v View) -> Option<(u64, &'v NodeId)> {
         let whole = view.status(view.leader()?)?.checkpoint_chain_bytes;
-        let parts = view.answers().filter_map(|(node, status)| {
+        let parts = view.responses().filter_map(|(node, status)| {
             let bytes = status
                 .snapshot_bytes_received
                 .saturating_sub(*self.received.get(node)?);
@@ -220,7 +220,7 @@ impl ConditionWatcher {
 
     /// Looks for an election. One that completes between two polls is detected by its term.
     fn election(&self, view: &View) -> Observation {
-        let signs = view.answers().filter_map(|(node, status)| {
+        let signs = view.responses().filter_map(|(node, status)| {
             let is_new = self.term.is_some_and(|term| status.term > term);
             let (rank, sign) = match status.role.as_str() {
                 role if role.ends_with("candidate") => (0, "is a candidate"),

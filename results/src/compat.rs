@@ -5,6 +5,7 @@
 
 pub(crate) mod root {
     pub use crate::{LedgerMetrics as LedgerFigures, RunDir as Folder, RunInterval as Stretch};
+    pub use crate::{dir_lock as hold, run_dir as folder};
 }
 
 pub(crate) mod amounts {
@@ -38,12 +39,16 @@ pub(crate) mod analysis_statistics_student {
     pub use crate::analysis::statistics::student::{cdf as below, mean_interval as of_mean};
 }
 
+pub(crate) mod analysis_suite {
+    pub use crate::analysis::suite::failures as reds;
+}
+
 pub(crate) mod analysis_suite_expect {
     pub use crate::analysis::suite::expect::ThresholdResult as Gate;
 }
 
-pub(crate) mod analysis_suite_reds {
-    pub use crate::analysis::suite::reds::TestFailure as Red;
+pub(crate) mod analysis_suite_failures {
+    pub use crate::analysis::suite::failures::TestFailure as Red;
 }
 
 pub(crate) mod analysis_suite_regression {
@@ -65,26 +70,32 @@ pub(crate) mod analysis_trials {
 }
 
 pub(crate) mod analysis_tune {
+    pub use crate::analysis::tune::TuningResult as Answer;
     pub use crate::analysis::tune::{
         ControlledExperiment as Controlled, Extrapolation as Beyond, SettingRuns as Tried,
         VariantResult as Tested,
     };
 }
 
-pub(crate) mod records_folder {
-    pub use crate::records::folder::RunDir as Folder;
+pub(crate) mod records {
+    pub use crate::records::{dir_lock as hold, run_dir as folder, run_interval as stretch};
 }
 
-pub(crate) mod records_hold {
-    pub use crate::records::hold::DirLock as Hold;
+pub(crate) mod records_run_dir {
+    pub use crate::records::lines::{Lines, Read, read_lines};
+    pub use crate::records::run_dir::RunDir as Folder;
+}
+
+pub(crate) mod records_dir_lock {
+    pub use crate::records::dir_lock::DirLock as Hold;
 }
 
 pub(crate) mod records_recorded {
     pub use crate::records::recorded::LedgerMetrics as LedgerFigures;
 }
 
-pub(crate) mod records_stretch {
-    pub use crate::records::stretch::RunInterval as Stretch;
+pub(crate) mod records_run_interval {
+    pub use crate::records::run_interval::RunInterval as Stretch;
 }
 
 pub(crate) mod records_suite {
@@ -103,6 +114,7 @@ pub(crate) mod records_suite_record {
 }
 
 pub(crate) mod records_suite_store {
+    pub use crate::records::suite::store::SuiteDir as Place;
     pub use crate::records::suite::store::{
         SuiteDir as SuiteFolder, SuiteRunDir as Night, suite_runs as nights,
     };
@@ -118,17 +130,31 @@ pub(crate) mod records_tune {
 
 pub(crate) mod report_document {
     pub use crate::report::document::KeyMetric as Figure;
+    pub use crate::report::document::SpanStyle as Look;
 }
 
 pub(crate) mod report_plots {
     pub use crate::report::plots::Plot as Picture;
 }
 
-pub(crate) mod report_suite_nights {
-    pub use crate::report::suite::nights::RECENT_SUITE_RUNS as NIGHTS;
+pub(crate) mod report_plots_sweep {
+    pub use crate::report::plots::sweep::format_interval as interval_words;
+}
+
+pub(crate) mod report_suite {
+    pub use crate::report::suite::overview as nights;
+}
+
+pub(crate) mod report_suite_overview {
+    pub use crate::report::suite::overview::RECENT_SUITE_RUNS as NIGHTS;
+}
+
+pub(crate) mod report_table {
+    pub use crate::amounts::{count, duration, percent, size};
 }
 
 pub(crate) mod report_web {
+    pub use crate::report::web::suite_runs as nights;
     pub use crate::report::web::{REPORT_POLICY as POLICY_OF_REPORTS, Section as Place};
 }
 
@@ -136,24 +162,29 @@ pub(crate) mod report_web_live {
     pub use crate::report::web::live::LiveState as Circumstances;
 }
 
+pub(crate) mod suite {
+    pub use crate::suite::overview as nights;
+}
+
 mod methods {
     use crate::analysis::measure::{Distribution, FaultLifecycle, Outages, Rto};
     use crate::analysis::metrics::Metric;
     use crate::analysis::suite::expect::Expectations;
-    use crate::analysis::suite::reds::TestFailure;
+    use crate::analysis::suite::failures::TestFailure;
     use crate::analysis::suite::summary::Summary;
     use crate::analysis::suite::trend::Trend;
     use crate::analysis::sweep::{Quantile, Verdict};
     use crate::analysis::trials::Effect;
+    use crate::analysis::tune::SettingRuns;
     use crate::analysis::tune::{
-        Answer, ControlledExperiment, Extrapolation, Model, VariantResult,
+        ControlledExperiment, Extrapolation, Model, TuningResult, VariantResult,
     };
     use crate::records::campaign::{Campaign, Header};
-    use crate::records::folder::Result;
     use crate::records::lines::Lines;
     use crate::records::reading::Reading;
     use crate::records::recorded::Marks;
-    use crate::records::stretch::RunInterval;
+    use crate::records::run_dir::Result;
+    use crate::records::run_interval::RunInterval;
     use crate::records::suite::SuiteRunDir;
     use crate::records::suite::record::{FailingSeed, Plan, Resolution, Run, ThresholdResult};
     use crate::records::suite::store::RUNS;
@@ -170,7 +201,7 @@ mod methods {
     use checker::history::faults::FaultRecord;
     use checker::page::draw::Plot;
     use std::borrow::Borrow;
-    use std::path::Path;
+    use std::path::{Path, PathBuf};
 
     impl Outages {
         #[deprecated(note = "use `is_ongoing`")]
@@ -279,7 +310,12 @@ mod methods {
         }
     }
 
-    impl Answer {
+    impl TuningResult {
+        #[deprecated(note = "use `unconfirmed`")]
+        pub fn unsure(&self) -> &[SettingRuns] {
+            self.unconfirmed()
+        }
+
         #[deprecated(note = "use `new`")]
         pub fn of(tuning: &Tuning) -> Self {
             Self::new(tuning)
@@ -476,6 +512,16 @@ mod methods {
     }
 
     impl SuiteRunDir {
+        #[deprecated(note = "use `at`")]
+        pub fn open(path: &Path) -> Self {
+            Self::at(path)
+        }
+
+        #[deprecated(note = "use `report`")]
+        pub fn page(&self) -> PathBuf {
+            self.report()
+        }
+
         #[deprecated(note = "use `write_header`")]
         pub fn write_plan(&self, plan: &Plan) -> Result<()> {
             self.write_header(plan)
@@ -518,6 +564,47 @@ mod methods {
         #[deprecated(note = "use `reading`")]
         pub fn is_within(&self, limit_ms: f64) -> bool {
             self.reading().is_within(limit_ms)
+        }
+    }
+
+    impl SettingRuns {
+        #[deprecated(note = "use `on_time_lower_bound`")]
+        pub fn surely(&self) -> f64 {
+            self.on_time_lower_bound()
+        }
+    }
+
+    impl State {
+        #[deprecated(note = "use `NAMES`")]
+        pub const WORDS: [&'static str; 6] = Self::NAMES;
+    }
+
+    impl crate::records::sweep::Store {
+        #[deprecated(note = "use `at`")]
+        pub fn open(path: &Path) -> Result<Self> {
+            Ok(Self::at(path))
+        }
+
+        #[deprecated(note = "use `write`")]
+        pub fn write_results(&self, json: &str) -> Result<()> {
+            self.write("results.json", json)
+        }
+
+        #[deprecated(note = "use `write`")]
+        pub fn write_report(&self, html: &str) -> Result<()> {
+            self.write("report.html", html)
+        }
+
+        #[deprecated(note = "use `write`")]
+        pub fn write_markdown(&self, markdown: &str) -> Result<()> {
+            self.write("report.md", markdown)
+        }
+    }
+
+    impl crate::records::tune::Store {
+        #[deprecated(note = "use `at`")]
+        pub fn open(path: &Path) -> Result<Self> {
+            Ok(Self::at(path))
         }
     }
 }

@@ -21,10 +21,10 @@ pub mod report;
 pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
-pub use records::folder::{Error, RunDir};
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
-pub use records::stretch::RunInterval;
-pub use records::{backups, diagnosis, folder, hold, lines};
+pub use records::run_dir::{Error, RunDir};
+pub use records::run_interval::RunInterval;
+pub use records::{backups, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
 
 #[doc(hidden)]
@@ -48,8 +48,11 @@ pub mod suite {
     pub use crate::analysis::suite::*;
     pub use crate::records::suite::*;
     pub use crate::report::suite::{
-        Links, annotations, document, junit, markdown, nights, page, table,
+        Links, annotations, document, junit, markdown, overview, page, table,
     };
+
+    #[doc(hidden)]
+    pub use crate::compat::suite::*;
 }
 
 /// Sweeps: the same runs over a grid of settings and faults.

@@ -35,17 +35,17 @@ fn near(found: Option<f64>, expected: f64, tolerance: f64) {
 #[test]
 fn first_success_is_the_known_end_of_each_outage() {
     let results = clean();
-    for (id, kept, new) in [
+    for (id, persistent, new) in [
         (1, 1_201.0, 1_201.0),
         (3, 1_701.0, 1_501.0),
         (5, 4_001.0, 4_001.0),
     ] {
         let rto = rto(results, id);
         assert!(rto.due && !rto.below_resolution, "fault {id}");
-        near(rto.first_success_kept_ms, kept, 0.001);
+        near(rto.first_success_kept_ms, persistent, 0.001);
         near(rto.first_success_new_ms, new, 0.001);
-        near(rto.first_success_ms, new.min(kept), 0.001);
-        near(rto.first_write_ms, new.min(kept), 0.001);
+        near(rto.first_success_ms, new.min(persistent), 0.001);
+        near(rto.first_write_ms, new.min(persistent), 0.001);
         assert!(rto.censored.is_empty());
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod archive {
     pub use crate::archive::{
         ArchiveReport as Report, ArchiveRequest as Order, ArchiveWork as Work,
     };
+    pub use crate::archive::{inventory as stock, location as place};
 }
 
 pub(crate) mod archive_joined {
@@ -29,8 +30,8 @@ pub(crate) mod archive_named {
     pub use crate::archive::named::save as keep;
 }
 
-pub(crate) mod archive_place {
-    pub use crate::archive::place::Location as Place;
+pub(crate) mod archive_location {
+    pub use crate::archive::location::Location as Place;
 }
 
 pub(crate) mod archive_restore {
@@ -41,8 +42,8 @@ pub(crate) mod archive_restore {
     };
 }
 
-pub(crate) mod archive_stock {
-    pub use crate::archive::stock::{Inventory as Stock, inventories as stocks};
+pub(crate) mod archive_inventory {
+    pub use crate::archive::inventory::{Inventory as Stock, inventories as stocks};
 }
 
 pub(crate) mod archive_verify {
@@ -109,16 +110,21 @@ pub(crate) mod replica {
 
 pub(crate) mod shards {
     pub use crate::shards::Route as Place;
+    pub use crate::shards::data_dir as folder;
 }
 
-pub(crate) mod shards_folder {
-    pub use crate::shards::folder::{
+pub(crate) mod shards_data_dir {
+    pub use crate::shards::data_dir::{
         ShardDirError as FolderError, open_shard as of_shard, view_shard as look_at_shard,
     };
 }
 
 pub(crate) mod shards_layout {
     pub use crate::shards::layout::Route as Place;
+}
+
+pub(crate) mod store {
+    pub use crate::store::snapshots as images;
 }
 
 pub(crate) mod types {
@@ -128,15 +134,15 @@ pub(crate) mod types {
 mod methods {
     use crate::api::KvOp;
     use crate::archive::Result;
+    use crate::archive::inventory::Inventory;
     use crate::archive::joined::MergeSettings;
     use crate::archive::layout::{LogChunk, Shard};
     use crate::archive::named::NamedPoint;
     use crate::archive::objects::{MemoryObjects, Objects};
     use crate::archive::restore::RestoreTarget;
-    use crate::archive::stock::Inventory;
     use crate::archive::verify::VerifyReport;
     use crate::archive::writer::{ArchiveReport, ArchiveRequest, Writer};
-    use crate::checkpoint::{Captured, Checkpoints};
+    use crate::checkpoint::{Captured, Checkpoints, LastWrite, RateLimit};
     use crate::disk::Subdirectory;
     use crate::log::Segments;
     use crate::machine::{Applied, Machine};
@@ -262,6 +268,11 @@ mod methods {
     }
 
     impl Pages {
+        #[deprecated(note = "use `prioritize_deferred`")]
+        pub fn hurry(&mut self) {
+            self.prioritize_deferred()
+        }
+
         #[deprecated(note = "use `set_source`")]
         pub fn are_in(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
             self.set_source(source, lsn)
@@ -314,6 +325,11 @@ mod methods {
     }
 
     impl Replica {
+        #[deprecated(note = "use `pending_requests`")]
+        pub fn waiting_requests(&self) -> usize {
+            self.pending_requests()
+        }
+
         #[deprecated(note = "use `corruption`")]
         pub fn broken(&self) -> Option<&str> {
             self.corruption()
@@ -348,6 +364,23 @@ mod methods {
         #[deprecated(note = "use `index`")]
         pub fn place(self) -> usize {
             self.index()
+        }
+    }
+
+    impl RateLimit {
+        #[deprecated(note = "use `yielding_to`")]
+        pub fn beside(self, others: LastWrite) -> Self {
+            self.yielding_to(others)
+        }
+
+        #[deprecated(note = "use `set_urgent`")]
+        pub fn hurry(&self, yes: bool) {
+            self.set_urgent(yes)
+        }
+
+        #[deprecated(note = "use `with_own_urgency`")]
+        pub fn with_own_hurry(&self) -> Self {
+            self.with_own_urgency()
         }
     }
 }

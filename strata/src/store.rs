@@ -2,10 +2,10 @@
 //!
 //! A server restarts from its newest checkpoint plus the log after it. [`Opened::load`] combines the two and fails if
 //! they are inconsistent. The log and the checkpoints are then passed to the threads that write them. [`owner`] records
-//! which server owns the directory, and [`crate::shards::folder`] records its shards.
+//! which server owns the directory, and [`crate::shards::data_dir`] records its shards.
 
-pub mod images;
 pub mod owner;
+pub mod snapshots;
 pub(crate) mod unfinished;
 
 use crate::bugs::{Bug, planted};
@@ -15,10 +15,13 @@ use crate::disk::Disk;
 use crate::log::{self, DeltaLog, LogError, Replayed, Segments};
 use crate::raft::{InvariantViolation, RecoveredLog};
 use crate::replica::{self, Replica};
-use crate::shards::{Layout, folder};
+use crate::shards::{Layout, data_dir};
 use crate::types::{Lineage, ServerId, ShardId, SnapshotMeta};
 use owner::OwnerError;
 use std::sync::Arc;
+
+#[doc(hidden)]
+pub use crate::compat::store::*;
 
 /// Segment size for data directories that offline tools create.
 const SEGMENT_BYTES: u64 = 64 << 20;
@@ -32,7 +35,7 @@ pub enum StoreError {
     #[error(transparent)]
     Owner(#[from] OwnerError),
     #[error(transparent)]
-    Shards(#[from] folder::ShardDirError),
+    Shards(#[from] data_dir::ShardDirError),
     /// The log is missing. Every server creates a segment on startup, so it must have been deleted.
     #[error(
         "{}: all log segments are missing; nothing was changed. Restore them from a copy, \
@@ -176,10 +179,10 @@ fn open_shards(
     if !manifest.files.is_empty() && no_log {
         return Err(StoreError::NoLog);
     }
-    folder::divide(disk.as_ref(), layout, no_log)?;
-    let parts = layout.all().map(|shard| folder::open_shard(&disk, shard));
+    data_dir::divide(disk.as_ref(), layout, no_log)?;
+    let parts = layout.all().map(|shard| data_dir::open_shard(&disk, shard));
     let parts = parts.collect::<Result<Vec<_>, _>>();
-    let parts = parts.map_err(folder::ShardDirError::Io)?;
+    let parts = parts.map_err(data_dir::ShardDirError::Io)?;
     let checkpoints = Checkpoints::open_shards(parts, min_boot, policy)?;
     let (log, replayed) = DeltaLog::open_shards(disk, segments, layout.shards(), threads)?;
     Ok(Opened {
@@ -199,7 +202,7 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     mut files: impl FnMut(Arc<dyn Disk>, L) -> Result<T, E>,
 ) -> Result<Vec<T>, E> {
     unfinished::begin(into.as_ref()).map_err(StoreError::from)?;
-    folder::divide(into.as_ref(), layout, true).map_err(StoreError::from)?;
+    data_dir::divide(into.as_ref(), layout, true).map_err(StoreError::from)?;
     // Write the log first. A directory with a log but no manifest is rejected, so a crash cannot leave one that looks
     // complete.
     let segments = Segments::with_size(SEGMENT_BYTES);
@@ -213,7 +216,7 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     let mut created = Vec::new();
     for (shard, logged) in logged.into_iter().enumerate().rev() {
         let part =
-            folder::open_shard(into, ShardId(shard as u16)).map_err(folder::ShardDirError::Io);
+            data_dir::open_shard(into, ShardId(shard as u16)).map_err(data_dir::ShardDirError::Io);
         created.push(files(part.map_err(StoreError::from)?, logged)?);
     }
     unfinished::end(into.as_ref()).map_err(StoreError::from)?;

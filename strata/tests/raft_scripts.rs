@@ -59,8 +59,8 @@ struct Cluster {
 
 impl Cluster {
     fn command(&mut self, line: &str) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        match words[..] {
+        let tokens: Vec<&str> = line.split_whitespace().collect();
+        match tokens[..] {
             ["cluster", count] => self.cluster(count.parse().unwrap()),
             ["cluster", count, "lease"] => {
                 self.lease_ms = Some(70);
@@ -265,7 +265,7 @@ impl Cluster {
 
     fn members(&mut self) {
         for (id, raft) in &self.servers {
-            writeln!(self.out, "{id} {}", words(raft.members())).unwrap();
+            writeln!(self.out, "{id} {}", format_members(raft.members())).unwrap();
         }
     }
 
@@ -296,7 +296,7 @@ impl Cluster {
                 let text = match entry.kind {
                     EntryKind::Noop => "(noop)".to_owned(),
                     EntryKind::Config => {
-                        words(&postcard::from_bytes(&entry.data).expect("a membership"))
+                        format_members(&postcard::from_bytes(&entry.data).expect("a membership"))
                     }
                     EntryKind::Command => String::from_utf8_lossy(&entry.data).into_owned(),
                 };
@@ -437,7 +437,7 @@ fn position(text: &str) -> (Index, Term) {
     (index.parse().unwrap(), term.parse().unwrap())
 }
 
-fn words(members: &Membership) -> String {
+fn format_members(members: &Membership) -> String {
     let set = |set: &BTreeSet<ServerId>| -> String {
         let names: Vec<String> = set.iter().map(ServerId::to_string).collect();
         names.join(" ")

@@ -71,8 +71,8 @@ pub trait Backups: Send + Sync {
     /// Abandons the backup in progress, and takes no more until a restore is complete or [`Self::resume`] is called.
     fn suspend(&self);
     fn resume(&self);
-    /// Deletes the files of all backups except those in `kept`.
-    async fn remove_except(&self, kept: &[u32]) -> Result<()>;
+    /// Deletes the files of all backups except those in `retained`.
+    async fn remove_except(&self, retained: &[u32]) -> Result<()>;
     /// Replaces the data of all servers, which must be stopped. Clients are refused until the restore is complete.
     async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError>;
     /// Completes the restore once the servers have been started. Returns whether this step loaded the data.

@@ -4,6 +4,7 @@
 //! former names of methods.
 
 pub(crate) mod root {
+    pub use crate::log_excerpt as last_words;
     pub use crate::{
         DEFAULT_SLOW_RESPONSE as USUALLY_LATE, DEFAULT_STARTUP_TIMEOUT as USUALLY_ANSWERS,
         Guarantees as Meaning, SERVER_DEFAULT as SERVERS_OWN, archive_dir as archive_folder,
@@ -15,12 +16,16 @@ pub(crate) mod root {
     }
 }
 
-pub(crate) mod described_ask {
-    pub use crate::described::ask::{OneOrMany as Several, Request as Ask};
+pub(crate) mod described {
+    pub use crate::described::{maintenance as upkeep, manual_commands as by_hand, request as ask};
 }
 
-pub(crate) mod described_by_hand {
-    pub use crate::described::by_hand::SentOperation as Sent;
+pub(crate) mod described_request {
+    pub use crate::described::request::{OneOrMany as Several, Request as Ask};
+}
+
+pub(crate) mod described_manual_commands {
+    pub use crate::described::manual_commands::SentOperation as Sent;
 }
 
 pub(crate) mod described_description {
@@ -34,12 +39,12 @@ pub(crate) mod described_template {
     pub use crate::described::template::{Placeholder as Name, Resolver as Names};
 }
 
-pub(crate) mod described_upkeep {
-    pub use crate::described::upkeep::{MaintenanceScope as Where, MaintenanceTask as Upkeep};
+pub(crate) mod described_maintenance {
+    pub use crate::described::maintenance::{MaintenanceScope as Where, MaintenanceTask as Upkeep};
 }
 
-pub(crate) mod last_words {
-    pub use crate::last_words::excerpt as of;
+pub(crate) mod log_excerpt {
+    pub use crate::log_excerpt::excerpt as of;
 }
 
 pub(crate) mod maelstrom {
@@ -56,8 +61,8 @@ pub(crate) mod strata_operations {
 
 mod methods {
     use crate::client_clocks::{ClientClocks, Skew};
-    use crate::described::ask::Request;
     use crate::described::description::Description;
+    use crate::described::request::Request;
     use crate::described::response::ServerResponse;
     use crate::described::template::Resolver;
     use crate::image::Source;
@@ -99,6 +104,11 @@ mod methods {
     }
 
     impl Description {
+        #[deprecated(note = "use `uses_shared_dir`")]
+        pub fn shares_folder(&self) -> bool {
+            self.uses_shared_dir()
+        }
+
         #[deprecated(note = "use `is_command_line_only`")]
         pub fn is_of_the_command(&self, setting: &str) -> bool {
             self.is_command_line_only(setting)
@@ -148,6 +158,13 @@ mod methods {
             response: std::result::Result<ApiResponse, Failure>,
         ) -> ExchangeStep {
             self.on_response(response)
+        }
+    }
+
+    impl crate::described::request::Connections {
+        #[deprecated(note = "use `persistent`")]
+        pub fn kept() -> Result<Self> {
+            Self::persistent()
         }
     }
 }

@@ -17,7 +17,7 @@ mod compat;
 pub mod described;
 mod guarantees;
 pub mod image;
-pub mod last_words;
+pub mod log_excerpt;
 pub mod maelstrom;
 pub mod null;
 mod processes;

@@ -1,6 +1,6 @@
 //! Tracks the server processes of a system, at most one per node: starts them, stops them, and reports why they exited.
 
-use crate::{Error, Result, last_words};
+use crate::{Error, Result, log_excerpt};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -169,7 +169,7 @@ impl Processes {
 impl Server {
     async fn last_lines(&self) -> String {
         let log = self.log.display();
-        let tail = match self.node.read(&self.log, None, last_words::BYTES).await {
+        let tail = match self.node.read(&self.log, None, log_excerpt::BYTES).await {
             Ok(tail) => tail,
             Err(error) => return format!("its log cannot be read: {error}"),
         };
@@ -179,7 +179,7 @@ impl Server {
         if text.trim().is_empty() {
             return format!("its log {log} is empty");
         }
-        format!("its log {log} ends:\n{}", last_words::excerpt(&text))
+        format!("its log {log} ends:\n{}", log_excerpt::excerpt(&text))
     }
 }
 

@@ -87,12 +87,12 @@ pub(crate) async fn within<T>(
 }
 
 /// Creates an HTTP client that keeps at most this many idle connections, and never retries or follows redirects.
-pub(crate) fn http(kept: usize) -> crate::Result<reqwest::Client> {
+pub(crate) fn http(max_idle: usize) -> crate::Result<reqwest::Client> {
     reqwest::Client::builder()
         .retry(reqwest::retry::never())
         .redirect(reqwest::redirect::Policy::none())
         .no_proxy()
-        .pool_max_idle_per_host(kept)
+        .pool_max_idle_per_host(max_idle)
         // An idle connection is dropped by `disconnect`, by the server or by an error, not by age.
         .pool_idle_timeout(None)
         .tcp_nodelay(true)

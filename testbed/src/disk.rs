@@ -165,7 +165,7 @@ impl From<faultfs::Error> for Error {
 
 impl Disk for faultfs::Disk {
     fn set_trouble(&self, fault: DiskFault) {
-        self.set_trouble(fault);
+        self.set_fault(fault);
     }
 
     fn met(&self) -> u64 {

@@ -287,6 +287,7 @@ pub struct Link {
 pub trait Network: Send + Sync {
     /// Blocks all traffic from `from` to `to` until [`Network::mend`], and returns when that took effect. Idempotent.
     async fn cut(&self, from: &NodeId, to: &NodeId) -> Result<Instant>;
+    /// Heals a link that was cut, so that packets from `from` reach `to` again.
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()>;
     /// Makes a cut link abort each TCP connection that sends on it, so that no queued data arrives when it is restored.
     /// Returns false if the network cannot do that.
@@ -328,6 +329,7 @@ pub trait Network: Send + Sync {
         let last = try_join_all(cuts).await?.into_iter().max();
         Ok(last.unwrap_or_else(Instant::now))
     }
+    /// Heals all of these links.
     async fn mend_all(&self, links: &[Link]) -> Result<()> {
         let healing = links.iter().map(|link| self.mend(&link.from, &link.to));
         try_join_all(healing).await.map(drop)

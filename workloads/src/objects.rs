@@ -65,6 +65,7 @@ pub struct ObjectKind {
     /// Number of keys per object.
     pub width: i64,
     pub make: fn(ObjectContext) -> Box<dyn Object>,
+    /// The final reads of each object.
     pub finale: FinalReads,
     /// Whether the model treats all keys as one object, so that the objects must be checked separately.
     pub one_by_one: bool,

@@ -24,7 +24,9 @@ pub struct Description {
 pub struct WorkloadOption {
     pub name: &'static str,
     pub default: u64,
+    /// The minimum value.
     pub least: u64,
+    /// The maximum value.
     pub most: u64,
     pub about: &'static str,
 }
@@ -45,7 +47,9 @@ pub enum UnknownWorkload {
     Value {
         workload: String,
         option: String,
+        /// The minimum value.
         least: u64,
+        /// The maximum value.
         most: u64,
     },
 }

@@ -31,6 +31,7 @@ pub enum FailureModel {
 pub struct Simulation {
     pub seed: u64,
     pub threads: u64,
+    /// How the simulated store fails.
     pub mood: FailureModel,
     /// Minimum and maximum latency of an operation, in nanoseconds.
     pub latency: (u64, u64),

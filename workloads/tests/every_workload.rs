@@ -7,11 +7,11 @@ use workloads::generator::Limit;
 use workloads::simulate::{FailureModel, Simulation, Store};
 use workloads::{ALL, Workload, by_name};
 
-fn simulation(mood: FailureModel) -> Simulation {
+fn simulation(failures: FailureModel) -> Simulation {
     Simulation {
         seed: 42,
         threads: 10,
-        mood,
+        mood: failures,
         ..Simulation::default()
     }
 }
@@ -20,8 +20,8 @@ const IMPERFECT: FailureModel = FailureModel::Imperfect { fail: 3, info: 3 };
 
 /// Runs a main phase of `ops` operations and the final reads. Returns the history and the index at which the final
 /// reads begin.
-fn run(workload: &dyn Workload, mood: FailureModel, ops: u64) -> (History, usize) {
-    let simulation = simulation(mood);
+fn run(workload: &dyn Workload, failures: FailureModel, ops: u64) -> (History, usize) {
+    let simulation = simulation(failures);
     let (mut store, mut history) = (Store::default(), History::default());
     let mut main = Limit::new(ops, workload.generator(simulation.seed));
     simulation.resume(&mut store, &mut history, &mut main);
@@ -65,7 +65,7 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
 }
 
 /// Formats an operation as a short line for the file of expected plans.
-fn shown(op: &Op) -> String {
+fn describe(op: &Op) -> String {
     let of = |key: &Key| match key {
         Key::Int(number) => format!("{}.{}", number >> 40, number & ((1 << 40) - 1)),
         Key::Text(text) => text.to_string(),
@@ -93,9 +93,9 @@ fn shown(op: &Op) -> String {
         _ => String::new(),
     };
     let key = op.key().map(of).unwrap_or_default();
-    let words = [op.name(), &key, &rest];
-    let words = words.into_iter().filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ")
+    let tokens = [op.name(), &key, &rest];
+    let tokens = tokens.into_iter().filter(|word| !word.is_empty());
+    tokens.collect::<Vec<_>>().join(" ")
 }
 
 /// A seed must always give the same plan. If this test fails because a generator was changed on purpose, update the
@@ -112,7 +112,7 @@ fn seed_42_gives_the_plans_it_always_gave() {
                 ..Simulation::default()
             }
             .run(&mut main);
-            invocations(&history).map(shown).collect::<Vec<_>>()
+            invocations(&history).map(describe).collect::<Vec<_>>()
         };
         writeln!(plans, "{}\n  {}", known.name, plan().join("\n  ")).unwrap();
     }

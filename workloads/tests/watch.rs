@@ -9,11 +9,11 @@ use workloads::simulate::{FailureModel, Simulation, Store};
 fn verdict_of(operations: &str) -> Verdict {
     let mut text = r#"{"version":1,"workload":"watch","model":"watch"}"#.to_owned() + "\n";
     for (process, operation) in operations.split("; ").enumerate() {
-        let words: Vec<&str> = operation.split(' ').collect();
-        let (f, argument) = (words[0], words[1]);
+        let tokens: Vec<&str> = operation.split(' ').collect();
+        let (f, argument) = (tokens[0], tokens[1]);
         let end = (
-            *words.get(2).unwrap_or(&"ok"),
-            *words.get(3).unwrap_or(&argument),
+            *tokens.get(2).unwrap_or(&"ok"),
+            *tokens.get(3).unwrap_or(&argument),
         );
         for (index, (kind, value)) in (2 * process..).zip([("invoke", argument), end]) {
             text += &format!(

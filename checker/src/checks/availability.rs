@@ -231,16 +231,16 @@ mod tests {
         }
     }
 
-    fn judge(attempts: &[Attempt], faults: &[FaultWindow]) -> Verdict {
+    fn check(attempts: &[Attempt], faults: &[FaultWindow]) -> Verdict {
         Availability::default().check(attempts, faults)
     }
 
     #[test]
     fn an_outage_without_a_fault_is_a_violation_above_the_threshold() {
-        let short = judge(&attempts(60, between(10, 14)), &[]);
+        let short = check(&attempts(60, between(10, 14)), &[]);
         assert_eq!(short.valid, Validity::Valid, "{}", short.reason);
         assert_eq!(short.details["longest_outage_ms"], json!(4_000.0));
-        let long = judge(&attempts(60, between(10, 20)), &[]);
+        let long = check(&attempts(60, between(10, 20)), &[]);
         assert_eq!(
             long.reason,
             "outage: no request succeeded from 10.0 s to 20.0 s (101 attempts), although no fault was active"
@@ -250,9 +250,9 @@ mod tests {
     #[test]
     fn a_fault_excuses_an_outage_until_its_recovery_deadline() {
         let fault = [fault(10, Some(15))];
-        let in_time = judge(&attempts(60, between(10, 30)), &fault);
+        let in_time = check(&attempts(60, between(10, 30)), &fault);
         assert_eq!(in_time.valid, Validity::Valid, "{}", in_time.reason);
-        let late = judge(&attempts(60, between(10, 40)), &fault);
+        let late = check(&attempts(60, between(10, 40)), &fault);
         assert!(
             late.reason
                 .starts_with("outage: no request succeeded from 30.1 s to 40.0 s"),
@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn overlapping_fault_windows_are_merged() {
         let faults = [fault(10, Some(15)), fault(20, Some(40))];
-        let verdict = judge(&attempts(60, between(10, 50)), &faults);
+        let verdict = check(&attempts(60, between(10, 50)), &faults);
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.reason);
     }
 
@@ -283,20 +283,20 @@ mod tests {
                 .filter(|a| a.begun % (4 * SECOND) == 0),
         );
         tried.retain(|attempt| !between(11, 30)(attempt.begun));
-        let verdict = judge(&tried, &[]);
+        let verdict = check(&tried, &[]);
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.reason);
     }
 
     #[test]
     fn a_service_that_is_not_back_when_the_run_ends_is_unknown() {
         let faults = [fault(10, Some(15))];
-        let verdict = judge(&attempts(20, between(10, 20)), &faults);
+        let verdict = check(&attempts(20, between(10, 20)), &faults);
         assert_eq!(verdict.valid, Validity::Unknown);
         assert!(
             verdict.reason.contains("and the last attempt 4.9 s later"),
             "{}",
             verdict.reason
         );
-        assert_eq!(judge(&[], &faults).reason, "nobody asked for anything");
+        assert_eq!(check(&[], &faults).reason, "nobody asked for anything");
     }
 }

@@ -242,8 +242,9 @@ impl Bank {
             }
         }
         let no_complete_read = stats.checked == stats.partial;
-        let doubt = fraction.or_else(|| no_complete_read.then(|| NEVER_READ.to_owned()));
-        let verdict = findings.verdict(|| doubt.map_or_else(Verdict::valid, Verdict::unknown));
+        let unknown_reason = fraction.or_else(|| no_complete_read.then(|| NEVER_READ.to_owned()));
+        let verdict =
+            findings.verdict(|| unknown_reason.map_or_else(Verdict::valid, Verdict::unknown));
         Ok(stats
             .add_details(verdict)
             .with("accounts", accounts.len())

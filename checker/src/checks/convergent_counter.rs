@@ -260,10 +260,10 @@ impl Sums {
                 *high += amount;
             }
             self.ranges.sort();
-            self.ranges.dedup_by(|next, kept| {
-                let touches = next.0 <= kept.1 + 1;
+            self.ranges.dedup_by(|next, retained| {
+                let touches = next.0 <= retained.1 + 1;
                 if touches {
-                    kept.1 = kept.1.max(next.1);
+                    retained.1 = retained.1.max(next.1);
                 }
                 touches
             });

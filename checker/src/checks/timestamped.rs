@@ -76,13 +76,13 @@ struct Replay {
     waiting: VecDeque<Read>,
     /// The versions of each register, in commit order.
     versions: FxHashMap<Key, VecDeque<Version>>,
-    /// The register of each write, oldest first. At most `kept` are retained.
+    /// The register of each write, oldest first. At most `max_retained` are retained.
     written: VecDeque<Key>,
-    kept: usize,
+    max_retained: usize,
     /// Writes with an unknown outcome, which have no timestamp.
     unknown: FxHashSet<(Key, Value)>,
     committed: u64,
-    doubt: Option<String>,
+    unknown_reason: Option<String>,
     /// The read that ended the replay, if no write so far explains it.
     unexplained: Option<Read>,
     end: Option<Verdict>,
@@ -143,9 +143,9 @@ impl OnlineChecker for Replay {
         }
         self.open_writers.clear();
         let end = self.end.take().or_else(|| self.check_reads().err());
-        let verdict = match (end, self.doubt) {
+        let verdict = match (end, self.unknown_reason) {
             (Some(verdict), _) => verdict,
-            (_, Some(doubt)) => Verdict::unknown(doubt),
+            (_, Some(unknown_reason)) => Verdict::unknown(unknown_reason),
             _ if self.committed == 0 => Verdict::unknown("no transaction was committed"),
             _ => Verdict::valid(),
         };
@@ -177,7 +177,7 @@ fn violation(why: String, named: impl IntoIterator<Item = u64>) -> Verdict {
 }
 
 impl Replay {
-    fn new(level: Timestamped, budget: Budget, kept: usize) -> Box<Self> {
+    fn new(level: Timestamped, budget: Budget, max_retained: usize) -> Box<Self> {
         let mut meter = Meter::new(budget);
         let late = meter.stage("replaying the transactions").err();
         Box::new(Self {
@@ -189,10 +189,10 @@ impl Replay {
             waiting: VecDeque::new(),
             versions: FxHashMap::default(),
             written: VecDeque::new(),
-            kept,
+            max_retained,
             unknown: FxHashSet::default(),
             committed: 0,
-            doubt: None,
+            unknown_reason: None,
             unexplained: None,
             end: late.map(|late| Verdict::unknown(late.to_string())),
         })
@@ -342,7 +342,7 @@ impl Replay {
             },
         );
         self.written.push_back(key.clone());
-        if self.written.len() > self.kept
+        if self.written.len() > self.max_retained
             && let Some(oldest) = self
                 .written
                 .pop_front()
@@ -420,7 +420,7 @@ impl Replay {
                 writer.into_iter().chain([reader]),
             ));
         }
-        self.doubt.get_or_insert_with(|| {
+        self.unknown_reason.get_or_insert_with(|| {
             format!(
                 "{description}, which a transaction with an unknown outcome and timestamp wrote"
             )

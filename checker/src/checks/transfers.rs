@@ -228,10 +228,10 @@ impl Transfers {
             .filter(|(first, second, _)| ends[first].read.invoked_at < ends[second].since)
             .map(|(.., amount)| amount)
             .collect();
-        let mut doubt = None;
+        let mut unknown_reason = None;
         match total {
             None => {
-                doubt = Some(
+                unknown_reason = Some(
                     "no account was opened: specify the initial total with transfers=TOTAL"
                         .to_owned(),
                 )
@@ -241,7 +241,7 @@ impl Transfers {
                 let text = format!("the final balances add up to {sum} instead of {total}");
                 let operations = ends.values().map(|end| end.read.invocation.index).collect();
                 if may_add_up(&late, sum - total, meter)? {
-                    doubt = Some(format!(
+                    unknown_reason = Some(format!(
                         "{text}, but a transfer with an unknown outcome may have taken effect between the final reads"
                     ))
                 } else {
@@ -280,7 +280,8 @@ impl Transfers {
                 findings.add("wrong_balance", || Case::new(text, [*read]));
             }
         }
-        let verdict = findings.verdict(|| doubt.map_or_else(Verdict::valid, Verdict::unknown));
+        let verdict =
+            findings.verdict(|| unknown_reason.map_or_else(Verdict::valid, Verdict::unknown));
         Ok(verdict
             .with("accounts", accounts.len())
             .with("transfers", transfers)

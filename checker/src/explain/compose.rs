@@ -98,7 +98,7 @@ pub fn explain_within(
             .iter()
             .any(|core| core.invocation.index == one.index);
     }
-    let placement = located.and_then(|located| located.place(&window));
+    let placement = located.and_then(|located| located.longest_order(&window));
     let (faults, more_faults) = faults::active(history, &moments);
     if more_faults > 0 {
         remarks.push(format!(

@@ -4,7 +4,7 @@ use super::explanation::{DrawnOperation, DrawnOutcome, LongestOrder, OrderStep};
 use super::frontier::Frontier;
 use super::sequential::Sequential;
 use super::shrink::Hints;
-use super::words;
+use super::wording;
 use crate::history::Operation;
 use crate::{Event, Key, Op, Phase, Ret};
 use std::collections::BTreeSet;
@@ -130,8 +130,12 @@ pub(super) fn draw(
         .map(|at| {
             let operation = &operations[*at];
             let label = match missed(operation, operations, window) {
-                missed if missed.is_empty() => words::label(operation),
-                missed => format!("without {}: {}", missed.join(", "), words::label(operation)),
+                missed if missed.is_empty() => wording::label(operation),
+                missed => format!(
+                    "without {}: {}",
+                    missed.join(", "),
+                    wording::label(operation)
+                ),
             };
             DrawnOperation {
                 index: operation.invocation.index,
@@ -140,7 +144,7 @@ pub(super) fn draw(
                     Some(key) if keys.len() > 1 => format!("{key}: {label}"),
                     _ => label,
                 },
-                told: words::describe(operation),
+                told: wording::describe(operation),
                 from: operation.invocation.time,
                 to: known_end(operation).map(|event| event.time),
                 invoked_at: position(Some(operation.invoked_at)),
@@ -231,7 +235,7 @@ impl StuckPoint {
     }
 
     /// Converts the order to positions in `window`. Returns `None` if `window` omits more than a prefix of the order.
-    pub fn place(self, window: &[usize]) -> Option<LongestOrder> {
+    pub fn longest_order(self, window: &[usize]) -> Option<LongestOrder> {
         let drawn = |own: usize| window.iter().position(|at| *at == self.positions[own]);
         let order = &self.frontier.order;
         let hidden = order

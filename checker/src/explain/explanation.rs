@@ -61,6 +61,7 @@ pub struct DrawnOperation {
     /// even when timestamps are equal.
     pub invoked_at: usize,
     pub completed_at: Option<usize>,
+    /// The operation's outcome.
     pub fate: DrawnOutcome,
     /// Whether this is the offending operation, whose completion made the history invalid.
     #[serde(default)]

@@ -27,7 +27,7 @@ mod subhistory;
 mod tests;
 pub(crate) mod traces;
 pub mod verify;
-pub mod words;
+pub mod wording;
 
 pub use compose::{explain, explain_within};
 pub use drawing::OPERATIONS_MAX;

@@ -87,14 +87,14 @@ impl Shrunk {
     /// these subhistories. `history` is the original history.
     pub fn without(&self, history: &History, index: u64) -> Result<History, StructureError> {
         let operations = history.operations()?;
-        let mut kept = vec![false; operations.len()];
+        let mut retained = vec![false; operations.len()];
         for at in positions(&operations, &self.operations) {
-            kept[at as usize] = operations[at as usize].invocation.index != index;
+            retained[at as usize] = operations[at as usize].invocation.index != index;
         }
-        Traces::new(&operations).close(&mut kept);
-        let kept = operations.iter().zip(kept);
-        let kept = kept.filter_map(|(operation, kept)| kept.then_some(operation));
-        let mut less = history_of(history, kept, usize::MAX);
+        Traces::new(&operations).close(&mut retained);
+        let retained = operations.iter().zip(retained);
+        let retained = retained.filter_map(|(operation, retained)| retained.then_some(operation));
+        let mut less = history_of(history, retained, usize::MAX);
         let end = self.core.events.last().map(|event| event.index);
         less.events.retain(|event| Some(event.index) <= end);
         Ok(less)
@@ -104,9 +104,9 @@ impl Shrunk {
 /// Returns the subhistory of the operations with the given invocation indices.
 pub fn only(history: &History, indices: &[u64]) -> Result<History, StructureError> {
     let operations = history.operations()?;
-    let kept = positions(&operations, indices);
-    let kept = kept.iter().map(|at| &operations[*at as usize]);
-    Ok(history_of(history, kept, usize::MAX))
+    let retained = positions(&operations, indices);
+    let retained = retained.iter().map(|at| &operations[*at as usize]);
+    Ok(history_of(history, retained, usize::MAX))
 }
 
 /// Converts invocation indices to sorted positions in `operations`.
@@ -144,13 +144,13 @@ impl<'h> CoreSearch<'_, 'h> {
         }
         let members = members?;
         let mut part = self.part(&members, cut);
-        let mut kept = vec![true; members.len()];
-        let mut minimal = part.reduce(&mut kept, check);
+        let mut retained = vec![true; members.len()];
+        let mut minimal = part.reduce(&mut retained, check);
         if part.cut != usize::MAX && !check.is_past_deadline() {
             // Restore the completions that the cut removed, provided that the history stays invalid.
             cut = std::mem::replace(&mut part.cut, usize::MAX);
-            if check.is_invalid(&part.history(&kept)) {
-                minimal = part.reduce(&mut kept, check);
+            if check.is_invalid(&part.history(&retained)) {
+                minimal = part.reduce(&mut retained, check);
             } else {
                 part.cut = cut;
             }
@@ -168,9 +168,9 @@ impl<'h> CoreSearch<'_, 'h> {
                 )
             }
         });
-        let core = part.history(&kept);
-        let members = members.iter().zip(&kept);
-        let members = members.filter_map(|(at, kept)| kept.then_some(*at));
+        let core = part.history(&retained);
+        let members = members.iter().zip(&retained);
+        let members = members.filter_map(|(at, retained)| retained.then_some(*at));
         let members: BTreeSet<u32> = members.collect();
         let operation = |at: &u32| &self.operations[*at as usize];
         Some(Shrunk {
@@ -182,7 +182,7 @@ impl<'h> CoreSearch<'_, 'h> {
             core,
             minimal: stopped.is_none(),
             stopped,
-            judged: check.judged,
+            judged: check.checked,
         })
     }
 
@@ -203,9 +203,9 @@ impl<'h> CoreSearch<'_, 'h> {
         members.extend(&self.named);
         let members: Vec<u32> = members.into_iter().collect();
         let part = self.part(&members, cut);
-        let mut kept = vec![true; members.len()];
-        part.requirements.close(&mut kept);
-        part.history(&kept)
+        let mut retained = vec![true; members.len()];
+        part.requirements.close(&mut retained);
+        part.history(&retained)
     }
 
     fn is_invalid(&self, members: &[u32], cut: usize, check: &mut Oracle<'_>) -> bool {

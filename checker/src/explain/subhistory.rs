@@ -13,7 +13,7 @@ const TIMEOUT_THRESHOLD: Duration = Duration::from_millis(500);
 pub(super) struct Oracle<'j> {
     check: &'j dyn Fn(&History) -> Validity,
     deadline: Instant,
-    pub judged: u64,
+    pub checked: u64,
     /// Number of histories whose check timed out.
     pub given_up: u64,
 }
@@ -23,7 +23,7 @@ impl<'j> Oracle<'j> {
         Self {
             check,
             deadline,
-            judged: 0,
+            checked: 0,
             given_up: 0,
         }
     }
@@ -38,7 +38,7 @@ impl<'j> Oracle<'j> {
         if self.is_past_deadline() || !history.events.iter().any(succeeded) {
             return false;
         }
-        self.judged += 1;
+        self.checked += 1;
         let started = Instant::now();
         let validity = (self.check)(history);
         if validity == Validity::Unknown && started.elapsed() > TIMEOUT_THRESHOLD {
@@ -85,10 +85,10 @@ pub(super) struct Subhistory<'h> {
 }
 
 impl Subhistory<'_> {
-    pub fn history(&self, kept: &[bool]) -> History {
-        let operations = self.operations.iter().zip(kept);
-        let kept = operations.filter_map(|(operation, kept)| kept.then_some(operation));
-        history_of(self.whole, kept, self.cut)
+    pub fn history(&self, retained: &[bool]) -> History {
+        let operations = self.operations.iter().zip(retained);
+        let retained = operations.filter_map(|(operation, retained)| retained.then_some(operation));
+        history_of(self.whole, retained, self.cut)
     }
 
     /// Truncates the subhistory to its shortest invalid prefix. This assumes a safety property: every extension of an
@@ -114,11 +114,11 @@ impl Subhistory<'_> {
     ///
     /// If a subhistory is legal without some operation, so is every smaller subhistory without it. That operation and
     /// its dependencies are therefore pinned and never tested again.
-    pub fn reduce(&self, kept: &mut Vec<bool>, check: &mut Oracle<'_>) -> bool {
+    pub fn reduce(&self, retained: &mut Vec<bool>, check: &mut Oracle<'_>) -> bool {
         let given_up = check.given_up;
-        let mut pinned = vec![false; kept.len()];
+        let mut pinned = vec![false; retained.len()];
         let is_named = |at: &usize| self.named[*at];
-        let mut order: Vec<usize> = (0..kept.len()).filter(|at| kept[*at]).collect();
+        let mut order: Vec<usize> = (0..retained.len()).filter(|at| retained[*at]).collect();
         // Try operations with many dependencies first: pinning one pins all of its dependencies.
         let mut most_dependent: Vec<usize> = order.clone();
         most_dependent.sort_by_key(|at| std::cmp::Reverse(self.requirements.count(*at)));
@@ -126,19 +126,19 @@ impl Subhistory<'_> {
         let named = order.iter().copied().filter(is_named).take(MAX_TRIED_FIRST);
         for at in named
             .chain(most_dependent)
-            .filter(|at| kept[*at])
+            .filter(|at| retained[*at])
             .collect::<Vec<usize>>()
         {
             if check.is_past_deadline() {
                 return false;
             }
-            match self.without(kept, &[at], &pinned, check) {
-                None => self.pin(at, kept, &mut pinned),
-                Some(remaining) if !self.named[at] => *kept = remaining,
+            match self.without(retained, &[at], &pinned, check) {
+                None => self.pin(at, retained, &mut pinned),
+                Some(remaining) if !self.named[at] => *retained = remaining,
                 Some(_) => {}
             }
         }
-        order.retain(|at| kept[*at]);
+        order.retain(|at| retained[*at]);
         // Remove the operations that the verdict mentions last, so that the result matches its reason.
         order.sort_by_key(|at| self.named[*at]);
         order.retain(|at| !pinned[*at]);
@@ -150,11 +150,12 @@ impl Subhistory<'_> {
                     return false;
                 }
                 let end = order.len().min(start + chunk_size);
-                if let Some(remaining) = self.without(kept, &order[start..end], &pinned, check) {
-                    *kept = remaining;
-                    order.retain(|at| kept[*at]);
+                if let Some(remaining) = self.without(retained, &order[start..end], &pinned, check)
+                {
+                    *retained = remaining;
+                    order.retain(|at| retained[*at]);
                 } else if chunk_size == 1 {
-                    self.pin(order[start], kept, &mut pinned);
+                    self.pin(order[start], retained, &mut pinned);
                     order.retain(|at| !pinned[*at]);
                 } else {
                     start = end;
@@ -168,12 +169,12 @@ impl Subhistory<'_> {
     /// Removes `gone` and their dependents, and returns the remaining operations if they are still invalid.
     fn without(
         &self,
-        kept: &[bool],
+        retained: &[bool],
         gone: &[usize],
         pinned: &[bool],
         check: &mut Oracle<'_>,
     ) -> Option<Vec<bool>> {
-        let mut remaining = kept.to_vec();
+        let mut remaining = retained.to_vec();
         for at in gone {
             remaining[*at] = false;
         }
@@ -186,10 +187,10 @@ impl Subhistory<'_> {
     }
 
     /// Marks an operation and its dependencies as impossible to remove.
-    fn pin(&self, at: usize, kept: &[bool], pinned: &mut [bool]) {
-        let mut fixed = vec![false; kept.len()];
+    fn pin(&self, at: usize, retained: &[bool], pinned: &mut [bool]) {
+        let mut fixed = vec![false; retained.len()];
         fixed[at] = true;
-        self.requirements.open(&mut fixed, kept);
+        self.requirements.open(&mut fixed, retained);
         for (pinned, fixed) in pinned.iter_mut().zip(fixed) {
             *pinned |= fixed;
         }

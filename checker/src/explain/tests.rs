@@ -259,18 +259,19 @@ fn subhistories_of_legal_histories_are_legal<const KIND: usize>(histories: u64) 
         assert!(is_legal::<KIND>(&operations), "seed {seed}");
         let traces = Traces::new(&operations);
         for share in [0.5, 0.8, 0.9, 0.95] {
-            let mut kept: Vec<bool> = operations.iter().map(|_| rng.random_bool(share)).collect();
-            traces.close(&mut kept);
+            let mut retained: Vec<bool> =
+                operations.iter().map(|_| rng.random_bool(share)).collect();
+            traces.close(&mut retained);
             let part: Vec<Operation<'_>> = operations
                 .iter()
-                .zip(&kept)
-                .filter(|(_, kept)| **kept)
+                .zip(&retained)
+                .filter(|(_, retained)| **retained)
                 .map(|(operation, _)| *operation)
                 .collect();
             smaller += usize::from(part.len() < operations.len() && !part.is_empty());
             assert!(
                 is_legal::<KIND>(&part),
-                "seed {seed}, {kept:?}\n{operations:#?}"
+                "seed {seed}, {retained:?}\n{operations:#?}"
             );
         }
     }

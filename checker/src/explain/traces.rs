@@ -167,37 +167,37 @@ impl<'o, 'a> Traces<'o, 'a> {
         self.work.get()
     }
 
-    /// Removes from `kept` every operation with a missing dependency, until none is left.
-    pub fn close(&self, kept: &mut [bool]) {
-        let members: Vec<u32> = (0..kept.len() as u32)
-            .filter(|at| kept[*at as usize])
+    /// Removes from `retained` every operation with a missing dependency, until none is left.
+    pub fn close(&self, retained: &mut [bool]) {
+        let members: Vec<u32> = (0..retained.len() as u32)
+            .filter(|at| retained[*at as usize])
             .collect();
         let requirements = self.within(&members);
         let mut stay = vec![true; members.len()];
         requirements.close(&mut stay);
         for (at, stays) in members.iter().zip(stay) {
-            kept[*at as usize] = stays;
+            retained[*at as usize] = stays;
         }
     }
 
     /// Returns `members` and their transitive dependencies, sorted. Returns `None` if there are more than `max_len`, or
     /// if the work limit is reached.
     pub fn open(&self, members: &[u32], max_len: usize) -> Option<Vec<u32>> {
-        let mut kept: HashSet<u32> = members.iter().copied().collect();
+        let mut retained: HashSet<u32> = members.iter().copied().collect();
         let mut todo = members.to_vec();
         while let Some(at) = todo.pop() {
             let needs = self.needs(at);
             let groups = needs.one.iter();
             let lasts = groups
-                .filter(|group| !group.iter().any(|other| kept.contains(other)))
+                .filter(|group| !group.iter().any(|other| retained.contains(other)))
                 .filter_map(|group| group.last());
             let wanted: Vec<u32> = needs.all.iter().chain(lasts).copied().collect();
-            todo.extend(wanted.into_iter().filter(|other| kept.insert(*other)));
-            if kept.len() > max_len || self.gave_up() {
+            todo.extend(wanted.into_iter().filter(|other| retained.insert(*other)));
+            if retained.len() > max_len || self.gave_up() {
                 return None;
             }
         }
-        let mut opened: Vec<u32> = kept.into_iter().collect();
+        let mut opened: Vec<u32> = retained.into_iter().collect();
         opened.sort_unstable();
         Some(opened)
     }
@@ -392,13 +392,13 @@ impl<'a> Producers<'_, '_, 'a> {
 pub struct Requirements(Vec<Option<Dependencies>>);
 
 impl Requirements {
-    /// Removes from `kept` every operation with a missing dependency, until none is left.
-    pub fn close(&self, kept: &mut [bool]) {
+    /// Removes from `retained` every operation with a missing dependency, until none is left.
+    pub fn close(&self, retained: &mut [bool]) {
         let mut changed = true;
         while std::mem::take(&mut changed) {
             for at in 0..self.0.len() {
-                if kept[at] && !self.is_met(at, kept) {
-                    kept[at] = false;
+                if retained[at] && !self.is_met(at, retained) {
+                    retained[at] = false;
                     changed = true;
                 }
             }
@@ -412,21 +412,23 @@ impl Requirements {
             .map_or(0, |needs| needs.all.len() + needs.one.len())
     }
 
-    fn is_met(&self, at: usize, kept: &[bool]) -> bool {
-        let is_kept = |other: &u32| kept[*other as usize];
+    fn is_met(&self, at: usize, retained: &[bool]) -> bool {
+        let is_retained = |other: &u32| retained[*other as usize];
         self.0[at].as_ref().is_some_and(|needs| {
-            needs.all.iter().all(is_kept) && needs.one.iter().all(|group| group.iter().any(is_kept))
+            needs.all.iter().all(is_retained)
+                && needs.one.iter().all(|group| group.iter().any(is_retained))
         })
     }
 
-    /// Adds to `some` the transitive dependencies of its members, assuming that only the operations in `kept` exist.
-    pub fn open(&self, some: &mut [bool], kept: &[bool]) {
+    /// Adds to `some` the transitive dependencies of its members, assuming that only the operations in `retained`
+    /// exist.
+    pub fn open(&self, some: &mut [bool], retained: &[bool]) {
         let mut todo: Vec<usize> = (0..some.len()).filter(|at| some[*at]).collect();
         while let Some(at) = todo.pop() {
             let Some(needs) = &self.0[at] else { continue };
             // If several members of a group are available, no particular one is required.
             let only = |group: &Vec<u32>| {
-                let mut there = group.iter().filter(|other| kept[**other as usize]);
+                let mut there = group.iter().filter(|other| retained[**other as usize]);
                 there.next().copied().filter(|_| there.next().is_none())
             };
             let alone = needs.one.iter().filter_map(only);
@@ -465,10 +467,10 @@ mod tests {
     /// Returns the operations that remain after removing `gone` and its dependents.
     fn without(history: &History, gone: usize) -> Vec<usize> {
         let operations = history.operations().unwrap();
-        let mut kept = vec![true; operations.len()];
-        kept[gone] = false;
-        Traces::new(&operations).close(&mut kept);
-        (0..kept.len()).filter(|at| kept[*at]).collect()
+        let mut retained = vec![true; operations.len()];
+        retained[gone] = false;
+        Traces::new(&operations).close(&mut retained);
+        (0..retained.len()).filter(|at| retained[*at]).collect()
     }
 
     fn key() -> Key {
@@ -531,9 +533,9 @@ mod tests {
         assert_eq!(without(&stale, 0), [1, 2, 3]);
         let operations = stale.operations().unwrap();
         let traces = Traces::new(&operations);
-        let mut kept = vec![false, false, true, true];
-        traces.close(&mut kept);
-        assert_eq!(kept, [false, false, true, false]);
+        let mut retained = vec![false, false, true, true];
+        traces.close(&mut retained);
+        assert_eq!(retained, [false, false, true, false]);
         assert_eq!(traces.open(&[2], 9), Some(vec![2]));
         // Without the write that came after it, the read would not be stale.
         assert_eq!(traces.open(&[3], 9), Some(vec![1, 2, 3]));

@@ -1,15 +1,15 @@
 //! Shared infrastructure for checkers that scan the operations once instead of searching.
 //!
 //! [`examine`] runs such a checker within its budget, and [`Findings`] collects the violations and turns them into a
-//! [`Verdict`]. `moments` provides the real-time order of events, `registers` extracts an operation's reads and writes,
-//! and `precedence` detects cycles in ordering constraints.
+//! [`Verdict`]. `real_time` provides the real-time order of events, `registers` extracts an operation's reads and
+//! writes, and `precedence` detects cycles in ordering constraints.
 
-mod moments;
 mod precedence;
+mod real_time;
 pub(crate) mod registers;
 
-pub(crate) use moments::{Moment, completions, moments};
 pub(crate) use precedence::Precedence;
+pub(crate) use real_time::{Moment, completions, moments};
 
 use crate::History;
 use crate::history::Operation;

@@ -18,7 +18,7 @@ use crate::checks::convergent_counter::FINAL_READS;
 use crate::findings::registers::written;
 use crate::history::jsonl::SINGLE_KEY;
 use crate::history::structure::{ByProcess, StructureError, on_key};
-use crate::history::unread::{self, Unread};
+use crate::history::unknown_fields::{self, Unread};
 use crate::history::{Header, NemesisEvent, elements};
 use crate::{Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Value};
 use std::sync::mpsc::SyncSender;
@@ -49,7 +49,7 @@ pub struct Assembler {
     unread: Unread,
     /// The indices of the invocations that the file marks as final reads.
     final_reads: Vec<u64>,
-    pub outlet: Option<Outlet>,
+    pub outlet: Option<EventSink>,
     /// Number of events already sent to the outlet.
     sent: usize,
     /// Whether each buffered event is an invocation that its completion may still change.
@@ -57,7 +57,7 @@ pub struct Assembler {
 }
 
 /// The destination for the events of a stream, which are sent as soon as they are final.
-pub struct Outlet {
+pub struct EventSink {
     pub parts: SyncSender<ParsedHistory>,
     /// Maximum number of bytes of events to buffer while waiting for a completion.
     pub memory: usize,
@@ -238,7 +238,7 @@ impl Assembler {
         };
         // The value may be absent, but a misspelled field name is an error.
         if line.value.is_none() && needs_value(line.kind, f) {
-            if unread::meant("value", &line.unknown).is_some() {
+            if unknown_fields::likely_match("value", &line.unknown).is_some() {
                 return Err(FieldError::missing("value", &line.unknown));
             }
             self.unread.without_value(number);

@@ -3,7 +3,7 @@
 use super::datum::Datum;
 use crate::history::Header;
 use crate::history::jsonl::VERSION;
-use crate::history::unread;
+use crate::history::unknown_fields;
 use crate::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 
 /// The fields of an event, in their usual order.
@@ -93,7 +93,7 @@ impl FieldError {
 
     /// Creates the error for a missing field, mentioning an unknown field that may be a misspelling of it.
     pub fn missing(field: &'static str, unknown: &[&str]) -> Self {
-        let problem = match unread::meant(field, unknown) {
+        let problem = match unknown_fields::likely_match(field, unknown) {
             Some(other) => {
                 format!("field \"{field}\" is missing; found the unknown field {other:?} instead")
             }
@@ -186,7 +186,7 @@ impl<'t> Line<'t> {
         // An event without `f` is a transaction, unless the name seems to be in a misspelled field.
         if f.is_none() && matches!(who, Actor::Process(_)) {
             let needs_name = matches!(kind, "invoke" | "ok");
-            if unread::meant("f", &unknown).is_some() || (needs_name && !is_list) {
+            if unknown_fields::likely_match("f", &unknown).is_some() || (needs_name && !is_list) {
                 return Err(missing("f"));
             }
         }

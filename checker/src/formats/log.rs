@@ -44,11 +44,11 @@ fn message_start(line: &str) -> Option<usize> {
 /// Returns the index of the word that is an event type followed by an operation, as in `:invoke :read`. Words inside a
 /// map are ignored.
 fn type_at(text: &str) -> Option<usize> {
-    let words = || {
+    let tokens = || {
         text.split_whitespace()
             .take_while(|word| !word.contains("{:"))
     };
-    words().zip(words().skip(1)).position(|(kind, f)| {
+    tokens().zip(tokens().skip(1)).position(|(kind, f)| {
         matches!(kind, ":invoke" | ":ok" | ":fail" | ":info") && f.starts_with(':')
     })
 }

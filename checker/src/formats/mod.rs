@@ -45,7 +45,7 @@ mod tests;
 use crate::history::{Header, jsonl};
 use crate::names::named;
 use crate::{History, Op, Ret};
-use assemble::{Assembler, Outlet};
+use assemble::{Assembler, EventSink};
 use datum::{Datum, Notation, Tape};
 pub use direct::{FileVerdicts, StreamError, check_sessions, check_stream};
 use expected::{Expected, Shape};
@@ -211,7 +211,7 @@ fn read_into(
         _ => NilPolicy::Keep,
     };
     let mut assembler = Assembler::new(format, model.map(|_| expected.shape));
-    assembler.outlet = parts.map(|(parts, memory)| Outlet {
+    assembler.outlet = parts.map(|(parts, memory)| EventSink {
         parts,
         memory,
         format,

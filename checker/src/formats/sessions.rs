@@ -233,8 +233,8 @@ pub fn awdit(input: impl BufRead, file: &str) -> Result<Table, ReadError> {
             transaction = None;
             return Ok(());
         }
-        let mut words = text.split_whitespace();
-        let [Some(f @ ("r" | "w")), Some(key), Some(value), None] = [(); 4].map(|()| words.next())
+        let mut tokens = text.split_whitespace();
+        let [Some(f @ ("r" | "w")), Some(key), Some(value), None] = [(); 4].map(|()| tokens.next())
         else {
             return Err(EXPECTED_AWDIT);
         };

@@ -24,7 +24,7 @@ fn edn(text: &str) -> History {
 }
 
 /// Formats each event as a short line for comparison.
-fn shown(events: &[Event]) -> Vec<String> {
+fn describe(events: &[Event]) -> Vec<String> {
     let line = |event: &Event| {
         let phase = match &event.phase {
             Phase::Invoke => "invoke".to_owned(),
@@ -49,7 +49,7 @@ fn jepsen_events_are_read_one_by_one_or_from_a_vector_or_as_records() {
     ];
     let plain = edn(&events.join("\n"));
     assert_eq!(
-        shown(&plain.events),
+        describe(&plain.events),
         [
             "0 write 0 invoke",
             "0 write 0 ok Done",
@@ -124,7 +124,7 @@ fn independent_keys_are_split_from_their_values() {
         {:process 0 :type :fail :f :cas :value [7 [1 2]]}
         {:process 1 :type :ok :f :read :value [\"x\" 5]}");
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "0 cas 7 invoke",
             "1 read x invoke",
@@ -160,7 +160,7 @@ fn a_process_that_continues_after_a_crash_gets_a_new_id() {
         {:process 3 :type :invoke :f :write :value 2}
         {:process 3 :type :ok :f :write :value 2}");
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "3 write 0 invoke",
             "3 write 0 info timed-out",
@@ -178,7 +178,7 @@ fn a_drain_takes_all_values_and_finds_the_queue_empty() {
         {:process 0 :type :invoke :f :drain :value nil}
         {:process 0 :type :ok :f :drain :value []}");
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "0 dequeue 0 invoke",
             "1000000 dequeue 0 invoke",
@@ -194,7 +194,7 @@ fn a_drain_takes_all_values_and_finds_the_queue_empty() {
 
 #[test]
 fn a_value_that_a_drain_misses_is_lost() {
-    let judged = |drained: &str| {
+    let verdicts = |drained: &str| {
         let history = edn(&format!(
             "{{:process 3 :type :invoke :f :enqueue :value 7}}
             {{:process 3 :type :ok :f :enqueue :value 7}}
@@ -206,10 +206,10 @@ fn a_value_that_a_drain_misses_is_lost() {
         let checkers = crate::checkers_for("total-queue").unwrap();
         crate::check_all(&history, &checkers, crate::Budget::default())["total-queue"].valid
     };
-    assert_eq!(judged("[7 8]"), Validity::Valid);
-    assert_eq!(judged("[8]"), Validity::Invalid);
+    assert_eq!(verdicts("[7 8]"), Validity::Valid);
+    assert_eq!(verdicts("[8]"), Validity::Invalid);
     // 8 was enqueued during the drain, so it may still be in the queue.
-    assert_eq!(judged("[7]"), Validity::Unknown);
+    assert_eq!(verdicts("[7]"), Validity::Unknown);
 }
 
 #[test]
@@ -324,7 +324,7 @@ INFO  jepsen.util - 5\t:fail\t:write\t3\t:refused
     )
     .unwrap();
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "0 read 0 invoke",
             "0 read 0 ok Value(Nil)",
@@ -362,7 +362,7 @@ fn the_empty_string_is_nil_in_key_value_logs() {
     )
     .unwrap();
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "0 read 5 invoke",
             "1 concat 5 invoke",
@@ -379,7 +379,7 @@ fn sessions_become_maximally_concurrent_processes() {
     )
     .unwrap();
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "2 txn  invoke",
             "0 txn  invoke",
@@ -545,7 +545,7 @@ fn the_current_jepsen_log_format_is_parsed() {
     let read = |text: &str| read(text.as_bytes(), "jepsen.log", Options::default());
     let reading = read(&text).unwrap();
     assert_eq!(reading.format, Format::PorcupineLog);
-    let shown = shown(&reading.history.events);
+    let shown = describe(&reading.history.events);
     assert_eq!(shown, ["3 write 0 invoke", "3 write 0 ok Done"]);
     assert_eq!(reading.history.events[1].time, 1_000_000_000);
     assert!(reading.notes.is_empty());
@@ -715,7 +715,7 @@ fn transactions_may_be_named_read_or_write() {
         {:process 6 :type :invoke :f :read :value [[:r 8 nil] [:r 9 nil]]}
         {:process 6 :type :ok :f :read :value [[:r 8 1] [:r 9 nil]]}");
     assert_eq!(
-        shown(&history.events),
+        describe(&history.events),
         [
             "5 txn  invoke",
             "5 txn  ok Txn([Done])",

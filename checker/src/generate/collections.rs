@@ -72,7 +72,7 @@ impl World for Collections {
             let list = Op::List { key: key.clone() };
             script.ok(list, Ret::List([&before, more].concat()));
         };
-        let kept: &[i64] = match planted {
+        let retained: &[i64] = match planted {
             Planted::StaleRead => {
                 script.done(add(a));
                 shows(script, &[]);
@@ -106,7 +106,7 @@ impl World for Collections {
             }
             _ => return false,
         };
-        for value in kept {
+        for value in retained {
             script.change(&add(*value));
         }
         true

@@ -226,11 +226,11 @@ impl World for MultiRegister {
                 script.ok(txn([write(&x, a)]), written());
                 script.ok(txn([write(&x, b)]), written());
                 script.ok(txn([read(&x)]), seen([shown(a)]));
-                let kept = match planted {
+                let retained = match planted {
                     Planted::StaleRead => b,
                     _ => a,
                 };
-                script.change(&txn([write(&x, kept)]));
+                script.change(&txn([write(&x, retained)]));
             }
             Planted::TornRead => {
                 if other == at {

@@ -11,10 +11,10 @@ pub mod faults;
 pub mod jsonl;
 pub mod observed;
 pub mod promises;
+pub mod rollback;
 pub(crate) mod structure;
-pub mod taken_back;
 #[cfg(feature = "formats")]
-pub(crate) mod unread;
+pub(crate) mod unknown_fields;
 
 pub use structure::{Operation, Structure, StructureError};
 

@@ -121,7 +121,7 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     /// [`step`](Self::step), provided that linearizability is unaffected.
     fn footprints(&self, operations: &[OperationClass<'_>]) -> Option<Vec<Footprint>> {
         let each = operations.iter();
-        each.map(|alike| Self::footprint(alike.op, alike.ret))
+        each.map(|class| Self::footprint(class.op, class.ret))
             .collect()
     }
 
@@ -163,7 +163,7 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     fn describe(&self) -> String {
         match self.value() {
             Some(value) => value.to_string(),
-            None => crate::explain::words::plain(&format!("{self:?}")),
+            None => crate::explain::wording::plain(&format!("{self:?}")),
         }
     }
 }

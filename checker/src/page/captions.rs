@@ -1,6 +1,6 @@
 //! The text around the diagrams: titles, the table of the legal order, the evidence and the legend.
 
-use crate::explain::words::timestamp;
+use crate::explain::wording::timestamp;
 use crate::explain::{Anomaly, Explanation, LongestOrder, Verification};
 use maud::{Markup, html};
 use shakedown_text::shown::capitalize;
@@ -14,8 +14,8 @@ const MAX_STEPS: usize = 14;
 
 pub(super) fn lanes_title(explanation: &Explanation) -> String {
     let drawn = explanation.operations.iter();
-    let beside = drawn.filter(|one| one.beside).count();
-    let core = explanation.operations.len() - beside;
+    let mentioned_only = drawn.filter(|one| one.beside).count();
+    let core = explanation.operations.len() - mentioned_only;
     let mut title = match (core, explanation.core.operations) {
         (1, 0) => "The operation mentioned in the verdict".to_owned(),
         (n, 0) => format!("The {n} operations mentioned in the verdict"),
@@ -23,9 +23,9 @@ pub(super) fn lanes_title(explanation: &Explanation) -> String {
         (n, all) if n == all => format!("Counterexample with {n} operations"),
         (n, all) => format!("Counterexample with {all} operations ({n} shown)"),
     };
-    if beside > 0 {
+    if mentioned_only > 0 {
         title.push_str(&format!(
-            ", and {beside} more mentioned in the verdict (grey)"
+            ", and {mentioned_only} more mentioned in the verdict (grey)"
         ));
     }
     if !explanation.object.is_empty() {

@@ -3,7 +3,7 @@
 
 use super::layout::{Layout, Point};
 use super::{captions, text};
-use crate::explain::words::timestamp;
+use crate::explain::wording::timestamp;
 use crate::explain::{DrawnOperation, DrawnOutcome, Explanation, FaultSpan, LongestOrder};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! Records the calls made by a test's threads or tasks, and checks the resulting history.
 
-mod judgement;
+mod check_result;
 mod specification;
 
-pub use judgement::CheckResult;
+pub use check_result::CheckResult;
 pub use specification::Specification;
 
 use crate::{
@@ -137,7 +137,7 @@ impl Recorder<Op, Ret> {
     #[track_caller]
     pub fn assert_model(self, model: &str) {
         match self.check_model(model) {
-            Ok(judgement) => judgement.assert(),
+            Ok(result) => result.assert(),
             Err(unknown) => panic!("{unknown}"),
         }
     }

@@ -157,12 +157,11 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
         let (settled, model) =
             settled(&described, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
         described.events.drain(..2 * settled);
-        let mut judgement =
-            CheckResult::new(&described, NAME, &[Box::new(checker(&model))], budget);
-        if judgement.validity() != Validity::Invalid {
+        let mut result = CheckResult::new(&described, NAME, &[Box::new(checker(&model))], budget);
+        if result.validity() != Validity::Invalid {
             return CheckResult::unexplained(NAME, events, verdict);
         }
-        judgement.amend(|explanation| {
+        result.amend(|explanation| {
             explanation.core.of = calls;
             // The command line cannot load this model, so a history file would be useless.
             explanation.history.clear();
@@ -171,7 +170,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
                 explanation.core.remarks.insert(0, remark);
             }
         });
-        judgement
+        result
     }
 
     /// Panics unless the calls are shown to be linearizable; see [`CheckResult::assert`].
@@ -231,12 +230,12 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
         .take_while(|_| Instant::now() < limits.deadline)
         .find_map(|count| {
             let next = operations[count];
-            let answer = Event {
+            let completion = Event {
                 phase: Phase::Ok(Ret::Done),
                 ..next.invocation.clone()
             };
             let probe = Operation {
-                completion: Some(&answer),
+                completion: Some(&completion),
                 completed_at: Some(next.invoked_at + 1),
                 ..next
             };

@@ -35,13 +35,13 @@ pub fn contradiction(operations: &[Operation<'_>]) -> Vec<usize> {
 }
 
 fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
-    let (mut amount, mut alike) = (None, true);
+    let (mut amount, mut is_same) = (None, true);
     let mut additions: Vec<Span<'_>> = Vec::new();
     let mut reads: Vec<(i64, Span<'_>)> = Vec::new();
     for span in spans(operations, end) {
         match (span.op, span.ret) {
             (Op::Add { value, .. }, None | Some(Ret::Done)) => {
-                alike &= *amount.get_or_insert(*value) == *value;
+                is_same &= *amount.get_or_insert(*value) == *value;
                 additions.push(span);
             }
             (Op::Read { .. }, Some(Ret::Value(Value::Int(sum)))) => reads.push((*sum, span)),
@@ -49,7 +49,7 @@ fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
         }
     }
     let outside = || out_of_bounds(&additions, &reads).map(|read| vec![read]);
-    if !alike {
+    if !is_same {
         return outside().map(Err);
     }
     let amount = amount.unwrap_or(1);

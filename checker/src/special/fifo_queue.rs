@@ -298,10 +298,10 @@ impl Queue<'_> {
             let mut effects: Vec<(u32, usize, bool, usize)> = Vec::new();
             let (mut enqueued, mut dequeued) = (0, 0);
             let order = self.order(segment, end, &mut taken, &mut unseen)?;
-            for (rank, (at, taker)) in order.into_iter().enumerate() {
+            for (rank, (at, dequeuer)) in order.into_iter().enumerate() {
                 enqueued = self.bounds[at].enqueue_call.max(enqueued);
                 effects.push((enqueued, rank, false, self.lifetimes[at].enqueue.at));
-                if let Some(dequeue) = self.lifetimes[at].dequeue.or(taker) {
+                if let Some(dequeue) = self.lifetimes[at].dequeue.or(dequeuer) {
                     dequeued = dequeue.call.max(dequeued).max(enqueued);
                     effects.push((dequeued, rank, true, dequeue.at));
                 }
@@ -367,10 +367,10 @@ impl Queue<'_> {
             if bounds[earliest].dequeue_call != NO_DEADLINE {
                 return Err(contradiction());
             }
-            let taker = unseen.next().filter(|taker| taker.call <= deadline);
-            let taker = taker.ok_or_else(contradiction)?;
+            let dequeuer = unseen.next().filter(|dequeuer| dequeuer.call <= deadline);
+            let dequeuer = dequeuer.ok_or_else(contradiction)?;
             taken[earliest] = true;
-            order.push((earliest, Some(*taker)));
+            order.push((earliest, Some(*dequeuer)));
         }
         Ok(order)
     }

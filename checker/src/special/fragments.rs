@@ -72,9 +72,9 @@ impl<'a> Fragments<'a> {
             if !lengths.contains(&text.len()) {
                 lengths.push(text.len());
             }
-            let alike = writers.entry(text).or_default();
-            alike.push(at);
-            if alike.len().max(lengths.len()) > MAX_CHOICES {
+            let identical = writers.entry(text).or_default();
+            identical.push(at);
+            if identical.len().max(lengths.len()) > MAX_CHOICES {
                 return None;
             }
         }

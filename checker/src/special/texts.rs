@@ -58,15 +58,15 @@ pub fn footprints(
     operations: &[OperationClass<'_>],
     alone: fn(&Op, Option<&Ret>) -> Option<Footprint>,
 ) -> Option<Vec<Footprint>> {
-    if !operations.iter().any(|alike| is_concat(alike.op)) {
+    if !operations.iter().any(|class| is_concat(class.op)) {
         let all = operations.iter();
-        return all.map(|alike| alone(alike.op, alike.ret)).collect();
+        return all.map(|class| alone(class.op, class.ret)).collect();
     }
     let known: Vec<Option<Footprint>> = operations
         .iter()
-        .map(|alike| match alike.op {
+        .map(|class| match class.op {
             Op::Concat { .. } => None,
-            op => alone(op, alike.ret),
+            op => alone(op, class.ret),
         })
         .collect();
     let mut texts = Texts::new(initial, operations, &known)?;
@@ -75,7 +75,7 @@ pub fn footprints(
         .iter()
         .zip(&known)
         .enumerate()
-        .map(|(at, (alike, known))| texts.footprint(at, alike, known))
+        .map(|(at, (class, known))| texts.footprint(at, class, known))
         .collect()
 }
 
@@ -100,11 +100,11 @@ impl<'a> Texts<'a> {
         };
         let is_number = |value: &Value| matches!(value, Value::Int(_));
         let is_empty = |value: &Value| matches!(value, Value::Text(text) if text.is_empty());
-        for (at, (alike, known)) in operations.iter().zip(known).enumerate() {
-            if let Op::Concat { suffix, .. } = alike.op {
-                let returned = matches!(alike.ret, None | Some(Ret::Done));
+        for (at, (class, known)) in operations.iter().zip(known).enumerate() {
+            if let Op::Concat { suffix, .. } = class.op {
+                let returned = matches!(class.ret, None | Some(Ret::Done));
                 let twice = texts.suffixes.insert(suffix, at).is_some();
-                if !returned || twice || alike.count != 1 || suffix.is_empty() {
+                if !returned || twice || class.count != 1 || suffix.is_empty() {
                     return None;
                 }
                 texts.lengths.push(suffix.len());
@@ -115,7 +115,7 @@ impl<'a> Texts<'a> {
                 if is_number(value) || is_empty(value) {
                     return None;
                 }
-                *texts.written.entry(value).or_default() += alike.count;
+                *texts.written.entry(value).or_default() += class.count;
             }
         }
         if is_number(initial) || is_empty(initial) {
@@ -133,9 +133,9 @@ impl<'a> Texts<'a> {
         known: &[Option<Footprint>],
     ) -> Option<()> {
         let mut undecided: Vec<&Footprint> = Vec::new();
-        for (alike, known) in operations.iter().zip(known) {
+        for (class, known) in operations.iter().zip(known) {
             match known {
-                Some(footprint) if alike.ret.is_some() => self.observe(footprint)?,
+                Some(footprint) if class.ret.is_some() => self.observe(footprint)?,
                 Some(footprint) => undecided.push(footprint),
                 None => {}
             }
@@ -218,7 +218,7 @@ impl<'a> Texts<'a> {
     fn footprint(
         &self,
         at: usize,
-        alike: &OperationClass<'_>,
+        class: &OperationClass<'_>,
         known: &Option<Footprint>,
     ) -> Option<Footprint> {
         let Some(footprint) = known else {
@@ -233,7 +233,7 @@ impl<'a> Texts<'a> {
                 },
             });
         };
-        let (Some(found), Some(left), None) = (&footprint.observes, &footprint.installs, alike.ret)
+        let (Some(found), Some(left), None) = (&footprint.observes, &footprint.installs, class.ret)
         else {
             return Some(footprint.clone());
         };

@@ -1,7 +1,7 @@
 //! Tests that explanations are correct, minimal and independently verified.
 
 mod claims;
-mod cores;
+mod counterexamples;
 #[path = "../notation/mod.rs"]
 mod notation;
 mod script;

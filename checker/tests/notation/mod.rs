@@ -15,27 +15,27 @@ pub fn json_lines(script: &str) -> String {
     let mut file = String::new();
     let mut open: Vec<(u64, Json)> = Vec::new();
     for line in script.lines().filter(|line| !line.trim().is_empty()) {
-        let (words, result) = match line.split_once('=') {
-            Some((words, result)) => (words, result.trim()),
+        let (tokens, result) = match line.split_once('=') {
+            Some((tokens, result)) => (tokens, result.trim()),
             None => (line, ""),
         };
-        let words: Vec<&str> = words.split_whitespace().collect();
-        let ms: u64 = words[0].parse().expect("a line begins with a time");
+        let tokens: Vec<&str> = tokens.split_whitespace().collect();
+        let ms: u64 = tokens[0].parse().expect("a line begins with a time");
         let mut event = |ms: u64, process: Json, kind: &str, mut fields: Json| {
             fields["time"] = json!(ms * 1_000_000);
             fields["process"] = process;
             fields["type"] = json!(kind);
             writeln!(file, "{fields}").unwrap();
         };
-        if words[1] == "nemesis" {
-            event(ms, json!("nemesis"), "info", json!({"f": words[2]}));
+        if tokens[1] == "nemesis" {
+            event(ms, json!("nemesis"), "info", json!({"f": tokens[2]}));
             continue;
         }
-        let process: u64 = words[1].parse().expect("a process is a number");
-        let rest = words.get(3).copied().unwrap_or_default();
-        match words[2] {
+        let process: u64 = tokens[1].parse().expect("a process is a number");
+        let rest = tokens.get(3).copied().unwrap_or_default();
+        match tokens[2] {
             "invoke" => {
-                let invocation = invocation(&words[3..]);
+                let invocation = invocation(&tokens[3..]);
                 open.push((process, invocation.clone()));
                 event(ms, json!(process), "invoke", invocation);
             }
@@ -49,7 +49,7 @@ pub fn json_lines(script: &str) -> String {
                 event(ms, json!(process), kind, invocation);
             }
             _ => {
-                let invocation = invocation(&words[2..]);
+                let invocation = invocation(&tokens[2..]);
                 event(ms, json!(process), "invoke", invocation.clone());
                 event(
                     ms + 1,
@@ -64,22 +64,22 @@ pub fn json_lines(script: &str) -> String {
 }
 
 /// Converts an invocation to the fields of a history event.
-fn invocation(words: &[&str]) -> Json {
-    let (f, first) = (words[0], value(words[1]));
+fn invocation(tokens: &[&str]) -> Json {
+    let (f, first) = (tokens[0], value(tokens[1]));
     match f {
         "transfer" => {
-            let (to, amount) = (value(words[2]), value(words[3]));
+            let (to, amount) = (value(tokens[2]), value(tokens[3]));
             json!({"f": f, "value": {"from": first, "to": to, "amount": amount}})
         }
-        "read-all" => json!({"f": f, "value": values(words[1])}),
+        "read-all" => json!({"f": f, "value": values(tokens[1])}),
         "txn" => {
-            let reads = values(words[1])
+            let reads = values(tokens[1])
                 .into_iter()
                 .map(|key| json!(["r", key, null]));
             json!({"f": f, "value": reads.collect::<Json>()})
         }
         _ => {
-            let values: Vec<Json> = words[2..].iter().map(|word| value(word)).collect();
+            let values: Vec<Json> = tokens[2..].iter().map(|word| value(word)).collect();
             let argument = match &values[..] {
                 [] => Json::Null,
                 [one] => one.clone(),

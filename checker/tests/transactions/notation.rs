@@ -11,9 +11,9 @@ use checker::{Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason,
 pub fn history(kind: Datatype, script: &str) -> History {
     let mut events: Vec<(u64, Event)> = Vec::new();
     for line in script.lines().filter(|line| !line.is_empty()) {
-        let mut words = line.splitn(4, ' ').filter(|word| !word.is_empty());
-        let process = ProcessId(words.next().unwrap().parse().expect("a process"));
-        let (start, end) = words.next().unwrap().split_once("..").expect("times");
+        let mut tokens = line.splitn(4, ' ').filter(|word| !word.is_empty());
+        let process = ProcessId(tokens.next().unwrap().parse().expect("a process"));
+        let (start, end) = tokens.next().unwrap().split_once("..").expect("times");
         let rest = line.split_once("..").unwrap().1;
         let rest = rest
             .trim_start_matches(|c: char| c.is_ascii_digit())

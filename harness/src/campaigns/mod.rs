@@ -27,7 +27,7 @@ pub mod vary;
 use crate::exit::{At as _, Result};
 use crate::spec::Spec;
 use results::Program;
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -75,8 +75,8 @@ pub fn command_line(command: &str, path: &Path, binary: Option<&Path>) -> String
 
 /// Locks a directory against other processes until the returned guard is dropped.
 pub fn lock(dir: &Path) -> Result<DirLock> {
-    let hold = DirLock::take(dir).harness_at(dir)?;
-    hold.ok_or("another shakedown process is using this directory")
+    let lock = DirLock::take(dir).harness_at(dir)?;
+    lock.ok_or("another shakedown process is using this directory")
         .usage_at(dir)
 }
 

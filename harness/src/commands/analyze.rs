@@ -3,7 +3,7 @@
 use crate::exit::{Result, code_of};
 use crate::flags::{CheckLimits, Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
-use crate::run::judge;
+use crate::run::evaluation;
 use crate::spec::stored::StoredSpec;
 use clap::Args;
 use std::path::PathBuf;
@@ -29,8 +29,8 @@ pub fn run(args: &Analyze) -> Result<u8> {
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);
     let progress = Progress::new(args.output.quiet);
-    let judged = judge::check_run(directory, &spec, &progress)?;
+    let checked = evaluation::check_run(directory, &spec, &progress)?;
     progress.finish();
-    super::print_run_result(&judged, args.output, &args.pages)?;
-    Ok(code_of(judged.results.valid))
+    super::print_run_result(&checked, args.output, &args.pages)?;
+    Ok(code_of(checked.results.valid))
 }

@@ -3,7 +3,7 @@
 use super::history_file;
 use crate::exit::{At as _, Failure, Result, code_of};
 use crate::flags::{CheckLimits, Input, Output, heading};
-use crate::run::{judge, watched};
+use crate::run::{evaluation, watchdog};
 use crate::spec::Size;
 use checker::explain::headline;
 use checker::formats::{self, FileVerdicts, ParsedHistory};
@@ -74,14 +74,14 @@ pub fn run(args: &Check) -> Result<u8> {
         Some(model) if args.explain.is_none() && args.history.as_os_str() != "-" => {
             // Huge pages would double the memory of a small table. If the call fails, only memory is wasted.
             let _ = set_thp_disable(true);
-            let judged = formats::check_sessions(&args.history, options, model, budget);
+            let checked = formats::check_sessions(&args.history, options, model, budget);
             let _ = set_thp_disable(false);
-            judged
+            checked
         }
         _ => None,
     };
-    let (judged, cut, took) = match direct {
-        Some(judged) => (judged, false, began.elapsed()),
+    let (checked, cut, took) = match direct {
+        Some(checked) => (checked, false, began.elapsed()),
         None => check_in_memory(args, budget, &|message| progress.phase("check", message))?,
     };
     let FileVerdicts {
@@ -91,7 +91,7 @@ pub fn run(args: &Check) -> Result<u8> {
         truncated,
         notes,
         mut verdicts,
-    } = judged;
+    } = checked;
     verdicts.values_mut().for_each(Verdict::shorten);
     let incomplete = match () {
         () if events == 0 => Some("the history has no operations: nothing was tested".to_owned()),
@@ -119,7 +119,7 @@ pub fn run(args: &Check) -> Result<u8> {
         "valid": worst, "model": model, "format": format.name(),
         "events": events, "truncated": truncated,
         "notes": notes, "checks": verdicts,
-        "seconds": took.as_secs_f64(), "memory_max": watched::peak_resident_bytes(),
+        "seconds": took.as_secs_f64(), "memory_max": watchdog::peak_resident_bytes(),
     });
     args.output.print(&document, || {
         print(&model, events, &verdicts, worst);
@@ -211,7 +211,7 @@ fn check_in_memory(
         explains: args.explain.is_some(),
     };
     let history = Arc::clone(&job.history);
-    let judged = FileVerdicts {
+    let verdicts = FileVerdicts {
         model,
         format,
         events: history.events.len(),
@@ -219,7 +219,7 @@ fn check_in_memory(
         notes,
         verdicts: job.verdicts()?,
     };
-    Ok((judged, cut, began.elapsed()))
+    Ok((verdicts, cut, began.elapsed()))
 }
 
 /// A history and the checkers to run on it.
@@ -235,31 +235,31 @@ impl CheckJob {
     /// Runs the checkers within the budget and returns their verdicts, with explanations if requested.
     fn verdicts(self) -> Result<BTreeMap<String, Verdict>> {
         let limit = self.budget.memory as u64;
-        let held = watched::resident_bytes().unwrap_or(0);
+        let held = watchdog::resident_bytes().unwrap_or(0);
         let memory = limit.saturating_sub(held);
         let memory = memory.max(limit / MEMORY_SHARE).max(MEMORY_MIN);
         let names = self.checkers.iter().map(|checker| checker.name());
         let names: Vec<&str> = names.filter(|name| *name != "stats").collect();
-        let time = judge::total_time_limit(&self.checkers, self.budget);
+        let time = evaluation::total_time_limit(&self.checkers, self.budget);
         let budget = Budget {
             time: self.budget.time,
             memory: memory as usize,
         };
-        let bounds = watched::Bounds {
+        let bounds = watchdog::Bounds {
             // Leave some slack: a checker that stops at its own limit gives a better reason.
             time: time + time / 20 + Duration::from_millis(50),
             memory: held + memory,
         };
-        let judged = watched::within(bounds, move |results| {
+        let checked = watchdog::within(bounds, move |results| {
             self.run_checkers(budget, time, results)
         });
-        let (verdicts, end) = judged.map_err(Failure::harness)?;
+        let (verdicts, end) = checked.map_err(Failure::harness)?;
         let why = match end {
-            watched::WatchdogStop::ByItself => "the checker itself failed".to_owned(),
-            watched::WatchdogStop::OutOfTime => {
+            watchdog::WatchdogStop::ByItself => "the checker itself failed".to_owned(),
+            watchdog::WatchdogStop::OutOfTime => {
                 format!("time ran out after {:.1} s", time.as_secs_f64())
             }
-            watched::WatchdogStop::OutOfMemory => {
+            watchdog::WatchdogStop::OutOfMemory => {
                 format!("memory ran out: the limit is {}", Size(limit))
             }
         };
@@ -275,7 +275,7 @@ impl CheckJob {
         results: &std::sync::mpsc::Sender<BTreeMap<String, Verdict>>,
     ) {
         let began = Instant::now();
-        let mut verdicts = judge::verdicts(&self.history, &self.checkers, budget);
+        let mut verdicts = evaluation::verdicts(&self.history, &self.checkers, budget);
         // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
         let invalid = |verdict: &Verdict| verdict.valid == Validity::Invalid;
@@ -290,7 +290,7 @@ impl CheckJob {
                 time: time.saturating_sub(began.elapsed()),
                 ..budget
             };
-            judge::explain(&self.history, &self.checkers, &mut verdicts, left);
+            evaluation::explain(&self.history, &self.checkers, &mut verdicts, left);
             let _ = results.send(verdicts);
         }
     }

@@ -91,7 +91,7 @@ pub fn run(args: &Cluster) -> Result<u8> {
     match &args.action {
         ClusterAction::Up(up) if std::env::var_os(KEEPER_VARIABLE).is_some() => run_keeper(up),
         ClusterAction::Up(up) => start(up),
-        ClusterAction::Status(place) => status(place),
+        ClusterAction::Status(cluster) => status(cluster),
         ClusterAction::Down(down) => stop(down),
     }
 }
@@ -205,7 +205,7 @@ fn run_keeper(up: &ClusterUp) -> Result<u8> {
             keeper,
             nodes: nodes.collect(),
         };
-        results::folder::replace(&file(&dir), &serde_json::to_vec_pretty(&cluster)?)?;
+        results::run_dir::replace(&file(&dir), &serde_json::to_vec_pretty(&cluster)?)?;
         terminate.recv().await;
         for node in environment.nodes() {
             // A server that does not stop in time is killed by the teardown.

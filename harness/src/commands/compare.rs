@@ -3,7 +3,7 @@
 use super::test::Test;
 use crate::campaigns;
 use crate::campaigns::compare::interleaved::{Pair, Rounds, Store, Variant};
-use crate::campaigns::compare::{alike, subject};
+use crate::campaigns::compare::{alignment, subject};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
@@ -56,9 +56,7 @@ pub struct Compare {
 pub fn run(args: &Compare) -> Result<u8> {
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
-        (None, [folder]) if args.with.is_empty() && Store::exists_at(folder) => {
-            resume(args, folder)
-        }
+        (None, [dir]) if args.with.is_empty() && Store::exists_at(dir) => resume(args, dir),
         _ if args.time.is_some() => Err(Failure::usage(
             "--for: this needs --ab, or the directory of an --ab comparison",
         )),
@@ -105,10 +103,9 @@ fn label(paths: &[PathBuf]) -> String {
 /// Also returns whether a flag or a spec file sets the length of a run.
 fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
     let named = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
-    let words = shell::split(flags).ok_or_else(|| named(&"a quote is not closed"))?;
+    let args = shell::split(flags).ok_or_else(|| named(&"a quote is not closed"))?;
     let command = clap::Command::new("test").no_binary_name(true);
-    let matches =
-        Test::augment_args(command.bin_name("shakedown test")).try_get_matches_from(words);
+    let matches = Test::augment_args(command.bin_name("shakedown test")).try_get_matches_from(args);
     let test = matches.and_then(|matches| Test::from_arg_matches(&matches));
     let test = test.map_err(|error| named(&error.render()))?;
     let refused = [
@@ -136,7 +133,7 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
     let (mut pair, keep_time) = (Pair { a, b }, a_has_time || b_has_time);
     session::within(&pair.decisive()?, args.output.quiet, async |session| {
         let rounds = Rounds {
-            left_out: alike::align(&mut pair, session.environment(), keep_time)?,
+            left_out: alignment::align(&mut pair, session.environment(), keep_time)?,
             programs: pair.programs()?,
             pair,
             seed: args.seed.unwrap_or_else(prepare::fresh_seed),

@@ -109,7 +109,7 @@ pub fn run(args: &Explore) -> Result<u8> {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
             None => args.create(&spec, without, &checked, session)?,
         };
-        let _hold = lock(store.path())?;
+        let _lock = lock(store.path())?;
         let mut header = store.header()?;
         if resumed.is_some() {
             same_program(

@@ -109,7 +109,7 @@ fn rules(args: &Gc) -> Result<Rules> {
 }
 
 fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
-    let (mut removed, mut kept) = ((0, 0), (0, 0));
+    let (mut removed, mut retained) = ((0, 0), (0, 0));
     let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
     for (run, decision) in found.iter().zip(decisions) {
         let sum = if decision.goes {
@@ -119,7 +119,7 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
             &mut removed
         } else {
             *reasons.entry(&decision.because).or_default() += 1;
-            &mut kept
+            &mut retained
         };
         *sum = (sum.0 + 1, sum.1 + run.bytes);
     }
@@ -129,7 +129,7 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
         "would remove"
     };
     println!("{verb} {}, {}", runs(removed.0), size(removed.1));
-    println!("keeps {}, {}", runs(kept.0), size(kept.1));
+    println!("keeps {}, {}", runs(retained.0), size(retained.1));
     for (reason, count) in reasons {
         let frees = |also: &&Also| {
             also.claims()
@@ -143,7 +143,7 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
         let flag = flag.map(|flag| format!(" (unless --also {})", flag.get_name()));
         println!("{count:>10}  {reason}{}", flag.unwrap_or_default());
     }
-    if let Some(limit) = args.max_bytes.filter(|limit| kept.1 > limit.0) {
+    if let Some(limit) = args.max_bytes.filter(|limit| retained.1 > limit.0) {
         println!("the kept runs exceed {limit}; use --also to remove protected runs");
     }
     if !args.delete && removed.0 > 0 {

@@ -25,7 +25,7 @@ pub struct Merge {
 pub fn run(args: &Merge) -> Result<u8> {
     let (contents, directories) = merge::newest_parts(&args.parts)?;
     match contents {
-        PartKind::Night => {
+        PartKind::SuiteRun => {
             let (suite_run, summary, document) = merge::suite(&directories, &args.store.runs)?;
             super::print_result(
                 &document,

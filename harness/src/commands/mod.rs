@@ -31,7 +31,7 @@ pub(crate) mod tune;
 use crate::exit::{Failure, Result};
 use crate::flags::{Output, ReportFiles};
 use crate::progress::Progress;
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use results::RunDir;
 use results::report::Document;
 use serde::Serialize;
@@ -86,11 +86,11 @@ fn print_result(
 }
 
 /// Prints the result of a run and writes the requested report files.
-fn print_run_result(judged: &CheckedRun, output: Output, pages: &ReportFiles) -> Result<()> {
-    let report = judged.folder.report();
+fn print_run_result(checked: &CheckedRun, output: Output, pages: &ReportFiles) -> Result<()> {
+    let report = checked.folder.report();
     print_result(
-        &judged.said,
-        &judged.results,
+        &checked.said,
+        &checked.results,
         (output, pages),
         Some(&report),
     )

@@ -3,7 +3,7 @@
 use crate::campaigns::explore;
 use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, ReportFiles, RunsDir};
-use crate::run::judge;
+use crate::run::evaluation;
 use clap::Args;
 use results::explore::Store;
 use std::path::PathBuf;
@@ -21,21 +21,21 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
-    let (document, report) = if let Some(path) =
-        args.run.as_ref().filter(|path| Store::exists_at(path))
-    {
-        let store = Store::at(path);
-        let summary = store.summary().map_err(Failure::usage)?;
-        (explore::publish(&store, &summary)?, store.report())
-    } else {
-        let directory = super::open_run(&args.run, &args.store.runs)?;
-        let results = directory.read_results()?;
-        let recorded = directory.recorded(&results, judge::read_history(&directory.history())?)?;
-        (
-            judge::write_reports(&directory, &recorded, &results)?,
-            directory.report(),
-        )
-    };
+    let (document, report) =
+        if let Some(path) = args.run.as_ref().filter(|path| Store::exists_at(path)) {
+            let store = Store::at(path);
+            let summary = store.summary().map_err(Failure::usage)?;
+            (explore::publish(&store, &summary)?, store.report())
+        } else {
+            let directory = super::open_run(&args.run, &args.store.runs)?;
+            let results = directory.read_results()?;
+            let recorded =
+                directory.recorded(&results, evaluation::read_history(&directory.history())?)?;
+            (
+                evaluation::write_reports(&directory, &recorded, &results)?,
+                directory.report(),
+            )
+        };
     args.pages.write(&document)?;
     let page = serde_json::json!({ "report": report });
     args.output.print_line(&page, || {

@@ -2,7 +2,7 @@
 
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{describe_size, invalid_checks};
-use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, StopReason, kept};
+use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, StopReason, storage};
 use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
 use crate::flags::{Output, RunsDir, heading};
 use crate::run::session;
@@ -39,9 +39,9 @@ pub struct Shrink {
 pub fn run(args: &Shrink) -> Result<u8> {
     let rule = match (args.repeats, args.least) {
         (None, None) => Rule::BY_FREQUENCY,
-        (repeats, least) => Rule {
+        (repeats, min_failures) => Rule {
             repeats: repeats.unwrap_or(3),
-            least: least.unwrap_or(1),
+            least: min_failures.unwrap_or(1),
         },
     };
     if rule.least > rule.repeats {
@@ -57,10 +57,10 @@ pub fn run(args: &Shrink) -> Result<u8> {
         let why = "no check proved a violation, so there is nothing to shrink";
         return Err(format!("{why} ({})", results.reason)).usage_at(directory.path());
     }
-    let checked = kept::base(&directory, args.binary.clone())?;
+    let checked = storage::base(&directory, args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
         checked.print_differences(&directory.spec());
-        let mut attempts = kept::attempts(directory.path())?;
+        let mut attempts = storage::attempts(directory.path())?;
         let search = Search {
             base: checked.spec.clone(),
             checks,
@@ -73,9 +73,9 @@ pub fn run(args: &Shrink) -> Result<u8> {
         };
         let shrunk = search.run(session, &mut attempts).await?;
         session.progress().finish();
-        let smallest = kept::save(directory.path(), &search, &shrunk)?;
+        let smallest = storage::save(directory.path(), &search, &shrunk)?;
         if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
-            kept::write(path, &shrunk.smallest)?;
+            storage::write(path, &shrunk.smallest)?;
         }
         print(args, &search.base, &shrunk, &smallest)?;
         Ok(match shrunk.reproduced.failed {

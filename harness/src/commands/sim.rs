@@ -301,8 +301,8 @@ fn hunt(args: &Sim) -> Result<u8> {
             "bug": entry.name, "trials": hunt.trials.len(), "found": hunt.found(),
             "median_seeds": hunt.median().map(|median| median.0),
             "median_seconds": hunt.median().map(|median| median.1),
-            "limit": args.limit, "seed": hunt.said.as_ref().map(|said| said.0),
-            "violation": hunt.said.as_ref().map(|said| &said.1),
+            "limit": args.limit, "seed": hunt.said.as_ref().map(|violation| violation.0),
+            "violation": hunt.said.as_ref().map(|violation| &violation.1),
         })
     });
     args.output.print_line(&Vec::from_iter(rows), || {
@@ -323,9 +323,9 @@ fn hunt(args: &Sim) -> Result<u8> {
             );
         }
         if let [(_, hunt)] = detections.as_slice()
-            && let Some((seed, said)) = &hunt.said
+            && let Some((seed, violation)) = &hunt.said
         {
-            println!("\nseed {seed}: {said}");
+            println!("\nseed {seed}: {violation}");
         }
     })?;
     let all = detections

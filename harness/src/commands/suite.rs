@@ -12,8 +12,8 @@ use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::suite::store::{Corpus, History, SuiteDir, SuiteRunDir, peek};
-use results::suite::{FailingSeed, Links, Outcome, Plan, junit, nights, table};
-use results::{Program, folder};
+use results::suite::{FailingSeed, Links, Outcome, Plan, junit, overview, table};
+use results::{Program, run_dir};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -122,7 +122,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     }
     if args.nights {
         let all = suite::latest_suite_runs(&SuiteDir::path_of(&args.store.runs, &suite.name))?;
-        let report_document = nights::document(&suite.name, &all, Links::Nowhere);
+        let report_document = overview::document(&suite.name, &all, Links::Nowhere);
         super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);
     }
@@ -238,9 +238,9 @@ fn orphaned_seed_remarks(failing: &[FailingSeed], suite: &Suite, args: &SuiteArg
 
 /// Classifies a read error. A malformed record was edited by hand and is a usage error; anything else is a harness
 /// failure.
-fn read_failure(error: folder::Error) -> Failure {
+fn read_failure(error: run_dir::Error) -> Failure {
     match error {
-        folder::Error::Line { .. } | folder::Error::Document { .. } => Failure::usage(error),
+        run_dir::Error::Line { .. } | run_dir::Error::Document { .. } => Failure::usage(error),
         other => other.into(),
     }
 }

@@ -141,7 +141,7 @@ pub fn run(args: &Test) -> Result<u8> {
     let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());
     let checked = check(&spec)
         .map_err(|failure| args.with_location(failure, |spec| check(spec).map(drop)))?;
-    let tell_differences = || {
+    let report_differences = || {
         if let Some(path) = &args.spec {
             checked.print_differences(path);
         }
@@ -149,7 +149,7 @@ pub fn run(args: &Test) -> Result<u8> {
     let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
     let seeds = (0..args.count).map(|number| first_seed.wrapping_add(number.into()));
     if args.plan {
-        tell_differences();
+        report_differences();
         session::choose(&checked)?;
         for seed in seeds {
             let plan =
@@ -159,15 +159,15 @@ pub fn run(args: &Test) -> Result<u8> {
         return Ok(VALID);
     }
     session::within(&checked, args.output.quiet, async |session| {
-        tell_differences();
+        report_differences();
         let mut worst = Validity::Valid;
         for seed in seeds {
-            let judged = session
+            let checked_run = session
                 .run(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await?;
             session.progress().finish();
-            super::print_run_result(&judged, args.output, &args.pages)?;
-            worst = worst.max(judged.results.valid);
+            super::print_run_result(&checked_run, args.output, &args.pages)?;
+            worst = worst.max(checked_run.results.valid);
             if session.interrupt().happened() {
                 break;
             }

@@ -14,7 +14,7 @@ use crate::spec::{Background, Setting, Size, Span, Spec};
 use clap::Args;
 use results::sweep::{Durability, Scenario};
 use results::tune::{
-    self, Answer, Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning,
+    self, Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning, TuningResult,
 };
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -432,28 +432,28 @@ fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     let tuning = Store::read(store.path()).map_err(Failure::usage)?;
     let sizing = Sizing::read(store.path()).map_err(Failure::usage)?;
     let tradeoff = sizing.as_ref().map(|sizing| Tradeoff::new(&tuning, sizing));
-    let (answer, sentence, document) = match sizing.as_ref().zip(tradeoff.as_ref()) {
+    let (result, sentence, document) = match sizing.as_ref().zip(tradeoff.as_ref()) {
         Some((sizing, found)) => (
             found.answer.clone(),
             found.sentence(&tuning, sizing),
             found.document(&tuning, sizing),
         ),
         None => {
-            let answer = Answer::explained(&tuning);
+            let result = TuningResult::explained(&tuning);
             let (sentence, document) = (
-                tune::sentence(&tuning, &answer),
-                tune::document(&tuning, &answer),
+                tune::sentence(&tuning, &result),
+                tune::document(&tuning, &result),
             );
-            (answer, sentence, document)
+            (result, sentence, document)
         }
     };
     let json = serde_json::json!({
         "tuning": tuning,
         "trials": tuning.trials,
-        "answer": answer,
-        "outcome": answer.outcome,
+        "answer": result,
+        "outcome": result.outcome,
         "sentence": sentence,
-        "effects": answer.controlled.as_ref().map_or(&[][..], |found| &found.effects),
+        "effects": result.controlled.as_ref().map_or(&[][..], |found| &found.effects),
         "sizing": sizing,
         "tradeoff": tradeoff,
     });
@@ -465,8 +465,8 @@ fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
         (args.output, &args.pages),
         Some(&store.report()),
     )?;
-    Ok(match answer.outcome {
-        _ if !answer.violations.is_empty() => exit::INVALID,
+    Ok(match result.outcome {
+        _ if !result.violations.is_empty() => exit::INVALID,
         Outcome::Found | Outcome::Indifferent => exit::VALID,
         Outcome::Impossible => exit::THRESHOLD,
         Outcome::Unsure => exit::UNKNOWN,

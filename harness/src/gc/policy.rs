@@ -27,6 +27,7 @@ pub struct Rules {
 /// Whether a run is removed, and why.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Decision {
+    /// Whether the run is removed.
     pub goes: bool,
     pub because: String,
 }
@@ -39,7 +40,7 @@ impl Decision {
         }
     }
 
-    fn goes(because: impl fmt::Display) -> Self {
+    fn remove(because: impl fmt::Display) -> Self {
         Self {
             goes: true,
             because: because.to_string(),
@@ -57,7 +58,7 @@ pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
         if run.empty {
             decisions[*at] = match run.claims.first() {
                 Some(claim) => Decision::stays(claim),
-                None => Decision::goes("its run never started"),
+                None => Decision::remove("its run never started"),
             };
             continue;
         }
@@ -93,7 +94,7 @@ fn decide_run(run: &StoredRun, rank: usize, rules: &Rules) -> Decision {
         (_, Some(younger)) if run.age < younger => {
             Decision::stays(format!("younger than {} days", younger.as_secs() / 86_400))
         }
-        _ => Decision::goes(if run.finished {
+        _ => Decision::remove(if run.finished {
             "no rule keeps it"
         } else {
             "no rule keeps it, and it did not finish"

@@ -3,14 +3,14 @@
 
 use super::survey::StoredRun;
 use crate::exit::{At as _, Result};
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::fs;
 use std::io;
 
 /// Removes a run. Returns `false` and keeps it if it has been locked since the survey, or if it cannot be healed.
 pub fn remove(run: &StoredRun) -> Result<bool> {
     let path = &run.path;
-    let Some(_hold) = DirLock::take(path).harness_at(path)? else {
+    let Some(_lock) = DirLock::take(path).harness_at(path)? else {
         return Ok(false);
     };
     if !run.finished {
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_locked_run_is_not_removed() {
         let root = tempfile::tempdir().unwrap();
-        let _hold = DirLock::take(root.path()).unwrap();
+        let _lock = DirLock::take(root.path()).unwrap();
         assert!(!remove(&found(root.path())).unwrap());
         assert!(root.path().exists());
     }

@@ -7,7 +7,7 @@
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
 use jiff::Timestamp;
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use results::lines::read_lines;
 use results::suite::store::CORPUS;
 use results::suite::{FailingSeed, SuiteRunDir};
@@ -166,10 +166,10 @@ fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
         below.display().to_string()
     };
     match above {
-        Some((night, Claim::Suite)) => {
-            let suite = night.parent().unwrap_or(night);
+        Some((suite_run, Claim::Suite)) => {
+            let suite = suite_run.parent().unwrap_or(suite_run);
             // The rounds of an exploration are nested deeper in the directory of their test.
-            let path = below(parent, night);
+            let path = below(parent, suite_run);
             let test = path.split('/').next().unwrap_or_default();
             format!("{}/{test}", below(suite, root))
         }

@@ -34,9 +34,9 @@ async fn run(clients: Vec<Box<dyn Client>>, ops: u64) -> History {
         .run(&mut generator, &mut recorder, &mut stopped)
         .await
         .unwrap();
-    let kept = recorder.finish().unwrap();
+    let retained = recorder.finish().unwrap();
     let read = History::from_path(&path).unwrap();
-    assert_eq!(read.events, kept.events);
+    assert_eq!(read.events, retained.events);
     assert_eq!(read.nemesis.len(), 1);
     read
 }

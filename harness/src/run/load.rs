@@ -2,11 +2,11 @@
 //! the quiet period and the final reads.
 
 use super::faults::{self, ActiveFaults};
+use super::maintenance::Maintenance;
 use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
 use super::replicas::{self, WriteTracker, Written};
 use super::server_load::ServerLoad;
-use super::upkeep::Maintenance;
 use super::watchers::Watchers;
 use super::{online::OnlineCheckers, prefill, prepare::Prepared};
 use crate::exit::{Failure, Result};
@@ -22,7 +22,7 @@ use itertools::Itertools;
 use results::RunDir;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use systems::last_words;
+use systems::log_excerpt;
 use tokio::sync::{mpsc, watch};
 use workloads::generator::{EveryServer, Stagger, TimeLimit};
 
@@ -68,9 +68,9 @@ pub async fn run(
     let began = Instant::now();
     let (clock, load) = (
         run.clock,
-        maintenance.beside(|| began.elapsed(), run.load()),
+        maintenance.run_during(|| began.elapsed(), run.load()),
     );
-    let summary = super::backups::beside(prepared, directory, clock, progress, load).await??;
+    let summary = super::backups::run_during(prepared, directory, clock, progress, load).await??;
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
@@ -83,7 +83,7 @@ pub async fn run(
 /// The state that the phases of a run share.
 struct RunState<'a> {
     prepared: &'a Prepared,
-    folder: &'a RunDir,
+    directory: &'a RunDir,
     stored: &'a mut StoredSpec,
     progress: &'a Progress,
     interrupt: &'a Interrupt,
@@ -155,7 +155,7 @@ impl<'a> RunState<'a> {
             nemesis,
             recovery,
             prepared,
-            folder: directory,
+            directory,
             stored,
             progress,
             interrupt,
@@ -180,18 +180,18 @@ impl<'a> RunState<'a> {
         // The load continues as long as there are faults, so that every recovery is observed under load. The faults
         // stop early on an interrupt, on a violation, or when the history can no longer be written.
         let (stop_load, stop_faults) = (watch::Sender::new(false), watch::Sender::new(false));
-        let mut beside = tokio::task::JoinSet::new();
-        beside.spawn(self.show(active.clone()));
-        beside.spawn(forward_flag(self.interrupt.watch(), stop_faults.clone()));
-        beside.spawn(forward_flag(
+        let mut background_tasks = tokio::task::JoinSet::new();
+        background_tasks.spawn(self.show(active.clone()));
+        background_tasks.spawn(forward_flag(self.interrupt.watch(), stop_faults.clone()));
+        background_tasks.spawn(forward_flag(
             self.control.failed.subscribe(),
             stop_faults.clone(),
         ));
         if spec.fail_fast {
-            beside.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
+            background_tasks.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
         }
         self.stored.marks.load_start = clock.now();
-        self.stored.save(self.folder).await?;
+        self.stored.save(self.directory).await?;
         // Take the time again, because writing the file was not instant.
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
@@ -214,7 +214,8 @@ impl<'a> RunState<'a> {
             };
             let context = self.nemesis.clone();
             let stop = stopped.clone();
-            let summary = faults::run(self.prepared, self.folder, context, listeners, stop).await;
+            let summary =
+                faults::run(self.prepared, self.directory, context, listeners, stop).await;
             // The load lasts for the requested time even if the plan ends early or is empty. The exceptions are
             // self-paced plans and explorations, whose pauses are not known in advance.
             let min_end = if self.prepared.plan.paces_itself() || self.prepared.explorer.is_some() {
@@ -241,16 +242,16 @@ impl<'a> RunState<'a> {
             loaded
         };
         let (loaded, summary) = tokio::join!(load, faults);
-        beside.abort_all();
+        background_tasks.abort_all();
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
-        self.stored.save(self.folder).await?;
+        self.stored.save(self.directory).await?;
         let summary = summary?;
         loaded?;
         if self.prepared.explorer.is_some() {
             faults::adopt_schedule(self.stored, &summary);
         } else {
-            faults::write_replay(self.stored, &summary, self.folder)?;
+            faults::write_replay(self.stored, &summary, self.directory)?;
         }
         Ok(summary)
     }
@@ -328,7 +329,7 @@ impl<'a> RunState<'a> {
             });
             exited.for_each(|process| ctx.forget(&process.node));
         }
-        self.remarks = exit_remarks(&self.folder.read_faults()?.items);
+        self.remarks = exit_remarks(&self.directory.read_faults()?.items);
         if !self.has_failed() {
             self.remarks.extend(remarks(summary));
         }
@@ -351,15 +352,15 @@ impl<'a> RunState<'a> {
     async fn final_reads(&mut self) -> Result<()> {
         self.progress.phase("read", "final reads");
         self.stored.marks.finale_start = self.clock.now();
-        self.stored.save(self.folder).await?;
+        self.stored.save(self.directory).await?;
         let (stop, mut stopped) = watch::channel(false);
         let since_write = self
             .clock
             .now()
             .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
-        let is_hopeless = self.control.is_lost()
+        let should_give_up = self.control.is_lost()
             || self.has_failed() && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
-        let limit = if is_hopeless {
+        let limit = if should_give_up {
             SHORT_FINAL_READS_TIMEOUT
         } else {
             FINAL_READS_TIMEOUT
@@ -387,14 +388,14 @@ impl<'a> RunState<'a> {
             .run(&mut final_reads, &mut self.recorder, &mut stopped)
             .await?;
         bound.abort();
-        let unheard: Vec<&str> = final_reads
+        let unresponsive: Vec<&str> = final_reads
             .incomplete_servers()
             .map(|at| nodes[at].as_str())
             .collect();
-        if !unheard.is_empty() {
+        if !unresponsive.is_empty() {
             self.stored.run.not_exercised.push(format!(
                 "Final reads: {} did not respond to all of them, so data stored only there counts as lost.",
-                unheard.join(", ")
+                unresponsive.join(", ")
             ));
         }
         Ok(())
@@ -424,7 +425,8 @@ impl<'a> RunState<'a> {
                     time: self.stored.marks.end,
                     has_failed,
                 };
-                replicas::compare(self.prepared, &objects, end, self.folder, self.interrupt).await?
+                replicas::compare(self.prepared, &objects, end, self.directory, self.interrupt)
+                    .await?
             };
             self.stored
                 .run
@@ -497,7 +499,7 @@ fn gave_up(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) 
 fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
     let exits = records.iter().filter(|record| record.is_exit());
     let remark = |exit: &FaultRecord| {
-        let cause = last_words::cause(exit.error.as_deref().unwrap_or_default());
+        let cause = log_excerpt::cause(exit.error.as_deref().unwrap_or_default());
         format!(
             "{} exited unexpectedly at {}: {cause}",
             exit.targets.join(", "),
@@ -510,7 +512,7 @@ fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
 /// Returns one remark for each fault that was not healed, and one if faults were skipped.
 fn remarks(summary: &nemesis::Summary) -> Vec<String> {
     let unhealed = summary.unhealed.iter();
-    let unhealed = unhealed.map(|what| format!("not healed: {}", last_words::one_line(what)));
+    let unhealed = unhealed.map(|what| format!("not healed: {}", log_excerpt::one_line(what)));
     let left_out = (summary.left_out > 0).then(|| {
         format!(
             "{} of {} planned faults were skipped, because earlier faults had used up twice the planned time",

@@ -53,7 +53,7 @@ pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<
 
 /// Returns the path of `shakedown-agent`, which must be next to this program.
 fn agent() -> Result<PathBuf> {
-    let agent = super::program::beside("shakedown-agent")?;
+    let agent = super::program::sibling("shakedown-agent")?;
     if agent.is_file() {
         Ok(agent)
     } else {

@@ -5,17 +5,17 @@
 
 pub(crate) mod background;
 mod backups;
-mod checked;
 mod client_errors;
 mod consequences;
 mod crash_points;
 mod disk_stops;
+pub mod evaluation;
 mod faults;
 mod filesystem;
-pub mod judge;
 mod load;
 pub mod machine;
 pub mod machines;
+pub(crate) mod maintenance;
 pub mod online;
 mod plan;
 pub mod prefill;
@@ -32,10 +32,10 @@ pub mod servers;
 pub mod session;
 mod suspect;
 mod upgrade;
-pub(crate) mod upkeep;
 pub mod vagrant;
+mod validation;
 mod warm_up;
-pub mod watched;
+pub mod watchdog;
 mod watchers;
 pub mod workload;
 
@@ -44,7 +44,7 @@ use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::{files, stored::StoredSpec};
 use anyhow::Context;
-use judge::CheckedRun;
+use evaluation::CheckedRun;
 use prepare::Prepared;
 use results::RunDir;
 use std::path::{Path, PathBuf};
@@ -136,7 +136,7 @@ pub async fn test(
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    tokio::task::spawn_blocking(move || judge::check_run(directory, &spec, &progress))
+    tokio::task::spawn_blocking(move || evaluation::check_run(directory, &spec, &progress))
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }
@@ -233,10 +233,10 @@ async fn collect(prepared: &Prepared, directory: &RunDir) -> Vec<String> {
 
 async fn download_log(node: &dyn Node, file: &Path, directory: &RunDir) -> anyhow::Result<()> {
     let name = file.file_name().context("the path has no file name")?;
-    let kept = directory.node(node.id().as_str())?.join(name);
+    let saved = directory.node(node.id().as_str())?.join(name);
     // Do not copy a local log onto itself.
-    let is_same_file = |kept: PathBuf| file.canonicalize().is_ok_and(|file| file == kept);
-    if kept.canonicalize().is_ok_and(is_same_file) {
+    let is_same_file = |saved: PathBuf| file.canonicalize().is_ok_and(|file| file == saved);
+    if saved.canonicalize().is_ok_and(is_same_file) {
         return Ok(());
     }
     let end = node.bytes(file).await?;
@@ -248,7 +248,7 @@ async fn download_log(node: &dyn Node, file: &Path, directory: &RunDir) -> anyho
             MAX_REMOTE_LOG_BYTES,
         )
         .await?;
-    Ok(std::fs::write(kept, bytes)?)
+    Ok(std::fs::write(saved, bytes)?)
 }
 
 /// Returns the size of the largest node directory, or `None` if there are no nodes or one cannot be inspected.

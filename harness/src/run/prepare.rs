@@ -17,10 +17,10 @@ use testbed::doctor::Choice;
 use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 
-pub(crate) use super::checked::check_explorable;
-pub use super::checked::{ValidatedSpec, check, requested_environment};
 pub(crate) use super::plan::plan_for;
 pub use super::plan::{fresh_seed, plan};
+pub(crate) use super::validation::check_explorable;
+pub use super::validation::{ValidatedSpec, check, requested_environment};
 
 #[doc(hidden)]
 pub use crate::compat::run_prepare::*;
@@ -102,7 +102,8 @@ impl ValidatedSpec {
             _ => Some(testbed::open(name, spec.nodes, dir).await?),
         };
         if let Some(environment) = &environment
-            && let Err(error) = equip(environment.as_ref(), system.as_ref(), &kinds, &spec).await
+            && let Err(error) =
+                provision(environment.as_ref(), system.as_ref(), &kinds, &spec).await
         {
             if let Err(other) = environment.teardown().await {
                 tracing::error!(%other, "teardown failed");
@@ -126,7 +127,7 @@ impl ValidatedSpec {
 }
 
 /// Gives the nodes the disks and clocks that these faults need.
-async fn equip(
+async fn provision(
     environment: &dyn Environment,
     system: &dyn System,
     kinds: &[Kind],

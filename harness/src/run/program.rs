@@ -62,7 +62,7 @@ pub(super) enum Binary {
     /// `shakedown` itself, which contains strata.
     BuiltIn,
     /// The `strata` next to `shakedown`. Remote machines get this one, because it is a tenth of the size.
-    Beside(PathBuf),
+    Sibling(PathBuf),
     /// A program that the user specified.
     Named(PathBuf),
 }
@@ -72,7 +72,7 @@ impl Binary {
     pub fn path(&self) -> Option<&Path> {
         match self {
             Binary::BuiltIn => None,
-            Binary::Beside(path) | Binary::Named(path) => Some(path),
+            Binary::Sibling(path) | Binary::Named(path) => Some(path),
         }
     }
 
@@ -92,7 +92,7 @@ impl Binary {
 }
 
 /// Returns the path of a program in the same directory as this one.
-pub(super) fn beside(name: &str) -> Result<PathBuf> {
+pub(super) fn sibling(name: &str) -> Result<PathBuf> {
     let program = std::env::current_exe()
         .map_err(|error| Failure::harness(format!("cannot locate this executable: {error}")))?;
     Ok(program.with_file_name(name))

@@ -25,7 +25,7 @@ use std::io::BufReader;
 use std::path::PathBuf;
 use std::time::Duration;
 use systems::described::description::Extensions;
-use systems::last_words;
+use systems::log_excerpt;
 use testbed::ProcessState;
 
 /// The checks of every run that has servers, by their names under `checks` in `results.json`.
@@ -86,7 +86,7 @@ pub async fn record_late_exits(
 
 /// Adds the verdicts of the server checks that the run expects. An unexpected exit is checked in every run. The
 /// history's `verdicts` are passed in so that the first faulty node can be determined across all checks.
-pub fn judge(
+pub fn check(
     mut verdicts: BTreeMap<String, Verdict>,
     directory: &RunDir,
     run: &Run,
@@ -128,7 +128,7 @@ pub fn judge(
         ),
         (
             replicas::CHECK,
-            replicas::judge(directory, history, &events),
+            replicas::check(directory, history, &events),
         ),
         (
             backups::CHECK,
@@ -156,7 +156,7 @@ pub fn judge(
         stats.details.insert(ClientError::DETAIL.into(), errors);
     }
     let evidence = Evidence {
-        folder: directory,
+        directory,
         run,
         events: &events,
         records: faults,
@@ -191,10 +191,10 @@ fn check_crashes(
 
 fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) -> Verdict {
     let usual = Availability::default();
-    let answers = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
+    let startup_timeout = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
     let late = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
     let checker = Availability {
-        recovery: usual.recovery.max(answers),
+        recovery: usual.recovery.max(startup_timeout),
         outage: usual.outage.max(late * 4),
         silence: usual.silence.max(late * 2),
     };
@@ -246,7 +246,7 @@ fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
             cause: record
                 .error
                 .as_deref()
-                .map_or("it logged nothing".into(), last_words::one_line),
+                .map_or("it logged nothing".into(), log_excerpt::one_line),
             with_host: record.kind == HOST_LOST,
         })
         .collect()
@@ -342,7 +342,7 @@ mod tests {
         }
     }
 
-    fn folder(root: &std::path::Path) -> RunDir {
+    fn run_dir(root: &std::path::Path) -> RunDir {
         RunDir::create(root, "evidence", 1).unwrap()
     }
 
@@ -365,7 +365,7 @@ mod tests {
         faults: &[FaultRecord],
         probes: &[Probe],
     ) -> BTreeMap<String, Verdict> {
-        judge(
+        check(
             BTreeMap::new(),
             directory,
             &run(&CHECKS),
@@ -378,7 +378,7 @@ mod tests {
     #[test]
     fn a_panic_is_found_in_any_log_but_not_in_data_files() {
         let root = tempfile::tempdir().unwrap();
-        let directory = folder(root.path());
+        let directory = run_dir(root.path());
         fs::write(
             directory.node("n1").unwrap().join("strata.log"),
             "started\n",
@@ -433,7 +433,7 @@ mod tests {
             ),
         ] {
             let root = tempfile::tempdir().unwrap();
-            let directory = folder(root.path());
+            let directory = run_dir(root.path());
             crate::run::server_logs::tests::write_log(
                 &directory,
                 &[(0, "started"), (second, line)],
@@ -472,7 +472,7 @@ mod tests {
     #[test]
     fn a_description_forbids_lines_of_its_own_and_allows_built_in_ones() {
         let root = tempfile::tempdir().unwrap();
-        let directory = folder(root.path());
+        let directory = run_dir(root.path());
         let rules = "system: a\nlogs: {forbid: [is malformed], allow: ['panic: recovered']}";
         fs::write(directory.path().join("system.yaml"), rules).unwrap();
         let log = "panic: recovered in a handler\ndatabase disk image is malformed\n";
@@ -486,7 +486,7 @@ mod tests {
     #[test]
     fn an_unexpected_exit_is_a_violation_in_any_run() {
         let root = tempfile::tempdir().unwrap();
-        let directory = folder(root.path());
+        let directory = run_dir(root.path());
         let exit = FaultRecord {
             fault: 7,
             step: Step::Failed,
@@ -502,7 +502,7 @@ mod tests {
             error: Some("n2: process 9 ended with signal 6".into()),
         };
         let faults = [exit];
-        let verdicts = judge(
+        let verdicts = check(
             BTreeMap::new(),
             &directory,
             &run(&[]),
@@ -522,7 +522,7 @@ mod tests {
                 recovery::seconds(5_000_000)
             )
         );
-        let verdicts = judge(
+        let verdicts = check(
             BTreeMap::new(),
             &directory,
             &run(&[]),
@@ -540,9 +540,9 @@ mod tests {
             misunderstood: vec!["3 lines of the client program".into()],
             ..run(&[])
         };
-        let verdicts = judge(
+        let verdicts = check(
             BTreeMap::new(),
-            &folder(root.path()),
+            &run_dir(root.path()),
             &run,
             &History::default(),
             &[],
@@ -555,7 +555,7 @@ mod tests {
     #[test]
     fn failed_probes_are_an_outage() {
         let root = tempfile::tempdir().unwrap();
-        let directory = folder(root.path());
+        let directory = run_dir(root.path());
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 200, n < 10)).collect();
         let verdict = &run_checks(&directory, &[], &probes)[AVAILABILITY];
         assert_eq!(verdict.valid, Validity::Invalid);
@@ -571,7 +571,7 @@ mod tests {
     #[test]
     fn a_slow_restart_within_the_declared_time_is_not_an_outage() {
         let root = tempfile::tempdir().unwrap();
-        let directory = folder(root.path());
+        let directory = run_dir(root.path());
         let step = |step: &str, ms: u64| {
             let record = serde_json::json!({"fault": 1, "step": step, "time": ms * 1_000_000, "kind": "kill",
                 "targets": ["n1"]});
@@ -584,12 +584,12 @@ mod tests {
         ];
         let is_up = |ms: u64| !(500..30_000).contains(&ms);
         let probes: Vec<Probe> = (0..175).map(|n| probe(n * 200, is_up(n * 200))).collect();
-        let run_checks = |answers_within_s: f64| {
+        let run_checks = |startup_timeout_s: f64| {
             let run = Run {
-                answers_within_s,
+                answers_within_s: startup_timeout_s,
                 ..run(&CHECKS)
             };
-            judge(
+            check(
                 BTreeMap::new(),
                 &directory,
                 &run,

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
-use systems::last_words::{self, Severity};
+use systems::log_excerpt::{self, Severity};
 use testbed::Node;
 use tokio::sync::watch;
 
@@ -218,7 +218,7 @@ impl ServerLogs {
             if let Some(time) = line
                 .time
                 .filter(|time| (finding.last_good..=until).contains(time))
-                && last_words::severity(&line.text) > Severity::Normal
+                && log_excerpt::severity(&line.text) > Severity::Normal
             {
                 let pattern = mask_numbers(&line.text);
                 errors
@@ -228,7 +228,7 @@ impl ServerLogs {
             }
         });
         let rank = |(first, last): &(LogLine, u64)| {
-            let severity = last_words::severity(&first.text);
+            let severity = log_excerpt::severity(&first.text);
             let (persists, is_late) = (
                 last + PERSISTING >= until,
                 last + SECOND >= finding.first_bad,

@@ -3,7 +3,7 @@
 //! Every command that runs tests ([`test`](super::test()) itself, sweeps, suites, comparisons, shrinking) uses a
 //! session, so that they all choose the environment and handle interrupts in the same way.
 
-use super::judge::CheckedRun;
+use super::evaluation::CheckedRun;
 use super::prepare::{self, ValidatedSpec};
 use crate::exit::{At as _, Failure, Result};
 use crate::interrupt::Interrupt;
@@ -11,7 +11,7 @@ use crate::progress::Progress;
 use crate::spec::Spec;
 use nemesis::explore::Explorer;
 use results::RunDir;
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::doctor::{self, Choice};
@@ -146,7 +146,7 @@ impl Session {
         checked.explorer = explorer;
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.
-        let _hold = DirLock::take(directory.path())?;
+        let _lock = DirLock::take(directory.path())?;
         let log = directory.log();
         crate::log::redirect_to(&log).harness_at(&log)?;
         tracing::info!(

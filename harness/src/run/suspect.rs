@@ -17,11 +17,11 @@ use results::{Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 use std::ops::RangeInclusive;
-use systems::last_words::{self, Severity};
+use systems::log_excerpt::{self, Severity};
 use text::shown::capitalize;
 
 /// How far the timeline reaches beyond the first bad state.
-const AFTERMATH: u64 = 3 * SECOND;
+const TRAILING_WINDOW: u64 = 3 * SECOND;
 /// Maximum number of log lines that are considered, and that are shown.
 const MAX_LINES_READ: usize = 200_000;
 const MAX_LINES_SHOWN: usize = 100;
@@ -110,7 +110,7 @@ pub fn fault_before<'a>(faults: &'a [Fault], finding: &Finding) -> Option<&'a Fa
 
 /// The records of a run whose checks have been evaluated.
 pub struct Evidence<'a> {
-    pub folder: &'a RunDir,
+    pub directory: &'a RunDir,
     pub run: &'a Run,
     pub events: &'a [Event],
     pub records: &'a [FaultRecord],
@@ -128,7 +128,7 @@ impl Evidence<'_> {
         // The exits and log lines of a server that does not recover are symptoms of that.
         let rank = |finding: &Finding, check: &str| {
             let head_start = if check == recovery::CHECK {
-                AFTERMATH
+                TRAILING_WINDOW
             } else {
                 0
             };
@@ -211,7 +211,7 @@ impl Evidence<'_> {
             return Some(finding);
         }
         let (node, first_bad, description) = match check {
-            replicas::CHECK => return replicas::final_finding(self.folder),
+            replicas::CHECK => return replicas::final_finding(self.directory),
             CRASHES => {
                 let first = verdict.details.get("crashes")?.get(0)?;
                 let time = (first["time_ms"].as_f64()? * 1e6) as u64;
@@ -276,7 +276,7 @@ impl Evidence<'_> {
     }
 
     fn time_of(&self, found: &serde_json::Value) -> Option<u64> {
-        let (file, mut time) = (self.folder.path().join(found["file"].as_str()?), None);
+        let (file, mut time) = (self.directory.path().join(found["file"].as_str()?), None);
         let number = found["line"].as_u64()?;
         let visit = |line: &LogLine| time = time.or(line.time.filter(|_| line.number == number));
         self.logs.read(found["node"].as_str()?, &file, visit).ok()?;
@@ -293,7 +293,7 @@ impl Evidence<'_> {
         });
         let start = faults
             .first()
-            .map_or(finding.first_bad.saturating_sub(AFTERMATH), |fault| {
+            .map_or(finding.first_bad.saturating_sub(TRAILING_WINDOW), |fault| {
                 fault.from
             });
         let mut timeline = self.fault_entries(&faults, &finding);
@@ -354,7 +354,7 @@ impl Evidence<'_> {
                     .map(|time| TimelineEntry::new(time, EntryKind::Fault, &source, &healing)),
             );
         }
-        let period = finding.last_good..=finding.first_bad + AFTERMATH;
+        let period = finding.last_good..=finding.first_bad + TRAILING_WINDOW;
         let exits = self
             .records
             .iter()
@@ -371,7 +371,7 @@ impl Evidence<'_> {
     /// Returns the node's log from `start` on. A long log is reduced to the first occurrence of each error and the
     /// lines around the `anchors`, in their order.
     fn log_entries(&self, finding: &Finding, start: u64, anchors: &[u64]) -> Vec<TimelineEntry> {
-        let period = start.saturating_sub(SECOND / 2)..=finding.first_bad + AFTERMATH;
+        let period = start.saturating_sub(SECOND / 2)..=finding.first_bad + TRAILING_WINDOW;
         let mut lines = Vec::new();
         self.logs.read_all(&finding.node, |line| {
             if line.time.is_some_and(|time| period.contains(&time))
@@ -386,13 +386,13 @@ impl Evidence<'_> {
         // Warnings stand in for errors in a log that has none.
         let worst = lines
             .iter()
-            .map(|line| last_words::severity(&line.text))
+            .map(|line| log_excerpt::severity(&line.text))
             .max();
         let threshold = worst
             .unwrap_or(Severity::Error)
             .clamp(Severity::Warning, Severity::Error);
         let is_new_error = |line: &LogLine| {
-            last_words::severity(&line.text) >= threshold && seen.insert(mask_numbers(&line.text))
+            log_excerpt::severity(&line.text) >= threshold && seen.insert(mask_numbers(&line.text))
         };
         let errors = BTreeSet::from_iter(lines.iter().positions(is_new_error));
         let around = |index: usize| {

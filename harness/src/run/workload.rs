@@ -91,13 +91,13 @@ mod tests {
 
     #[test]
     fn a_ledger_counts_however_it_was_joined_with_others() {
-        let kept = |names: &[&str]| {
+        let retained = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
             ledgers(&names, &History::default()).len()
         };
-        assert_eq!(kept(&["register", "ledger"]), 1);
-        assert_eq!(kept(&["transfers+ledger"]), 1);
-        assert_eq!(kept(&["register+bank"]), 0);
+        assert_eq!(retained(&["register", "ledger"]), 1);
+        assert_eq!(retained(&["transfers+ledger"]), 1);
+        assert_eq!(retained(&["register+bank"]), 0);
     }
 
     #[test]

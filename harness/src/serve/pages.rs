@@ -12,7 +12,7 @@ use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
-use results::suite::nights::RECENT_SUITE_RUNS;
+use results::suite::overview::RECENT_SUITE_RUNS;
 use results::web::collections::{self, Collection, Entry, Kind};
 use results::web::live::LiveState;
 use results::web::row::{Row, State as RunState};
@@ -53,7 +53,7 @@ pub fn router(store: Store) -> Router {
         .route("/run/{*id}", page(run_page))
         .route("/live/{*id}", page(live_run))
         .route("/compare", get(compared))
-        .route("/nights", page(nights))
+        .route("/nights", page(suite_runs_page))
         .route("/trend", page(trend_page))
         .route("/collections", page(all_collections))
         .route("/collection/{*id}", page(one_collection))
@@ -171,13 +171,13 @@ fn live_run(site: &Shared, Path(id): Path<String>) -> PageResult {
         .map_err(|error| unreadable("The run", error))?;
     let planned =
         rows::stored(&site.store, &id).map_or(0.0, |stored| stored.spec.time.0.as_secs_f64());
-    let circumstances = LiveState {
+    let live_state = LiveState {
         planned_seconds: planned,
         phase: phase(&site.store, &id, tail.follow.newest, planned),
         bytes: tail.history_bytes,
         bytes_read: tail.history_read(),
     };
-    html_response(live::render(&row, &tail.follow, &circumstances))
+    html_response(live::render(&row, &tail.follow, &live_state))
 }
 
 /// Infers the phase of a run in progress from its files.
@@ -231,7 +231,7 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> PageResult {
             [] => String::new(),
         };
         let named = compared.named.iter();
-        let paths: Vec<_> = named.filter_map(|id| site.store.folder(id)).collect();
+        let paths: Vec<_> = named.filter_map(|id| site.store.directory(id)).collect();
         let mut read = subject::side(&label, &paths, recoveries)
             .map_err(|failure| wrong(&failure.to_string()))?;
         // Show paths relative to the store, as the list of runs does.
@@ -291,7 +291,7 @@ fn trend_page(site: &Shared, Query(fields): Fields) -> PageResult {
     html_response(trend::render(&site.all()?, name, metric))
 }
 
-fn nights(site: &Shared, Query(fields): Fields) -> PageResult {
+fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
     let found = site.scan()?;
     let read = |id: &Id| site.suite_runs.one(&site.store, id);
     let mut directories: BTreeMap<&str, Vec<&Id>> = BTreeMap::new();
@@ -310,7 +310,7 @@ fn nights(site: &Shared, Query(fields): Fields) -> PageResult {
     };
     let all = directories.get(suite).into_iter().flatten().copied();
     let all: Vec<_> = all.filter_map(read).take(RECENT_SUITE_RUNS).collect();
-    html_response(web::nights::render(&suites, suite, &all))
+    html_response(web::suite_runs::render(&suites, suite, &all))
 }
 
 fn all_collections(site: &Shared, (): ()) -> PageResult {
@@ -330,7 +330,7 @@ fn one_collection(site: &Shared, Path(id): Path<String>) -> PageResult {
     let one = collection(site, &id, &found);
     html_response(match (&one.night, id.split().0) {
         (None, _) | (_, "") => entry(site, &id, one).page(),
-        (Some(night), suite) => web::nights::one(suite, night, one.report.is_some()),
+        (Some(suite_run), suite) => web::suite_runs::one(suite, suite_run, one.report.is_some()),
     })
 }
 
@@ -344,7 +344,7 @@ fn entry(site: &Shared, id: &Id, collection: Collection) -> Entry {
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     let store = &site.store;
     let kind = match store
-        .folder(id)
+        .directory(id)
         .map(|directory| Contents::detect(&directory))
     {
         Some(Contents::Sweep) => Kind::Sweep,
@@ -409,7 +409,7 @@ fn file(site: &Shared, Path(path): Path<String>) -> PageResult {
             Html(web::removed(&run.to_string())),
         );
         site.store
-            .folder(&run)
+            .directory(&run)
             .is_none()
             .then(|| page.into_response())
     };

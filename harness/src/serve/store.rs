@@ -13,6 +13,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+#[doc(hidden)]
+pub use crate::compat::serve_store::*;
+
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 
@@ -150,19 +153,19 @@ impl Store {
     }
 
     /// Returns the canonical path of a directory, or `None` if it does not exist or is outside the store.
-    pub fn folder(&self, id: &Id) -> Option<PathBuf> {
+    pub fn directory(&self, id: &Id) -> Option<PathBuf> {
         let path = self.inside(Path::new(&id.0))?;
         path.is_dir().then_some(path)
     }
 
     pub fn run(&self, id: &Id) -> Option<RunDir> {
-        RunDir::open(&self.folder(id)?).ok()
+        RunDir::open(&self.directory(id)?).ok()
     }
 
     /// Returns the exploration in this directory, unless one of its records is something that [`Self::open`] refuses.
     pub(super) fn exploration(&self, id: &Id) -> Option<explore::Store> {
         self.metadata(id, "explore.json")?;
-        let directory = self.folder(id)?;
+        let directory = self.directory(id)?;
         let has_rounds = fs::symlink_metadata(directory.join("rounds.jsonl")).is_ok();
         let is_readable = !has_rounds || self.metadata(id, "rounds.jsonl").is_some();
         is_readable.then(|| explore::Store::at(&directory))
@@ -200,7 +203,7 @@ impl Store {
     /// Lists the files of a directory that may be served, with their sizes.
     pub fn files(&self, id: &Id) -> Vec<results::web::run::File> {
         let mut names: Vec<String> = SERVED_FILES.iter().map(|name| (*name).to_owned()).collect();
-        let Some(directory) = self.folder(id) else {
+        let Some(directory) = self.directory(id) else {
             return Vec::new();
         };
         names.extend(entries(&directory.join("plots")).map(|file| format!("plots/{file}")));

@@ -36,7 +36,7 @@ impl SuiteRuns {
         let mut summary = Summary::clone(&*self.read(store, id)?);
         let is_gone = |run: &&String| {
             Id::parse(&format!("{id}/{run}"))
-                .and_then(|run| store.folder(&run))
+                .and_then(|run| store.directory(&run))
                 .is_none()
         };
         summary.removed = summary

@@ -44,10 +44,10 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
         description,
         &description.resolve_settings(&spec.system_settings())?,
     );
-    let (installed, beside): (Vec<_>, Vec<_>) =
+    let (installed, adjacent): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
     let directory = description.folder.canonicalize().unwrap_or_default();
-    let mut own: Vec<PathBuf> = beside.iter().map(|path| join(&directory, path)).collect();
+    let mut own: Vec<PathBuf> = adjacent.iter().map(|path| join(&directory, path)).collect();
     add_imports(&mut own);
     let name = systems::registry::file(&spec.system).and_then(Path::file_name);
     own.splice(0..0, name.map(|name| directory.join(name)));

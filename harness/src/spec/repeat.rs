@@ -156,9 +156,9 @@ impl Repeat {
                 .iter()
                 .map(|(name, text)| (format!("nodes/{name}"), *text));
             for (name, is) in clients.chain([("system.yaml".to_owned(), &*description.text)]) {
-                let kept = self.directory.join(name);
-                if std::fs::read_to_string(&kept).is_ok_and(|was| was != is) {
-                    notes.push(format!("the current file differs from {}", kept.display()));
+                let saved = self.directory.join(name);
+                if std::fs::read_to_string(&saved).is_ok_and(|was| was != is) {
+                    notes.push(format!("the current file differs from {}", saved.display()));
                 }
             }
         }

@@ -92,8 +92,8 @@ impl Requests {
         let is_known = |op: &Op| {
             supports(op) && match op {
 Op::Txn { ops: own } => load.iter().any(|other| {
-let alike = |step| shape(step) == shape(&own[0]);
-matches!(other, Op::Txn { ops } if ops.iter().any(alike))
+let matching = |step| shape(step) == shape(&own[0]);
+matches!(other, Op::Txn { ops } if ops.iter().any(matching))
 }),
 Op::Add { key: own, .. } => load.iter().any(|other| matches!(other, Op::Add { key, .. } if store::object_type(key) == store::object_type(own))),
 _ => true,

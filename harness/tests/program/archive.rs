@@ -8,13 +8,13 @@ use cluster::api::Scan;
 use cluster::archive::restore::{
     ClusterSelector, RestoreTarget, clusters, inventories, newest_snapshot, restore,
 };
-use cluster::archive::{Objects, place};
+use cluster::archive::{Objects, location};
 use cluster::checkpoint::{Policy, RetentionPolicy, chain::Mode};
 use cluster::disk::{Disk, SimDisk};
 use cluster::log::Segments;
 use cluster::machine::{Machine, Message};
 use cluster::offline::Point;
-use cluster::shards::folder;
+use cluster::shards::data_dir;
 use cluster::store::open_shards_as;
 use cluster::types::{ServerId, ShardId};
 use std::collections::BTreeMap;
@@ -90,7 +90,7 @@ fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
         mode: Mode::Levels,
         keep: RetentionPolicy::default(),
     };
-    let layout = folder::read(disk.as_ref()).unwrap();
+    let layout = data_dir::read(disk.as_ref()).unwrap();
     let segments = Segments::with_size(1 << 20);
     let opened = open_shards_as(ServerId(1), &layout, disk, segments, 0, policy, 1).unwrap();
     let shards = opened.load_shards().unwrap().shards;
@@ -174,7 +174,7 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
         ]);
         assert_eq!(code, 0, "seed {seed}: {stdout}{stderr}");
         let archive = sandbox.dir.path().join("runs/latest/nodes/archive");
-        let objects = place::open(archive.to_str().unwrap(), false).unwrap();
+        let objects = location::open(archive.to_str().unwrap(), false).unwrap();
         let (cluster, manifest) = clusters(objects.as_ref()).unwrap().pop().unwrap();
         let shard_inventories = inventories(objects.as_ref(), cluster, &manifest).unwrap();
         let (mut until, mut whole, mut sent) = (u64::MAX, 0, 0);

@@ -1,7 +1,7 @@
 //! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
 //! were wrong.
 
-use crate::kept::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, third};
+use crate::fixtures::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, third};
 use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::fs;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 fn sandbox() -> Sandbox {
     let sandbox = Sandbox::new();
-    kept::copy_to(&sandbox.dir.path().join("runs"));
+    fixtures::copy_to(&sandbox.dir.path().join("runs"));
     sandbox
 }
 
@@ -154,7 +154,7 @@ fn the_report_of_an_old_sweep_is_regenerated() {
 #[test]
 fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let sandbox = Sandbox::new();
-    kept::copy_second_to(&sandbox.dir.path().join("runs"));
+    fixtures::copy_second_to(&sandbox.dir.path().join("runs"));
     let run = "run/20261222T121828Z-5";
     let before = results(&sandbox, run);
     // The run has too few operations, so its verdict is unknown.
@@ -192,13 +192,13 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let tuning = "runs/tune/strata/20261222T121928Z-8";
     let (code, stdout, stderr) = sandbox.run(&["tune", tuning, "--for", "1s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let answer = "checkpoint.every=2300 meets RTO 2.00 s and RPO 0.";
-    assert!(stdout.contains(answer), "{stdout}");
+    let conclusion = "checkpoint.every=2300 meets RTO 2.00 s and RPO 0.";
+    assert!(stdout.contains(conclusion), "{stdout}");
 }
 
 fn third_sandbox() -> Sandbox {
     let sandbox = Sandbox::new();
-    kept::copy_third_to(&sandbox.dir.path().join("runs"));
+    fixtures::copy_third_to(&sandbox.dir.path().join("runs"));
     sandbox
 }
 

@@ -32,13 +32,13 @@ fn only_unprotected_runs_are_removed_and_only_with_delete() {
     let (code, stdout, stderr) = sandbox.run(&["gc", "--keep-last", "2", "--delete", "--json"]);
     assert_eq!(code, 0, "{stderr}");
     let printed: Value = serde_json::from_str(&stdout).unwrap();
-    let goes = |run: &&Value| run["goes"] == true;
+    let is_removed = |run: &&Value| run["goes"] == true;
     assert_eq!(
         printed["runs"]
             .as_array()
             .unwrap()
             .iter()
-            .filter(goes)
+            .filter(is_removed)
             .count(),
         1
     );

@@ -5,7 +5,7 @@
 #[path = "../../../checker/tests/notation/mod.rs"]
 mod notation;
 
-use crate::kept::{self, third};
+use crate::fixtures::{self, third};
 use crate::sandbox::Sandbox;
 use clap::CommandFactory;
 use harness::cli::Cli;
@@ -209,13 +209,13 @@ fn golden_histories() {
 #[test]
 fn stored_runs() {
     let mut transcript = Transcript::new();
-    kept::copy_third_to(&transcript.path("runs"));
-    kept::copy_to(&transcript.path("runs"));
+    fixtures::copy_third_to(&transcript.path("runs"));
+    fixtures::copy_to(&transcript.path("runs"));
     for (run, expected) in [
         (third::RUN, VALID),
         (third::DISK_FULL, VALID),
-        (kept::RUN, VALID),
-        (kept::CUT_SHORT, UNKNOWN),
+        (fixtures::RUN, VALID),
+        (fixtures::CUT_SHORT, UNKNOWN),
     ] {
         transcript.run(&format!("analyze runs/{run} -q"), expected);
     }
@@ -225,7 +225,7 @@ fn stored_runs() {
 #[test]
 fn stale_read_during_a_fault() {
     let mut transcript = Transcript::new();
-    kept::copy_third_to(&transcript.path("runs"));
+    fixtures::copy_third_to(&transcript.path("runs"));
     let run = transcript.path("runs").join(third::RUN);
     // While n1 is down, let n2 return the previous value.
     let read = r#""time":1709099947,"process":1,"type":"ok","f":"read","key":0,"value":"#;
@@ -247,22 +247,30 @@ fn stale_read_during_a_fault() {
 #[test]
 fn stored_campaigns() {
     let mut transcript = Transcript::new();
-    kept::copy_to(&transcript.path("runs"));
-    kept::copy_second_to(&transcript.path("second"));
-    kept::copy_third_to(&transcript.path("runs"));
+    fixtures::copy_to(&transcript.path("runs"));
+    fixtures::copy_second_to(&transcript.path("second"));
+    fixtures::copy_third_to(&transcript.path("runs"));
     let sides = "second/compare-20261222T121902Z-9";
     for command in [
-        format!("sweep runs/{} --report --rto 2s", kept::SWEEP),
+        format!("sweep runs/{} --report --rto 2s", fixtures::SWEEP),
         format!("sweep runs/{} --report", third::SWEEP),
         // No trial fits into this time.
         format!("tune runs/{} --for 1s -q", third::TUNING),
-        format!("compare runs/{} runs/{}", kept::RUN, kept::OTHER_RUN),
+        format!(
+            "compare runs/{} runs/{}",
+            fixtures::RUN,
+            fixtures::OTHER_RUN
+        ),
         format!("compare {sides}/a {sides}/b"),
     ] {
         transcript.run(&command, VALID);
     }
     // No command prints the summary of a suite run again.
-    for suite in [kept::SUITE_RUN, third::FINISHED_SUITE, third::KILLED_SUITE] {
+    for suite in [
+        fixtures::SUITE_RUN,
+        third::FINISHED_SUITE,
+        third::KILLED_SUITE,
+    ] {
         let path = transcript.path("runs").join(suite).join("results.json");
         let summary = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
         let printed = results::suite::table::summary(&summary, false);

@@ -30,7 +30,11 @@ fn killed_at(sandbox: &Sandbox, args: &[&str], parent: &str, file: &str, text: &
     child.kill().unwrap();
     child.wait().unwrap();
     let directory = directory.expect("the command wrote the expected text");
-    while results::hold::DirLock::take(&directory).unwrap().is_none() && Instant::now() < end {
+    while results::dir_lock::DirLock::take(&directory)
+        .unwrap()
+        .is_none()
+        && Instant::now() < end
+    {
         std::thread::sleep(Duration::from_millis(20));
     }
     directory.display().to_string()
@@ -175,8 +179,8 @@ fn a_killed_comparison_resumes_with_complete_pairs() {
             3
         );
     }
-    let kept = std::fs::read_to_string(format!("{directory}/comparison.json")).unwrap();
-    assert_eq!(kept.trim(), stdout.trim());
+    let saved = std::fs::read_to_string(format!("{directory}/comparison.json")).unwrap();
+    assert_eq!(saved.trim(), stdout.trim());
 }
 
 #[test]

@@ -72,8 +72,8 @@ fn histories_of_other_tools_are_checked_and_converted() {
     let check = ["check", "stale.edn", "--model", "cas-register=0", "--json"];
     let (code, stdout, stderr) = sandbox.run(&check);
     assert_eq!(code, 1, "{stderr}");
-    let judged: serde_json::Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!(judged["format"], "jepsen-edn");
+    let result: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    assert_eq!(result["format"], "jepsen-edn");
     let convert = [
         "convert",
         "stale.edn",

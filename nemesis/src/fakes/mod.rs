@@ -419,14 +419,14 @@ impl Node for FakeNode {
         state.advance();
         state.note(format!("{signal:?} {} {}", process.node, process.pid));
         let unkillable = state.has(Fault::Unkillable);
-        let tireless = state.has(Fault::RunsWhileStopped);
+        let runs_while_stopped = state.has(Fault::RunsWhileStopped);
         let server = state.servers.get_mut(&self.id).unwrap();
         if let Some((held, now)) = &mut server.process
             && held == process
         {
             match signal {
-                Signal::Stop if !tireless => server.ran += server.since.elapsed(),
-                Signal::Continue if !tireless => server.since = Instant::now(),
+                Signal::Stop if !runs_while_stopped => server.ran += server.since.elapsed(),
+                Signal::Continue if !runs_while_stopped => server.since = Instant::now(),
                 _ => {}
             }
             *now = match signal {

@@ -183,9 +183,9 @@ impl Admin for FakeSystem {
         let mut state = self.0.lock();
         state.advance();
         let old = state.leader.clone().unwrap();
-        let heir = to.cloned();
+        let successor = to.cloned();
         let next = state.members.iter().find(|node| **node != old).cloned();
-        let next = heir.or(next).unwrap();
+        let next = successor.or(next).unwrap();
         state.note(format!("transfer {old} to {next}"));
         if !state.has(Fault::IgnoresTransfer) {
             state.leader = Some(next);

@@ -46,8 +46,8 @@ pub static DEFINITION: Definition = Definition {
     overhead_ms: 2_000,
     // All servers use one archive.
     targets: Targets::Own(|_, seed| {
-        let mut mishaps = Deck::new(seed, "archive", ArchiveVariant::ALL.to_vec());
-        deck::from_fn(move |_| (mishaps.draw().map(Into::into), Target::All))
+        let mut variants = Deck::new(seed, "archive", ArchiveVariant::ALL.to_vec());
+        deck::from_fn(move |_| (variants.draw().map(Into::into), Target::All))
     }),
     traits: |fault| {
         if fault
@@ -92,7 +92,7 @@ named! {
 }
 
 impl ArchiveVariant {
-    fn trouble(self) -> DiskFault {
+    fn disk_fault(self) -> DiskFault {
         match self {
             ArchiveVariant::Unreachable | ArchiveVariant::LostWhileUnreachable => DiskFault::Errors,
             ArchiveVariant::Full => DiskFault::Full,
@@ -159,7 +159,7 @@ impl Nemesis for Archive {
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let disk = disk(ctx)?;
-        let fault = self.variant.trouble();
+        let fault = self.variant.disk_fault();
         await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.hit = true;
         disk.set_trouble(fault);

@@ -11,7 +11,7 @@ use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
 use crate::overlap::Overlap;
-use crate::partition::{aim_at, network, probe, reopen, with_peers};
+use crate::partition::{network, probe, reopen, target_links, with_peers};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,
@@ -90,7 +90,7 @@ impl Nemesis for Hold {
             Some(Packets::BothWays) | None => true,
         });
         let held = with_peers(held, &hit, fault, view, stream)?;
-        Ok(aim_at(hit, held, view, None))
+        Ok(target_links(hit, held, view, None))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {

@@ -83,7 +83,7 @@ impl Nemesis for Join {
         let Some(absent) = &mut self.absent else {
             return Ok(Effect::nothing(ctx));
         };
-        let (effect, ..) = absent.bring_back(ctx).await?;
+        let (effect, ..) = absent.start_and_catch_up(ctx).await?;
         self.absent = None;
         Ok(effect)
     }

@@ -74,7 +74,7 @@ impl Nemesis for Kill {
         // Report errors only now, so that one failed start does not keep the other servers down.
         let started = started.into_iter().collect::<Result<Vec<_>>>()?;
         let at = ctx.clock.now();
-        let answers = started.iter().map(|(old, new)| async move {
+        let responses = started.iter().map(|(old, new)| async move {
             let waited = await_response(ctx, &new.node).await?;
             let text = format!(
                 "process {} replaced {} and responded after {} ms",
@@ -84,7 +84,7 @@ impl Nemesis for Kill {
             );
             Ok::<_, Error>((new.node.to_string(), json!(text)))
         });
-        let proof: Map<_, _> = try_join_all(answers).await?.into_iter().collect();
+        let proof: Map<_, _> = try_join_all(responses).await?.into_iter().collect();
         self.killed.clear();
         Ok(Effect { at, proof })
     }

@@ -93,7 +93,7 @@ pub struct Lag {
 
 struct Behind {
     follower: NodeId,
-    aim: FaultTarget,
+    target: FaultTarget,
     snapshots: Mutex<SnapshotCounter>,
     /// The filler that the follower has missed. `None` if the log indexes made filler unnecessary.
     filler: Option<Filler>,
@@ -158,7 +158,7 @@ impl Nemesis for Lag {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         let cuts = links::isolate(&nodes, &view.nodes());
-        Ok(partition::aim_at(nodes, cuts, view, None))
+        Ok(partition::target_links(nodes, cuts, view, None))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
@@ -196,7 +196,7 @@ impl Nemesis for Lag {
                 let filler_bytes =
                     (2 * behind.missed_bytes()).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
                 match self
-                    .leave_behind(ctx, &behind.aim, attempts, filler_bytes)
+                    .leave_behind(ctx, &behind.target, attempts, filler_bytes)
                     .await
                 {
                     Ok((again, _)) => behind = again,
@@ -279,7 +279,7 @@ impl Lag {
         let baseline = held.or(before).unwrap_or_default();
         let behind = Behind {
             follower,
-            aim: target.clone(),
+            target: target.clone(),
             snapshots: Mutex::new(SnapshotCounter::new(&baseline)),
             filler,
         };

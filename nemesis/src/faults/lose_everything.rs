@@ -15,7 +15,7 @@ use crate::{
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
-use checker::history::taken_back::BACKUP_BEGAN;
+use checker::history::rollback::BACKUP_BEGAN;
 use futures::future::try_join_all;
 use serde_json::json;
 use std::time::Duration;
@@ -112,7 +112,10 @@ impl Nemesis for LoseEverything {
     }
 
     fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        Ok(servers::aim_at(Target::All.resolve(view, stream)?, view))
+        Ok(servers::target_nodes(
+            Target::All.resolve(view, stream)?,
+            view,
+        ))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {

@@ -119,7 +119,7 @@ impl Nemesis for Members {
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
-        Ok(servers::aim_at(nodes, view))
+        Ok(servers::target_nodes(nodes, view))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
@@ -157,7 +157,7 @@ impl Nemesis for Members {
             self.absent = None;
             return Ok(Effect::nothing(ctx));
         }
-        let (mut effect, mut status, mut installed) = absent.bring_back(ctx).await?;
+        let (mut effect, mut status, mut installed) = absent.start_and_catch_up(ctx).await?;
         if needs_snapshot && absent.is_empty() {
             if installed == 0 {
                 (status, installed) = absent.await_snapshot(ctx).await?;

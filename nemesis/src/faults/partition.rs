@@ -86,7 +86,7 @@ impl Nemesis for Partition {
             }
         };
         let cuts = with_peers(cuts, &hit, fault, view, stream)?;
-        Ok(aim_at(hit, cuts, view, direction))
+        Ok(target_links(hit, cuts, view, direction))
     }
 
     /// Blocks the links, then verifies that exactly these are blocked.
@@ -96,11 +96,11 @@ impl Nemesis for Partition {
         // Read the counters after blocking, so as not to delay it. The probes are sent later still.
         let before = dropped(network.as_ref(), links).await?;
 
-        let mut kept = links::all(&ctx.node_ids());
-        kept.retain(|link| !links.contains(link) && !self.0.is_disturbed(ctx, link));
-        let (over_cut, over_kept) = futures::future::join(
+        let mut intact = links::all(&ctx.node_ids());
+        intact.retain(|link| !links.contains(link) && !self.0.is_disturbed(ctx, link));
+        let (over_cut, over_intact) = futures::future::join(
             probe(network.as_ref(), links, LOST_AFTER),
-            probe(network.as_ref(), &kept, ARRIVAL_TIMEOUT),
+            probe(network.as_ref(), &intact, ARRIVAL_TIMEOUT),
         )
         .await;
         if let Some((link, _)) = over_cut?.into_iter().find(|(_, arrived)| *arrived) {
@@ -108,9 +108,9 @@ impl Nemesis for Partition {
                 "a probe passed the blocked link {link}"
             )));
         }
-        let mut kept = over_kept?;
-        kept.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
-        if let Some((link, _)) = kept.iter().find(|(_, arrived)| !*arrived) {
+        let mut intact = over_intact?;
+        intact.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
+        if let Some((link, _)) = intact.iter().find(|(_, arrived)| !*arrived) {
             return Err(Error::Failed(format!(
                 "a probe was lost on {link}, which is not blocked"
             )));
@@ -122,9 +122,9 @@ impl Nemesis for Partition {
         }
         let proof = proof_from([
             ("links_cut", json!(links.len())),
-            ("links_kept", json!(kept.len())),
+            ("links_kept", json!(intact.len())),
             ("probes_lost", json!(links.len())),
-            ("probes_arrived", json!(kept.len())),
+            ("probes_arrived", json!(intact.len())),
             ("dropped", json!(dropped)),
         ]);
         Ok(Effect { at, proof })
@@ -184,7 +184,7 @@ pub(crate) fn with_peers(
 }
 
 /// Returns the [`FaultTarget`] for blocking these links, with its impact and the remaining connectivity.
-pub(crate) fn aim_at(
+pub(crate) fn target_links(
     nodes: Vec<NodeId>,
     cuts: Vec<Link>,
     view: &View,

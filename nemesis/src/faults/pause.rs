@@ -50,7 +50,10 @@ impl Nemesis for Pause {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        Ok(servers::aim_at(fault.target.resolve(view, stream)?, view))
+        Ok(servers::target_nodes(
+            fault.target.resolve(view, stream)?,
+            view,
+        ))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {

@@ -81,7 +81,7 @@ impl Nemesis for PowerLoss {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        let mut target = servers::aim_at(fault.target.resolve(view, stream)?, view);
+        let mut target = servers::target_nodes(fault.target.resolve(view, stream)?, view);
         if self.tear.is_some() {
             target = target.seeded(stream);
         }
@@ -103,9 +103,9 @@ impl Nemesis for PowerLoss {
                 ),
                 Some(mut tear) => {
                     tear.seed = target.seed() + (fault_index << 32);
-                    let (lost, kept) =
+                    let (lost, retained) =
                         disks::run_blocking(&disk, move |disk| disk.tear(tear)).await??;
-                    (lost, format!("; {kept} other bytes survived"))
+                    (lost, format!("; {retained} other bytes survived"))
                 }
             };
             effect.update_text(node.as_str(), |gone| {

@@ -63,21 +63,21 @@ impl Nemesis for Transfer {
             .filter(|node| !nodes.contains(node))
             .collect();
         let named = stream.coin();
-        let mut heir = stream.pick(&others).filter(|_| named).cloned();
+        let mut successor = stream.pick(&others).filter(|_| named).cloned();
         if let Some(peers) = &fault.details.peers {
             let peers = peers.resolve(view, stream)?;
-            heir = others
+            successor = others
                 .into_iter()
                 .find(|node| peers.contains(node))
-                .or(heir);
+                .or(successor);
         }
-        let to = heir.as_ref().map_or("any", NodeId::as_str);
+        let to = successor.as_ref().map_or("any", NodeId::as_str);
         Ok(FaultTarget {
             shape: proof_from([("to", json!(to))]),
             leader: nodes.first().cloned(),
             hit_leader: true,
             nodes,
-            heir,
+            heir: successor,
             ..FaultTarget::default()
         })
     }

@@ -72,7 +72,7 @@ impl Nemesis for Wipe {
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
-        Ok(servers::aim_at(nodes, view))
+        Ok(servers::target_nodes(nodes, view))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
@@ -123,7 +123,7 @@ impl Nemesis for Wipe {
         let Some(absent) = &mut self.absent else {
             return self.kill.heal(ctx).await;
         };
-        let (mut effect, ..) = absent.bring_back(ctx).await?;
+        let (mut effect, ..) = absent.start_and_catch_up(ctx).await?;
         let way = if absent.is_removed() {
             "removal and addition"
         } else {
@@ -143,7 +143,7 @@ async fn await_other_leader(ctx: &Context, gone: &NodeId) -> Result<()> {
         let leader = view.leader().map(NodeId::as_str);
         let agree = leader.is_some()
             && view
-                .answers()
+                .responses()
                 .all(|(_, status)| status.leader.as_deref() == leader);
         if agree || !view.reports_roles() {
             return Ok(());

@@ -19,7 +19,7 @@ const ROLE_INTERVAL: Duration = Duration::from_millis(100);
 impl Run<'_> {
     /// Waits until a node reaches the point, and reserves the fault's nodes. Returns `None` if the fault has failed or
     /// is skipped, or the run is stopping.
-    pub(super) async fn aim_at_point(
+    pub(super) async fn select_target_at_point(
         &self,
         group: &Group<'_>,
         fault_index: usize,
@@ -113,18 +113,18 @@ impl Run<'_> {
             };
             named.target = victims(&named, &candidates, &node);
             match self.draw(group, fault_index, &named, &ordered) {
-                Ok(mut aim) => {
-                    trap.close(&mut aim, &node, point).await?;
+                Ok(mut target) => {
+                    trap.close(&mut target, &node, point).await?;
                     let seen = format!("{node} reached `{point}`");
                     self.begin(
                         group,
                         fault_index,
                         Instant::now(),
                         &view,
-                        &mut aim,
+                        &mut target,
                         Some(seen),
                     );
-                    return Ok(Some(aim));
+                    return Ok(Some(target));
                 }
                 Err(error) if Instant::now() >= deadline => return Err(error),
                 // Another fault is active on one of the nodes, so this occurrence of the point is skipped.

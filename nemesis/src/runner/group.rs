@@ -31,7 +31,7 @@ struct FaultState<'a> {
     fault: &'a PlannedFault,
     stage: Stage,
     began: Instant,
-    aim: FaultTarget,
+    target: FaultTarget,
     /// Whether it has a crash point that has not been armed yet.
     is_unarmed: bool,
 }
@@ -59,7 +59,7 @@ impl FaultState<'_> {
     }
 
     fn has(&self, node: &NodeId) -> bool {
-        self.stage < Stage::Over && self.aim.nodes.contains(node)
+        self.stage < Stage::Over && self.target.nodes.contains(node)
     }
 }
 
@@ -69,7 +69,7 @@ impl<'a> Group<'a> {
             fault,
             stage: Stage::Planned,
             began: Instant::now(),
-            aim: FaultTarget::default(),
+            target: FaultTarget::default(),
             is_unarmed: fault.crash_point().is_some(),
         });
         Self {
@@ -151,7 +151,9 @@ impl<'a> Group<'a> {
         let silencing = states
             .iter()
             .filter(|life| life.is_in_force() && life.fault.kind.stops_servers());
-        silencing.flat_map(|life| life.aim.nodes.clone()).collect()
+        silencing
+            .flat_map(|life| life.target.nodes.clone())
+            .collect()
     }
 
     /// Returns the stage of a fault that prevents the fault at this index from targeting these nodes, if any.
@@ -183,7 +185,7 @@ impl<'a> Group<'a> {
             let cuts = states
                 .iter()
                 .filter(|life| life.is_in_force())
-                .flat_map(|life| life.aim.cuts.clone());
+                .flat_map(|life| life.target.cuts.clone());
             impact::compute(
                 &self.before.nodes(),
                 leader.as_ref(),
@@ -196,7 +198,7 @@ impl<'a> Group<'a> {
             fault: &self.faults[fault_index],
             stage: Stage::Injecting,
             began,
-            aim: target.clone(),
+            target: target.clone(),
             is_unarmed: false,
         };
         let with = impact();

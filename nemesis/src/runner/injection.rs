@@ -13,12 +13,12 @@ use tokio::time::{Instant, timeout};
 pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
     pub fault: PlannedFault,
-    pub aim: FaultTarget,
+    pub target: FaultTarget,
 }
 
 impl Injection {
     fn record(&self, step: Step, effect: Effect) -> FaultRecord {
-        record(&self.fault, &self.aim, step, effect)
+        record(&self.fault, &self.target, step, effect)
     }
 }
 
@@ -60,16 +60,16 @@ impl Run<'_> {
         let mut begun = Injection {
             nemesis: crate::create(fault),
             fault: fault.clone(),
-            aim: target,
+            target,
         };
         self.note(&begun.record(Step::Intend, intention)).await?;
 
-        let injected = self.inject(begun.nemesis.as_mut(), &begun.aim).await;
-        let resumed = self.resume_disks(fault, &begun.aim).await;
+        let injected = self.inject(begun.nemesis.as_mut(), &begun.target).await;
+        let resumed = self.resume_disks(fault, &begun.target).await;
         let mut effect = match injected.and_then(|effect| resumed.map(|()| effect)) {
             Ok(effect) => effect,
             Err(error) => {
-                let (mut error, target) = (error.to_string(), begun.aim.clone());
+                let (mut error, target) = (error.to_string(), begun.target.clone());
                 // Undo a partial injection first, because the `failed` record implies that nothing remains of it.
                 if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
                     error = format!("{error}; and {NOT_UNDONE}: {unhealed}");
@@ -80,7 +80,7 @@ impl Run<'_> {
         };
         self.summary.lock().effective += 1;
         in_force();
-        if let Some(seen) = begun.aim.shape.get(targeting::WHEN) {
+        if let Some(seen) = begun.target.shape.get(targeting::WHEN) {
             effect.proof.insert(targeting::WHEN.into(), seen.clone());
         }
         let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
@@ -90,7 +90,9 @@ impl Run<'_> {
 
     /// Writes the `filler` of an active fault, if it has any. The stop signal cancels this.
     pub(super) async fn write_filler(&self, begun: &Injection) {
-        if let (Some(amount), [absent, ..]) = (begun.fault.details.filler(), &begun.aim.nodes[..]) {
+        if let (Some(amount), [absent, ..]) =
+            (begun.fault.details.filler(), &begun.target.nodes[..])
+        {
             tokio::select! {
                 () = stopped(self.stop.clone()) => {}
                 () = crate::lag::write_filler(self.ctx, absent, amount) => {}
@@ -115,7 +117,7 @@ impl Run<'_> {
 
     /// Records that a fault could not be healed, and keeps it for another attempt.
     pub(super) async fn leave_unhealed(&self, left: Injection, error: &Error) -> Result<()> {
-        self.fail(&left.fault, &left.aim, format!("not healed: {error}"))
+        self.fail(&left.fault, &left.target, format!("not healed: {error}"))
             .await?;
         self.unhealed.lock().push(left);
         Ok(())
@@ -152,9 +154,10 @@ impl Run<'_> {
     /// Heals a fault within `limit`, if given, and within the nemesis's own timeout.
     async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
         let servers = self.ctx.system.servers();
-        let answers = servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.answers_within());
-        let own =
-            nemesis.limit() + answers.saturating_sub(DEFAULT_STARTUP_TIMEOUT) * nemesis.waits();
+        let startup_timeout =
+            servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.answers_within());
+        let own = nemesis.limit()
+            + startup_timeout.saturating_sub(DEFAULT_STARTUP_TIMEOUT) * nemesis.waits();
         let limit = limit.map_or(own, |limit| limit.min(own));
         timeout(limit, nemesis.heal(self.ctx))
             .await
@@ -167,7 +170,7 @@ impl Run<'_> {
         target: &FaultTarget,
         error: String,
     ) -> Result<()> {
-        let error = systems::last_words::one_line(&error);
+        let error = systems::log_excerpt::one_line(&error);
         self.summary
             .lock()
             .failed

@@ -49,7 +49,7 @@ impl Run<'_> {
             self.wait(due, Some(group)).await?;
         }
         if let Some(point) = point {
-            return self.aim_at_point(group, fault_index, point).await;
+            return self.select_target_at_point(group, fault_index, point).await;
         }
         self.until(|| group.may_begin(fault_index)).await;
         if *self.stop.borrow() {
@@ -141,7 +141,7 @@ impl Run<'_> {
                 Target::Helper(nodes, _) => nodes.as_mut(),
                 nodes => nodes,
             };
-            let meant =
+            let intended =
                 view.nodes()
                     .into_iter()
                     .zip(&names)
@@ -151,7 +151,7 @@ impl Run<'_> {
                         Target::Matched => matched == Some(node),
                         target => target.named().contains(name),
                     });
-            let nodes = Vec::from_iter(meant.map(|(_, node)| node.clone()));
+            let nodes = Vec::from_iter(intended.map(|(_, node)| node.clone()));
             if !nodes.is_empty() {
                 *target = Target::Nodes(nodes);
             }

@@ -399,12 +399,12 @@ async fn a_wiped_server_is_removed_only_after_it_is_dead() {
 #[tokio::test(start_paused = true)]
 async fn a_membership_change_without_effect_fails() {
     let faults = plan(vec![members(Change::RemoveAdd, Target::Follower)]);
-    let kept = trial(&faults, &[Fault::NoRemovals], None).await;
+    let retained = trial(&faults, &[Fault::NoRemovals], None).await;
     assert_eq!(
-        kept.summary.failed[0].1,
+        retained.summary.failed[0].1,
         "no effect: n3 was removed but is still a member: n1 reports the voters n1 n2 n3 n4 n5"
     );
-    assert!(kept.cluster.is_whole());
+    assert!(retained.cluster.is_whole());
 
     let faults = plan(vec![members(Change::Replace, Target::Follower)]);
     let whole = trial(&faults, &[Fault::NeverCompacts], None).await;

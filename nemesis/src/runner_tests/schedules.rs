@@ -160,9 +160,9 @@ async fn a_fault_waits_for_its_state_and_fails_without_it() {
         ["pause", "n4", 100, 200],
         ["kill", "matched", 200, 500, {"when": {"behind": 500}}],
     ]));
-    let came = run_successfully(&plan).await;
-    assert!(came.acts().starts_with("Stop n4 104, Kill n4 104"));
-    let seen = came.record(2, Step::Effective).proof["when"]
+    let outcome = run_successfully(&plan).await;
+    assert!(outcome.acts().starts_with("Stop n4 104, Kill n4 104"));
+    let seen = outcome.record(2, Step::Effective).proof["when"]
         .as_str()
         .unwrap();
     assert!(seen.starts_with("n4 has 50"), "{seen}");

@@ -4,7 +4,7 @@ use crate::amounts::pluralize;
 use crate::records::explore::{
     Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage, Store, Tally,
 };
-use crate::records::folder::Result;
+use crate::records::run_dir::Result;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -82,19 +82,19 @@ impl Effect {
         }
         let mut pairs = pairs.to_vec();
         pairs.sort_by(|a, b| (a.1 - a.0).total_cmp(&(b.1 - b.0)));
-        let (befores, steps): (Vec<f64>, Vec<f64>) =
+        let (baselines, steps): (Vec<f64>, Vec<f64>) =
             pairs.iter().map(|(from, to)| (from, to - from)).unzip();
         let trimmed = if n < SUFFICIENT_PAIRS { 0 } else { n / 5 };
-        let kept = &steps[trimmed..n - trimmed];
+        let retained = &steps[trimmed..n - trimmed];
         let winsorised = Vec::from_iter(
             steps
                 .iter()
-                .map(|step| step.clamp(kept[0], kept[kept.len() - 1])),
+                .map(|step| step.clamp(retained[0], retained[retained.len() - 1])),
         );
-        let (difference, left) = (mean(kept)?, kept.len() as f64);
+        let (difference, left) = (mean(retained)?, retained.len() as f64);
         let error = (variance(&winsorised)? * (n - 1) as f64 / (left * (left - 1.0))).sqrt();
         let half_width = error * student::quantile(0.5 + CONFIDENCE / 2.0, left - 1.0);
-        let before = mean(&befores[trimmed..n - trimmed])?;
+        let before = mean(&baselines[trimmed..n - trimmed])?;
         let margin = (NEGLIGIBLE * before.abs()).max(resolution);
         Some(Self {
             of: of.to_owned(),

@@ -8,8 +8,8 @@
 //! | `runs/`, or a directory per test in a suite run | the run directories | by the runs |
 //! | `results.json`, `report.html` and others | the reports | whenever the campaign stops |
 
-use super::folder::{Result, io_error, read_document, replace, write_document};
 use super::lines::{Lines, read_lines};
+use super::run_dir::{Result, io_error, read_document, replace, write_document};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Append-only JSON Lines files that can be read while they grow, and that tolerate a killed writer.
 
-use crate::records::folder::{Error, Result, io_error};
+use crate::records::run_dir::{Error, Result, io_error};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -3,13 +3,16 @@
 pub mod backups;
 pub mod campaign;
 pub mod diagnosis;
+pub mod dir_lock;
 pub mod explore;
-pub mod folder;
-pub mod hold;
 pub mod lines;
 pub mod reading;
 pub mod recorded;
-pub mod stretch;
+pub mod run_dir;
+pub mod run_interval;
 pub mod suite;
 pub mod sweep;
 pub mod tune;
+
+#[doc(hidden)]
+pub use crate::compat::records::*;

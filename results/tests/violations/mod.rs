@@ -362,8 +362,9 @@ impl Checker for Cycle {
         let anomaly: Anomaly = serde_json::from_value(self.0.clone()).expect("an anomaly");
         match cycles::verify(history, &anomaly) {
             Ok(_) => {
-                let whys: Vec<&str> = anomaly.steps.iter().map(|step| step.why.as_str()).collect();
-                Verdict::invalid(format!("{}: {}", anomaly.name, whys.join("; ")))
+                let reasons: Vec<&str> =
+                    anomaly.steps.iter().map(|step| step.why.as_str()).collect();
+                Verdict::invalid(format!("{}: {}", anomaly.name, reasons.join("; ")))
                     .with("anomalies", json!([self.0]))
             }
             Err(_) => Verdict::valid(),

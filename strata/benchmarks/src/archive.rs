@@ -17,7 +17,7 @@ use strata::archive::restore::{
 };
 use strata::archive::writer::ArchiveOutcome;
 use strata::archive::{
-    ArchiveError, ArchiveRequest, ArchiveWork, Claim, FIRST_SHARD, Objects, Writer, place,
+    ArchiveError, ArchiveRequest, ArchiveWork, Claim, FIRST_SHARD, Objects, Writer, location,
 };
 use strata::checkpoint::RetentionPolicy;
 use strata::offline::Point;
@@ -54,7 +54,7 @@ impl Archive {
         let mut report = Report::new("archive", facts);
         let own = scratch.path().join("archive").display().to_string();
         let url = self.archive.as_deref().unwrap_or(&own);
-        let objects = place::open(url, true)?;
+        let objects = location::open(url, true)?;
         let changed = self.fill(objects.clone(), &mut report)?;
         report.result("bytes archived per changed page byte", changed);
 

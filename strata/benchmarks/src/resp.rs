@@ -24,8 +24,8 @@ pub enum Reply {
 
 impl Connection {
     /// Adds a command to the next [`Connection::flush`].
-    pub fn queue(&mut self, words: &[&str]) {
-        encode(&mut self.request, words);
+    pub fn queue(&mut self, args: &[&str]) {
+        encode(&mut self.request, args);
     }
 
     /// Sends the queued commands, and reads the given number of replies.
@@ -43,17 +43,17 @@ impl Connection {
         within(REQUEST_TIMEOUT, addr, exchange).await
     }
 
-    pub async fn command(&mut self, words: &[&str]) -> Result<Reply> {
-        self.queue(words);
+    pub async fn command(&mut self, args: &[&str]) -> Result<Reply> {
+        self.queue(args);
         let mut replies = self.flush(1).await?;
         Ok(replies.remove(0))
     }
 
     /// Runs a command that must succeed with a status reply such as `+OK`.
-    pub async fn expect_ok(&mut self, words: &[&str]) -> Result<()> {
-        match self.command(words).await? {
+    pub async fn expect_ok(&mut self, args: &[&str]) -> Result<()> {
+        match self.command(args).await? {
             Reply::Text(_) => Ok(()),
-            other => Err(unexpected(words.join(" "), format!("{other:?}"))),
+            other => Err(unexpected(args.join(" "), format!("{other:?}"))),
         }
     }
 
@@ -119,9 +119,9 @@ impl Connection {
     }
 }
 
-fn encode(buffer: &mut Vec<u8>, words: &[&str]) {
-    buffer.extend_from_slice(format!("*{}\r\n", words.len()).as_bytes());
-    for word in words {
+fn encode(buffer: &mut Vec<u8>, args: &[&str]) {
+    buffer.extend_from_slice(format!("*{}\r\n", args.len()).as_bytes());
+    for word in args {
         buffer.extend_from_slice(format!("${}\r\n{word}\r\n", word.len()).as_bytes());
     }
 }

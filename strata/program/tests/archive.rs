@@ -5,7 +5,7 @@ mod servers;
 #[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 
-use cluster::archive::place::Location;
+use cluster::archive::location::Location;
 use hdfs::Hdfs;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
@@ -416,17 +416,17 @@ fn the_commands_of_the_manual_work_as_they_stand() {
     };
     // Replace the example's ID and addresses with each machine's own.
     let start = |id: usize, block: &str| {
-        let mut words: Vec<String> = block.split(' ').map(str::to_owned).collect();
+        let mut args: Vec<String> = block.split(' ').map(str::to_owned).collect();
         for (flag, own) in [
             ("--id", id.to_string()),
             ("--client-listen", clients[id].to_string()),
             ("--peer-listen", peers[id].to_string()),
         ] {
-            let at = words.iter().position(|word| word == flag).unwrap();
-            words[at + 1] = own;
+            let at = args.iter().position(|word| word == flag).unwrap();
+            args[at + 1] = own;
         }
         Server::spawn(
-            &mut on(id, &format!("exec {}", words.join(" "))),
+            &mut on(id, &format!("exec {}", args.join(" "))),
             &site.data(id as u64),
             clients[id],
         )

@@ -38,7 +38,7 @@ fn total<'a>(balances: impl Iterator<Item = &'a str>) -> Option<i64> {
 
 impl Accounts {
     /// Returns the next request. `draw(n)` returns a random number below `n`.
-    pub fn ask(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, Request) {
+    pub fn next_request(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (KvOp, Request) {
         match draw(4) {
             0 => {
                 let gets = (0..ACCOUNTS).map(|number| Step::Get {
@@ -81,7 +81,7 @@ impl Accounts {
         }
     }
 
-    pub fn answered(&mut self, request: Request, result: &Result<ApiResponse, ApiError>) {
+    pub fn on_response(&mut self, request: Request, result: &Result<ApiResponse, ApiError>) {
         match (request, result) {
             (Request::Transfer, Ok(_)) => self.acknowledged += 1,
             (Request::Transfer, Err(error)) => self.refused += i64::from(error.definite),

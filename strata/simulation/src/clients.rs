@@ -163,7 +163,7 @@ impl Load for Clients {
             client, pending, ..
         } = waiting;
         if let Purpose::Accounts(request) = pending.purpose {
-            self.accounts.answered(request, &result);
+            self.accounts.on_response(request, &result);
         }
         let definite = result.as_ref().err().map(|error| error.definite);
         if definite.is_none() {
@@ -301,7 +301,7 @@ impl Clients {
                 (op, Purpose::Append(value))
             }
             7..9 => {
-                let (op, request) = self.accounts.ask(draw);
+                let (op, request) = self.accounts.next_request(draw);
                 (op, Purpose::Accounts(request))
             }
             _ => {

@@ -35,7 +35,7 @@ impl CrossShardTransfers {
     }
 
     /// Returns the next request and its shard. Transfers begin only when all accounts are open.
-    pub fn ask(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (Ticket, ShardId, KvOp) {
+    pub fn next_request(&mut self, draw: &mut dyn FnMut(u64) -> u64) -> (Ticket, ShardId, KvOp) {
         self.requested += 1;
         let ticket = TICKETS + self.requested;
         if let Some(closed) = self.open.iter().position(|open| !open) {
@@ -60,7 +60,7 @@ impl CrossShardTransfers {
         (ticket, ShardId(from as u16), transfer)
     }
 
-    pub fn answered(&mut self, ticket: Ticket, result: &Result<ApiResponse, ApiError>) {
+    pub fn on_response(&mut self, ticket: Ticket, result: &Result<ApiResponse, ApiError>) {
         match self.opening.remove(&ticket) {
             None => self.moved += u64::from(result.is_ok()),
             Some(shard) => {

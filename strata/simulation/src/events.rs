@@ -88,7 +88,7 @@ impl World {
             Event::Snapshot => self.order_snapshot(),
             Event::Client(client) => {
                 if !self.clients_stopped && self.load.is_idle(client) {
-                    self.ask(client);
+                    self.send_request(client);
                 }
                 self.schedule_within(1, 50, Event::Client(client));
             }
@@ -147,7 +147,7 @@ impl World {
 
     fn arrive(&mut self, to: ServerId, arrival: Arrival) -> Result<(), Violation> {
         match arrival {
-            Arrival::Message(sender, shard, standing, message) => {
+            Arrival::Message(sender, shard, sender_info, message) => {
                 // A message is lost if the process at either end exits, as its connection would be.
                 let from = sender.id;
                 if sender != self.process(from)
@@ -160,7 +160,7 @@ impl World {
                 self.record_transfer_coverage(from, to, &message);
                 let input = Input::Introduced {
                     from,
-                    standing,
+                    standing: sender_info,
                     message,
                 };
                 self.step(to, shard, input)
@@ -171,7 +171,7 @@ impl World {
         }
     }
 
-    fn ask(&mut self, client: usize) {
+    fn send_request(&mut self, client: usize) {
         let ids = self.ids();
         let rng = &mut self.rng;
         let mut draw = |below: u64| rng.next_u64() % below;
@@ -195,7 +195,9 @@ impl World {
         let ids = self.ids();
         let to = ids[self.random(ids.len() as u64) as usize];
         let rng = &mut self.rng;
-        let (ticket, shard, op) = self.cross_shard.ask(&mut |below| rng.next_u64() % below);
+        let (ticket, shard, op) = self
+            .cross_shard
+            .next_request(&mut |below| rng.next_u64() % below);
         let request = Request {
             op,
             session: None,

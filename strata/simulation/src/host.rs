@@ -20,8 +20,8 @@ use strata::log::{DeltaLog, LogError, Segments};
 use strata::raft::{self, Message};
 use strata::replica::{Ack, Config, Effect, Input, Reads, Replica, Ticket, Trigger};
 use strata::shards::Layout;
-use strata::shards::folder::ShardDirError;
-use strata::store::{self, StoreError, images, owner::OwnerError};
+use strata::shards::data_dir::ShardDirError;
+use strata::store::{self, StoreError, owner::OwnerError, snapshots};
 use strata::transfer::Captures;
 use strata::types::{ClusterId, ServerId, ShardId};
 
@@ -72,7 +72,7 @@ pub struct StepEffects {
     pub send: Vec<(ServerId, Message)>,
     /// Inputs from storage or from another shard, each with its delay in milliseconds and its target shard.
     pub later: Vec<(u64, ShardId, Input)>,
-    pub answers: Vec<(Ticket, Result<ApiResponse, ApiError>)>,
+    pub responses: Vec<(Ticket, Result<ApiResponse, ApiError>)>,
     /// The duration in milliseconds of a job that the snapshot thread has started.
     pub snapshot_job: Option<u64>,
     pub archive: Vec<(ShardId, ArchiveRequest)>,
@@ -312,7 +312,7 @@ impl Host {
         }
         // Each step also loads a little more of the state in the background.
         self.rests.retain(BackgroundLoader::load_next);
-        let follows = images::in_files(&mut self.checkpoints[shard.index()], &input);
+        let follows = snapshots::in_files(&mut self.checkpoints[shard.index()], &input);
         let replica = &mut self.replicas[shard.index()];
         let was_sound = replica.corruption().is_none();
         let mut effects = replica.step(input)?;
@@ -355,7 +355,7 @@ impl Host {
             }
             Effect::ToShard { shard, input } => outcome.later.push((0, shard, *input)),
             Effect::Send { to, message } => outcome.send.push((to, message)),
-            Effect::Answer { ticket, result } => outcome.answers.push((ticket, result)),
+            Effect::Answer { ticket, result } => outcome.responses.push((ticket, result)),
             Effect::Peers { .. } => {}
             Effect::Refused { .. } => outcome.coverage.count("lineage-refused"),
             Effect::Archive(order) => outcome.archive.push((shard, *order)),
@@ -389,7 +389,7 @@ impl Host {
                 outcome.coverage.add_to("truncation", removed);
             }
             Effect::HoldCapture { .. } | Effect::KeepCaptures(_) | Effect::ReadChunk(_) => {
-                let response = images::read(captures, effect);
+                let response = snapshots::read(captures, effect);
                 let response = response.map(|response| (1, shard, response));
                 outcome.later.extend(response);
             }
@@ -453,7 +453,7 @@ impl Host {
             Effect::Install { .. } => &["install-delta"],
             _ => &[],
         };
-        let input = images::write(checkpoints, effect, 0, None).map_err(StoreError::from)?;
+        let input = snapshots::write(checkpoints, effect, 0, None).map_err(StoreError::from)?;
         self.committed |= matches!(input, Input::CheckpointWritten { .. });
         if !matches!(
             input,

@@ -195,10 +195,10 @@ impl World {
         self.run_until_true("the servers did not converge", None, Self::agree)?;
         // A sharded cluster balances its leaders automatically.
         if self.options.shards == 1 {
-            let hand_over = Some(Admin::Transfer(Some(NEWCOMER)));
+            let transfer = Some(Admin::Transfer(Some(NEWCOMER)));
             self.run_until_true(
                 "the new server did not become the leader",
-                hand_over,
+                transfer,
                 |world| world.leader() == Some(NEWCOMER),
             )?;
         }

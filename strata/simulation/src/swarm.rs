@@ -164,7 +164,7 @@ impl World {
         from: ServerId,
         to: ServerId,
         shard: ShardId,
-        standing: SenderInfo,
+        sender_info: SenderInfo,
         message: &Message,
     ) {
         if !self.swarm.snapshot_replay || !self.is_swarming() {
@@ -192,7 +192,7 @@ impl World {
                     self.post(
                         delay_ms,
                         to,
-                        Arrival::Message(self.process(from), shard, standing, message),
+                        Arrival::Message(self.process(from), shard, sender_info, message),
                     );
                 }
             }

@@ -257,13 +257,13 @@ impl World {
         if archived {
             self.note_archive(id, shard);
         }
-        for (ticket, result) in outcome.answers {
+        for (ticket, result) in outcome.responses {
             self.hash_into_trace(&[4, ticket, u64::from(result.is_ok())]);
             let served = result.as_ref().ok().map(|response| response.index);
             self.invariants[shard.index()].check_response(id, ticket, served)?;
             match ticket {
                 cross_shard::TICKETS..cross_shard::ADMIN_TICKETS => {
-                    self.cross_shard.answered(ticket, &result)
+                    self.cross_shard.on_response(ticket, &result)
                 }
                 _ => self.load.answered(ticket, result, self.now_ms),
             }
@@ -310,11 +310,11 @@ impl World {
         if !self.hosts.contains_key(&to) {
             return Ok(());
         }
-        let standing = self.hosts[&from].replicas[shard.index()].sender_info();
+        let sender_info = self.hosts[&from].replicas[shard.index()].sender_info();
         if self.foreign_server != Some(from) {
             self.invariants[shard.index()].sent(from, to, &message);
         }
-        self.replay_snapshot(from, to, shard, standing, &message);
+        self.replay_snapshot(from, to, shard, sender_info, &message);
         let delays = self.network.send(self.now_ms, &mut self.rng);
         if self.network.sent > MAX_MESSAGES_PER_SECOND {
             return Err(Violation(format!(
@@ -327,7 +327,7 @@ impl World {
             _ => self.report.coverage.count("doubled"),
         }
         for delay in delays {
-            let arrival = Arrival::Message(self.process(from), shard, standing, message.clone());
+            let arrival = Arrival::Message(self.process(from), shard, sender_info, message.clone());
             self.post(delay, to, arrival);
         }
         Ok(())

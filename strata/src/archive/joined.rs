@@ -113,7 +113,7 @@ fn encode(chunks: &[(LogChunk, Entries)]) -> Bytes {
 }
 
 /// Lists the directories of merged objects, oldest first.
-pub(super) fn folders(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
+pub(super) fn directories(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
     let names = objects.folders(&shard.joined())?.into_iter();
     let ours = names.filter(|name| layout::number(name).is_some());
     Ok(ours
@@ -171,7 +171,7 @@ impl MergeSettings {
         for run in read.chunk_by(|(before, _), (next, _)| next.first <= before.last + 1) {
             let all = run.iter().map(|(chunk, _)| *chunk).fold(run[0].0, span);
             let latest_ms = run.iter().map(|(_, chunk)| chunk.time_ms).fold(0, u64::max);
-            let directory = match folders(objects, shard)?.pop() {
+            let directory = match directories(objects, shard)?.pop() {
                 Some(newest) if objects.list(&newest)?.len() < self.per_folder => newest,
                 _ => format!("{}/{:020}", shard.joined(), all.first),
             };

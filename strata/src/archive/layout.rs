@@ -176,7 +176,7 @@ pub fn run(tip: Index, mut chunks: Vec<LogChunk>) -> Vec<LogChunk> {
 mod tests {
     use super::*;
 
-    fn piece(first: Index, last: Index) -> LogChunk {
+    fn chunk(first: Index, last: Index) -> LogChunk {
         LogChunk {
             first,
             last,
@@ -188,18 +188,18 @@ mod tests {
     #[test]
     fn object_names_round_trip() {
         let shard = Shard::new(ClusterId(0xab), 7);
-        let name = shard.chunk(piece(5, 9));
+        let name = shard.chunk(chunk(5, 9));
         assert_eq!(
             name,
             "00000000000000ab/shard-0007/log/00000000000000000005-00000000000000000009.0000000003"
         );
         assert_eq!(
             LogChunk::parse(name.rsplit('/').next().unwrap()),
-            Some(piece(5, 9))
+            Some(chunk(5, 9))
         );
         let cut = LogChunk {
             snapshot: 17,
-            ..piece(5, 9)
+            ..chunk(5, 9)
         };
         let name = shard.chunk(cut);
         assert_eq!(LogChunk::parse(name.rsplit('/').next().unwrap()), Some(cut));
@@ -213,19 +213,19 @@ mod tests {
     #[test]
     fn a_run_of_chunks_ends_at_the_first_gap_and_omits_redundant_ones() {
         let chunks = vec![
-            piece(31, 40),
-            piece(1, 10),
-            piece(11, 12),
-            piece(11, 20),
-            piece(15, 25),
-            piece(16, 18),
+            chunk(31, 40),
+            chunk(1, 10),
+            chunk(11, 12),
+            chunk(11, 20),
+            chunk(15, 25),
+            chunk(16, 18),
         ];
-        assert_eq!(run(10, chunks.clone()), [piece(11, 20), piece(15, 25)]);
+        assert_eq!(run(10, chunks.clone()), [chunk(11, 20), chunk(15, 25)]);
         assert_eq!(
             run(4, chunks.clone()),
-            [piece(1, 10), piece(11, 20), piece(15, 25)]
+            [chunk(1, 10), chunk(11, 20), chunk(15, 25)]
         );
-        assert_eq!(run(30, chunks.clone()), [piece(31, 40)]);
+        assert_eq!(run(30, chunks.clone()), [chunk(31, 40)]);
         assert_eq!(run(40, chunks), []);
     }
 }

@@ -144,8 +144,8 @@ impl Manifest {
     pub fn retain(&mut self, keep: RetentionPolicy) {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
-        let kept: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();
-        self.files.retain(|one| kept.contains(&*one.file.name));
+        let retained: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();
+        self.files.retain(|one| retained.contains(&*one.file.name));
         let oldest = self.oldest();
         self.missing.retain(|(_, last)| *last > oldest);
     }

@@ -12,27 +12,27 @@
 //! Each shard is archived independently. Several shards are restored to a global snapshot, which is a consistent cut
 //! across their logs ([`crate::machine::Cut`]).
 //!
-//! - [`objects`] is the storage interface, and [`place`] maps a URL to an implementation ([`remote`], [`webhdfs`]).
+//! - [`objects`] is the storage interface, and [`location`] maps a URL to an implementation ([`remote`], [`webhdfs`]).
 //! - [`layout`] defines object names, and [`manifest`] and [`entries`] their formats.
 //! - [`upload`] splits files into objects, and [`joined`] merges small log chunks (called "pieces" in the API).
-//! - [`catalog`] finds the clusters in an archive, [`stock`] takes an inventory of a shard, and [`plan`] selects the
-//!   objects for a restore.
+//! - [`catalog`] finds the clusters in an archive, [`inventory`] lists the objects of a shard, and [`plan`] selects
+//!   the objects for a restore.
 //! - [`named`] manages named restore points, and [`running`] checks whether an archived cluster is still running.
 
 pub mod catalog;
 pub mod entries;
+pub mod inventory;
 pub mod joined;
 pub mod layout;
+pub mod location;
 pub mod manifest;
 pub mod named;
 pub mod objects;
-pub mod place;
 mod plan;
 mod remote;
 pub mod restore;
 mod retention;
 pub mod running;
-pub mod stock;
 #[cfg(test)]
 mod storage_tests;
 #[cfg(test)]

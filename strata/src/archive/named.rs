@@ -39,7 +39,7 @@ pub struct NamedPoint {
     pub time_ms: u64,
 }
 
-fn folder(name: &str) -> Result<String> {
+fn directory_of(name: &str) -> Result<String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
     if begins && name.len() <= MAX_NAME_LEN && name.chars().all(allowed) {
@@ -74,7 +74,7 @@ pub fn save(
     wanted: &RestoreTarget,
     time_ms: u64,
 ) -> Result<(NamedPoint, Vec<String>)> {
-    let directory = folder(name)?;
+    let directory = directory_of(name)?;
     let taken = || ArchiveError::Refused(format!("restore point {name} already exists"));
     if !objects.list(&directory)?.is_empty() {
         return Err(taken());
@@ -107,7 +107,7 @@ pub fn save(
 
 fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
     for source in &plan.shards {
-        let (inventory, shard) = (&source.stock, &source.stock.shard);
+        let (inventory, shard) = (&source.inventory, &source.inventory.shard);
         let parts = source
             .chain
             .iter()
@@ -151,7 +151,7 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
 }
 
 pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
-    let directory = folder(name)?;
+    let directory = directory_of(name)?;
     ensure_exists(objects, name)?;
     remove_all(objects, &directory)
 }
@@ -169,7 +169,7 @@ fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
 
 impl NamedPoint {
     pub fn read(objects: &dyn Objects, name: &str) -> Result<Self> {
-        let object = format!("{}/point", folder(name)?);
+        let object = format!("{}/point", directory_of(name)?);
         let bytes = match objects.read(&object) {
             Err(ArchiveError::Missing { .. }) => {
                 ensure_exists(objects, name)?;
@@ -190,7 +190,7 @@ impl NamedPoint {
 
     /// Returns a view of this point as an archive with one cluster.
     pub fn archive<'a>(&self, objects: &'a dyn Objects) -> impl Objects + use<'a> {
-        Within(objects, format!("{DIR}/{}/{}", self.name, self.copy))
+        Prefixed(objects, format!("{DIR}/{}/{}", self.name, self.copy))
     }
 
     /// Returns the restore target within that archive. Fails if its objects only reach an earlier state.
@@ -218,9 +218,9 @@ impl NamedPoint {
 }
 
 /// A view of the objects in a directory.
-struct Within<'a>(&'a dyn Objects, String);
+struct Prefixed<'a>(&'a dyn Objects, String);
 
-impl Within<'_> {
+impl Prefixed<'_> {
     fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.1)
             .trim_end_matches('/')
@@ -228,7 +228,7 @@ impl Within<'_> {
     }
 }
 
-impl Objects for Within<'_> {
+impl Objects for Prefixed<'_> {
     fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
         self.0.put(&self.path(name), bytes)
     }

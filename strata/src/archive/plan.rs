@@ -4,10 +4,10 @@
 //! substituted silently: [`ArchiveError::Incomplete`] reports what is missing and how to request what remains.
 
 use super::catalog::Catalog;
+use super::inventory::{Inventory, inventories, newest_snapshot};
 use super::layout::LogObject;
 use super::manifest::Archived;
 use super::restore::{MAX_CONCURRENT_FETCHES, RestoreTarget};
-use super::stock::{Inventory, inventories, newest_snapshot};
 use super::{ArchiveError, Objects, Result};
 use crate::offline::Point;
 use crate::parallel::in_parallel;
@@ -31,7 +31,7 @@ pub struct Plan {
 
 /// The objects that hold one shard's state.
 pub struct Source {
-    pub stock: Inventory,
+    pub inventory: Inventory,
     /// The checkpoint chain, starting with the full file.
     pub chain: Vec<Archived>,
     /// The log after the checkpoint.
@@ -291,15 +291,15 @@ fn seek_snapshot(
 
 impl Source {
     /// Selects the objects for an index that is known to be reachable.
-    fn select((stock, index): (Inventory, Index)) -> Self {
-        let mut end = stock.checkpoint_for(index).unwrap_or_default();
-        let chain = stock.manifest.checkpoints().chain_to(end);
-        let files = stock
+    fn select((inventory, index): (Inventory, Index)) -> Self {
+        let mut end = inventory.checkpoint_for(index).unwrap_or_default();
+        let chain = inventory.manifest.checkpoints().chain_to(end);
+        let files = inventory
             .manifest
             .files
             .iter()
             .filter(|one| chain.contains(&one.file));
-        let mut log = stock.log();
+        let mut log = inventory.log();
         log.retain(|object| {
             let leads_on = end < index && end < object.span.last;
             end = end.max(object.span.last);
@@ -309,7 +309,7 @@ impl Source {
             chain: files.cloned().collect(),
             log,
             index,
-            stock,
+            inventory,
         }
     }
 }

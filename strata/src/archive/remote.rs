@@ -28,7 +28,7 @@ const FROM_CLOUD: (&str, &str) = ("STRATA_S3_CREDENTIALS", "cloud");
 #[derive(Clone, PartialEq, Eq)]
 pub struct Bucket {
     pub name: String,
-    pub folder: String,
+    pub directory: String,
     region: Option<String>,
     /// The endpoint, for services other than Amazon's.
     endpoint: Option<String>,
@@ -39,13 +39,13 @@ pub struct Bucket {
 /// Omits the credentials.
 impl fmt::Debug for Bucket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "s3://{}/{}", self.name, self.folder)
+        write!(f, "s3://{}/{}", self.name, self.directory)
     }
 }
 
 impl Bucket {
     /// Reads the region, endpoint and keys from the standard AWS environment variables.
-    pub fn of(
+    pub fn from_environment(
         name: &str,
         directory: &str,
         environment: &dyn Fn(&str) -> Option<String>,
@@ -73,7 +73,7 @@ impl Bucket {
         };
         Ok(Self {
             name: name.to_owned(),
-            folder: directory.to_owned(),
+            directory: directory.to_owned(),
             region: value("AWS_REGION").or_else(|| value("AWS_DEFAULT_REGION")),
             endpoint: value("AWS_ENDPOINT_URL_S3").or_else(|| value("AWS_ENDPOINT_URL")),
             keys,
@@ -114,14 +114,14 @@ impl Drop for Requests {
 pub struct Remote {
     store: Box<dyn ObjectStore>,
     /// The prefix of all object names.
-    folder: Path,
+    directory: Path,
     /// The path, if the storage is a local directory.
     root: Option<std::path::PathBuf>,
     requests: Requests,
 }
 
 impl Remote {
-    pub fn folder(directory: &std::path::Path, make: bool) -> Result<Self> {
+    pub fn directory(directory: &std::path::Path, make: bool) -> Result<Self> {
         let failed = |error: String| {
             ArchiveError::Refused(format!("archive {}: {error}", directory.display()))
         };
@@ -133,7 +133,7 @@ impl Remote {
             .with_fsync(true);
         Ok(Self {
             store: Box::new(store),
-            folder: Path::default(),
+            directory: Path::default(),
             root: Some(directory.to_owned()),
             requests: Requests::new()?,
         })
@@ -176,14 +176,14 @@ impl Remote {
         }
         Ok(Self {
             store: Box::new(builder.build().map_err(failed)?),
-            folder: Path::from(bucket.folder.as_str()),
+            directory: Path::from(bucket.directory.as_str()),
             root: None,
             requests: Requests::new()?,
         })
     }
 
     fn path(&self, name: &str) -> Path {
-        let parts = self.folder.parts();
+        let parts = self.directory.parts();
         let names = name.split('/').filter(|part| !part.is_empty());
         parts.chain(names.map(Into::into)).collect()
     }

@@ -11,8 +11,8 @@
 //! target and members always give the same directory, so the servers can be restored independently and concurrently.
 
 pub use super::catalog::clusters;
+pub use super::inventory::{Inventory, inventories, newest_snapshot};
 use super::plan::{self, Plan, Source};
-pub use super::stock::{Inventory, inventories, newest_snapshot};
 use super::{ArchiveError, Objects, Result};
 use crate::checkpoint::file::replace_header;
 use crate::checkpoint::{self, io_error};
@@ -214,7 +214,7 @@ impl Source {
         let mut bytes = 0;
         for some in self.log.chunks(MAX_CONCURRENT_FETCHES) {
             let read = in_parallel(some, MAX_CONCURRENT_FETCHES, |object| {
-                self.stock.fetch(objects, object)
+                self.inventory.fetch(objects, object)
             })?;
             bytes += read
                 .iter()
@@ -249,7 +249,7 @@ impl Source {
         // The lineage must differ from that of another cluster at the same index, and from a restore with other
         // members.
         let members_hash = xxhash_rust::xxh3::xxh3_64(&members.encode());
-        let origin = Lineage(self.stock.manifest.lineage.0 ^ cluster.0 ^ members_hash);
+        let origin = Lineage(self.inventory.manifest.lineage.0 ^ cluster.0 ^ members_hash);
         Ok(RestoredCluster {
             cluster,
             snapshot: 0,
@@ -287,7 +287,7 @@ impl Source {
         }
         in_parallel(&jobs, MAX_CONCURRENT_FETCHES, |&(at, part, offset)| {
             let (file, left) = &files[at];
-            let mut bytes = Vec::from(self.chain[at].read(objects, &self.stock.shard, part)?);
+            let mut bytes = Vec::from(self.chain[at].read(objects, &self.inventory.shard, part)?);
             if part == 0 {
                 replace_header(&file.name, &mut bytes, &file.header(lineage))?;
             }

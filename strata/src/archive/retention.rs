@@ -11,7 +11,7 @@ use crate::parallel::in_parallel;
 use std::collections::BTreeSet;
 
 /// Number of recent manifests kept for troubleshooting.
-const MANIFESTS_KEPT: u64 = 3;
+const RETAINED_MANIFESTS: u64 = 3;
 
 /// Removes the objects that the newest `manifest` makes obsolete, and merges old log chunks. `parts` lists the parts
 /// that existed before its last checkpoint.
@@ -43,19 +43,19 @@ pub fn sweep(
     in_parallel(&past, joining.at_once, |(chunk, _)| {
         objects.remove(&shard.chunk(*chunk))
     })?;
-    for directory in joined::folders(objects, shard)? {
+    for directory in joined::directories(objects, shard)? {
         let all = joined::list(objects, &directory)?.into_iter();
-        let (past, kept): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
+        let (past, retained): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
         in_parallel(&past, joining.at_once, |object| {
             objects.remove(&object.name)
         })?;
-        if !kept.is_empty() {
+        if !retained.is_empty() {
             break;
         }
         objects.remove_folder(&directory)?;
     }
     for number in super::manifest::numbers(objects, shard)? {
-        if number + MANIFESTS_KEPT <= manifest.number {
+        if number + RETAINED_MANIFESTS <= manifest.number {
             objects.remove(&shard.manifest(number))?;
         }
     }

@@ -1,8 +1,8 @@
 //! Conformance tests for the storage backends: a local directory, a mock of WebHDFS, and the in-memory storage.
 //! `harness/tests` covers real S3 servers, and `strata/program/tests` a real HDFS.
 
+use super::location::Location;
 use super::objects::{Listed, MemoryObjects};
-use super::place::Location;
 use super::{ArchiveError, Objects};
 use axum::body::Bytes;
 use axum::extract::State;
@@ -219,7 +219,7 @@ fn s3_retries_after_a_conflict_and_needs_no_bulk_delete() {
 #[derive(Default)]
 struct Hdfs {
     files: BTreeMap<String, Bytes>,
-    folders: BTreeSet<String>,
+    directories: BTreeSet<String>,
     /// The paths to which data was written.
     written: Vec<String>,
     /// A dead data node that the name node redirects to unless it is excluded.
@@ -233,14 +233,14 @@ struct Hdfs {
 }
 
 impl Hdfs {
-    fn make_folder(&mut self, path: &str) {
+    fn create_dir(&mut self, path: &str) {
         let ends = path.match_indices('/').map(|(at, _)| at).skip(1);
         let above = ends.map(|at| path[..at].to_owned());
-        self.folders.extend(above.chain([path.to_owned()]));
+        self.directories.extend(above.chain([path.to_owned()]));
     }
 
     fn list(&self, directory: &str, after: &str) -> Option<Response> {
-        if !self.folders.contains(directory) {
+        if !self.directories.contains(directory) {
             return None;
         }
         let inside = |path: &str| -> Option<String> {
@@ -251,7 +251,7 @@ impl Hdfs {
             let name = inside(path)?;
             Some(json!({"pathSuffix": name, "type": "FILE", "length": bytes.len(), "modificationTime": self.time_ms}))
         });
-        let directories = self.folders.iter().filter_map(|path| {
+        let directories = self.directories.iter().filter_map(|path| {
             let name = inside(path)?;
             Some(json!({"pathSuffix": name, "type": "DIRECTORY", "length": 0}))
         });
@@ -271,7 +271,7 @@ impl Hdfs {
 
     fn rename(&mut self, from: &str, to: &str) -> bool {
         let parent = to.rsplit_once('/').unwrap().0;
-        let free = !self.files.contains_key(to) && self.folders.contains(parent);
+        let free = !self.files.contains_key(to) && self.directories.contains(parent);
         match self.files.get(from).cloned() {
             Some(bytes) if free => {
                 self.files.remove(from);
@@ -310,7 +310,7 @@ async fn respond(
             }
             Method::PUT => {
                 let (directory, _) = path.rsplit_once('/').unwrap();
-                hdfs.make_folder(directory);
+                hdfs.create_dir(directory);
                 hdfs.written.push(path.to_owned());
                 hdfs.files.insert(path.to_owned(), body);
                 if hdfs.is_full {
@@ -354,7 +354,7 @@ async fn respond(
         )),
         ("GET", "LISTSTATUS_BATCH") => hdfs.list(path, &value("startafter").unwrap_or_default()),
         ("PUT", "MKDIRS") => {
-            hdfs.make_folder(path);
+            hdfs.create_dir(path);
             Some(boolean_response(true))
         }
         ("PUT", "RENAME") if value("renameoptions").is_some() && !hdfs.is_old => {

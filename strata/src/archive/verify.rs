@@ -1,10 +1,10 @@
 //! Verifies every byte of an archive.
 
 use super::catalog::{Catalog, NONE};
+use super::inventory::Inventory;
 use super::layout::LogObject;
 use super::named::{self, NamedPoint};
 use super::restore::MAX_CONCURRENT_FETCHES;
-use super::stock::Inventory;
 use super::{ArchiveError, Objects, Result};
 use crate::offline::Finding;
 use crate::parallel::in_parallel;

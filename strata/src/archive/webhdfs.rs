@@ -41,7 +41,7 @@ pub struct Address {
     pub base: String,
     /// The base URLs of the other name nodes.
     pub others: Vec<String>,
-    pub folder: String,
+    pub directory: String,
     /// The user name for simple authentication.
     pub user: Option<String>,
 }
@@ -158,7 +158,7 @@ impl WebHdfs {
 
     /// The path of an object in HDFS.
     fn path(&self, name: &str) -> String {
-        let directory = &self.address.folder;
+        let directory = &self.address.directory;
         match (directory.is_empty(), name.is_empty()) {
             (true, _) => format!("/{name}"),
             (false, true) => format!("/{directory}"),

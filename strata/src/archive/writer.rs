@@ -128,7 +128,7 @@ impl Writer {
         objects: Arc<dyn Objects>,
         shard: u32,
         keep: RetentionPolicy,
-        pace: Option<RateLimit>,
+        rate_limit: Option<RateLimit>,
         retry_timeout: Duration,
     ) -> Self {
         Self {
@@ -138,7 +138,7 @@ impl Writer {
             keep,
             joining: MergeSettings::default(),
             servers: Servers::new(),
-            pace,
+            pace: rate_limit,
             retry_timeout,
             known: None,
             snapshot_cut: 0,

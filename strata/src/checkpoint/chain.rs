@@ -110,8 +110,8 @@ fn on_top(files: &[FileRef], level: u8) -> Plan {
 /// Plans an increment of the next level that replaces the newest files of equal level.
 fn replace_newest(files: &[FileRef]) -> Plan {
     let level = files.last().map_or(0, |file| file.level);
-    let kept = files.len() - newest_of(files, level);
-    on_top(&files[..kept], level.saturating_add(1))
+    let retained = files.len() - newest_of(files, level);
+    on_top(&files[..retained], level.saturating_add(1))
 }
 
 /// Counts the increments of this level at the end of the chain.

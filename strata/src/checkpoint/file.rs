@@ -12,7 +12,7 @@
 //! [`crate::pages`]. The index lets a reader skip blocks that newer files hide.
 
 use super::blocks::{Block, Blocks};
-use super::pace::Throttle;
+use super::rate_limit::Throttle;
 use super::{CheckpointError, Lineage, RateLimit, StateChecksum, corrupt, io_error, refused};
 use crate::bugs::{Bug, planted};
 use crate::disk::{Disk, DiskFile, found};
@@ -64,17 +64,17 @@ pub struct Written {
     pub page_bytes: u64,
 }
 
-/// Writes and syncs a file. Fails if the pages are inconsistent with the header. With a `pace`, the write is throttled
-/// and synced periodically.
+/// Writes and syncs a file. Fails if the pages are inconsistent with the header. With a `rate_limit`, the write is
+/// throttled and synced periodically.
 pub fn write(
     disk: &dyn Disk,
     name: &str,
     header: &FileHeader,
     pages: PageSelection<'_>,
-    pace: Option<&RateLimit>,
+    rate_limit: Option<&RateLimit>,
 ) -> Result<Written, CheckpointError> {
     let mut file = disk.create(name).map_err(io_error(name))?;
-    let written = write_to(file.as_mut(), name, header, pages, pace);
+    let written = write_to(file.as_mut(), name, header, pages, rate_limit);
     if matches!(written, Err(CheckpointError::Refused { .. })) {
         discard(disk, name).map_err(io_error(name))?;
     }
@@ -87,7 +87,7 @@ pub fn write_to(
     name: &str,
     header: &FileHeader,
     pages: PageSelection<'_>,
-    pace: Option<&RateLimit>,
+    rate_limit: Option<&RateLimit>,
 ) -> Result<Written, CheckpointError> {
     let json = serde_json::to_vec(header).expect("a header is plain data");
     let head = head(VERSION, &json);
@@ -97,7 +97,7 @@ pub fn write_to(
         file,
         name,
         header,
-        throttle: pace.map(RateLimit::begin),
+        throttle: rate_limit.map(RateLimit::begin),
         block_bytes: (size / MIN_BLOCKS).clamp(SMALL_BLOCK, BLOCK_BYTES),
         block: vec![0; 8],
         low: None,
@@ -253,10 +253,10 @@ pub fn read_back(
     disk: &dyn Disk,
     name: &str,
     pages: PageSelection<'_>,
-    pace: Option<&RateLimit>,
+    rate_limit: Option<&RateLimit>,
 ) -> Result<(), CheckpointError> {
     let reader = Reader::open(disk, name)?;
-    let mut throttle = pace.map(RateLimit::begin);
+    let mut throttle = rate_limit.map(RateLimit::begin);
     let mut read = reader.blocks.iter().flat_map(|block| {
         if let Some(throttle) = &mut throttle {
             throttle.rest(block.offset);

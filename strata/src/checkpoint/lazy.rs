@@ -360,11 +360,11 @@ impl Source {
                 self.file.read(block)
             };
             let pages = match self.pages.get(number) {
-                Some(kept) => match kept.get() {
+                Some(cached) => match cached.get() {
                     Some(pages) => pages.clone(),
                     None => {
                         let read = Arc::new(read()?);
-                        kept.get_or_init(|| read).clone()
+                        cached.get_or_init(|| read).clone()
                     }
                 },
                 None => self.last.pages(number, read)?,

@@ -6,9 +6,9 @@
 //! removed. A leader's snapshot takes the same path: it is received, overlaid on the state, verified as a whole,
 //! written as one file and committed by the manifest.
 //!
-//! [`chain`] chooses a checkpoint's base, [`mod@file`] defines the format and [`pace`] throttles writes. [`restore`]
-//! loads a state completely and [`lazy`] on demand. [`staging`] collects a leader's snapshot and [`install`] makes it
-//! the state.
+//! [`chain`] chooses a checkpoint's base, [`mod@file`] defines the format and [`rate_limit`] throttles writes.
+//! [`restore`] loads a state completely and [`lazy`] on demand. [`staging`] collects a leader's snapshot and
+//! [`install`] makes it the state.
 
 mod blocks;
 pub mod chain;
@@ -19,7 +19,7 @@ pub mod lazy;
 #[cfg(test)]
 mod lazy_tests;
 mod manifest;
-mod pace;
+mod rate_limit;
 pub mod restore;
 mod spool;
 #[cfg(test)]
@@ -31,7 +31,7 @@ mod tests;
 pub use blocks::{Block, Blocks};
 pub(crate) use manifest::NAME as MANIFEST;
 pub use manifest::{FileRef, Manifest, RetentionPolicy, leftover};
-pub use pace::{LastWrite, RateLimit};
+pub use rate_limit::{LastWrite, RateLimit};
 pub use restore::Loaded;
 
 use crate::bugs::{Bug, planted};
@@ -283,14 +283,14 @@ impl Checkpoints {
         self.write_at(meta, captured, plan, time_ms, None)
     }
 
-    /// Like [`Self::write`], throttled by `pace`.
+    /// Like [`Self::write`], throttled by `rate_limit`.
     pub fn write_at(
         &mut self,
         meta: &SnapshotMeta,
         captured: &Captured,
         plan: Plan,
         time_ms: u64,
-        pace: Option<&RateLimit>,
+        rate_limit: Option<&RateLimit>,
     ) -> Result<Option<FileRef>> {
         if self.newest().index >= meta.index {
             return Ok(None);
@@ -304,7 +304,7 @@ impl Checkpoints {
             lineage,
             captured.size(),
             captured.pages(plan.base),
-            pace,
+            rate_limit,
         );
         if let Some(what) = captured.corruption() {
             return Err(refused(&name, what));
@@ -321,7 +321,7 @@ impl Checkpoints {
         lineage: Lineage,
         size: Option<Size>,
         pages: PageSelection<'_>,
-        pace: Option<&RateLimit>,
+        rate_limit: Option<&RateLimit>,
     ) -> Result<FileRef> {
         if file.base > 0 && self.manifest.chain_to(file.base).is_empty() {
             let what = format!(
@@ -332,11 +332,11 @@ impl Checkpoints {
         }
         let disk = self.disk.as_ref();
         let header = file.header(lineage);
-        let written = file::write(disk, &file.name, &header, pages, pace)?;
+        let written = file::write(disk, &file.name, &header, pages, rate_limit)?;
         (file.bytes, file.pages) = (written.bytes, written.pages);
         file.proved = size.filter(|_| self.verifies);
         if file.proved.is_some() {
-            file::read_back(disk, &file.name, pages, pace)?;
+            file::read_back(disk, &file.name, pages, rate_limit)?;
         }
         disk.sync_folder(DIR).map_err(io_error(DIR))?;
         Ok(file)
@@ -368,7 +368,12 @@ impl Checkpoints {
         let files = self.disk.list(DIR).map_err(io_error(DIR))?;
         let ours = files.iter().filter(|file| file.ends_with(".ckp"));
         for file in ours.map(|file| format!("{DIR}/{file}")) {
-            if !self.manifest.files.iter().any(|kept| kept.name == file) {
+            if !self
+                .manifest
+                .files
+                .iter()
+                .any(|retained| retained.name == file)
+            {
                 self.disk.remove(&file).map_err(io_error(&file))?;
             }
         }

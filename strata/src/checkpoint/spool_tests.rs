@@ -15,7 +15,7 @@ fn send(
     chunks: usize,
 ) -> Option<Vec<u8>> {
     let mut reached = None;
-    for read in transfer::tests::pieces(state, base, have, 2_000, chunks) {
+    for read in transfer::tests::chunks(state, base, have, 2_000, chunks) {
         let chunk = SnapshotChunk {
             meta: meta(state.applied),
             base,

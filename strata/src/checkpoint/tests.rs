@@ -360,17 +360,17 @@ fn all_shards_share_a_boot_number_that_one_manifest_stores() {
     let disk = SimDisk::new();
     let part = |shard| {
         let whole: Arc<dyn Disk> = Arc::new(disk.clone());
-        crate::shards::folder::open_shard(&whole, crate::types::ShardId(shard)).unwrap()
+        crate::shards::data_dir::open_shard(&whole, crate::types::ShardId(shard)).unwrap()
     };
     let start = || {
         let opened = Checkpoints::open_shards((0..3).map(part).collect(), 5, POLICY).unwrap();
         let boots = opened.iter().map(|shard| shard.manifest().boot);
         boots.collect::<Vec<_>>()
     };
-    let kept = |shard| Manifest::read(part(shard).as_ref()).unwrap().boot;
+    let retained = |shard| Manifest::read(part(shard).as_ref()).unwrap().boot;
     assert_eq!(start(), [5; 3]);
     assert_eq!(start(), [6; 3]);
-    assert_eq!([kept(0), kept(1)], [6, 5]);
+    assert_eq!([retained(0), retained(1)], [6, 5]);
 
     // Earlier versions store the boot counter in each shard separately.
     let mut third = Manifest::read(part(2).as_ref()).unwrap();

@@ -8,20 +8,20 @@ use crate::archive::restore::{
     ClusterSelector, Inventory, RestoreTarget, inventories, newest_snapshot,
 };
 use crate::archive::verify::VerifyReport;
-use crate::archive::{ArchiveError, Objects, place};
+use crate::archive::{ArchiveError, Objects, location};
 use clap::{Args, Subcommand};
 use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Debug, Subcommand)]
 pub enum Archive {
     /// List the clusters, restore points, log ranges and gaps
-    Ls(Place),
+    Ls(LocationArgs),
     /// Verify every byte; exit with 1 if an object is corrupt or missing, or with 2 if some could not be fetched
-    Verify(Place),
+    Verify(LocationArgs),
     /// Keep a state under a name until it is released; restore it with `strata restore --point NAME`
     Keep {
         #[command(flatten)]
-        place: Place,
+        place: LocationArgs,
         /// Name of the restore point: letters, digits, `-`, `_` and `.`
         name: String,
         #[command(flatten)]
@@ -33,14 +33,14 @@ pub enum Archive {
     /// Remove a named restore point
     Release {
         #[command(flatten)]
-        place: Place,
+        place: LocationArgs,
         /// Name of the restore point, as shown by `strata archive ls`
         name: String,
     },
 }
 
 #[derive(Debug, Args)]
-pub struct Place {
+pub struct LocationArgs {
     /// The archive, as given to `strata serve --archive`
     url: String,
 }
@@ -62,7 +62,7 @@ pub(super) fn run(args: &Archive) -> Result<(), Failure> {
         ),
         error => format!("{url}: {error}"),
     };
-    let objects = place::open(url, false).map_err(|error| error.to_string())?;
+    let objects = location::open(url, false).map_err(|error| error.to_string())?;
     let objects = objects.as_ref();
     match args {
         Archive::Ls(_) => {

@@ -215,7 +215,7 @@ fn restore_archive(args: &Restore, point: Point) -> Result<(), String> {
     };
     let url = args.from.as_deref().unwrap_or_default();
     let began = Instant::now();
-    let objects = archive::place::open(url, false).map_err(|error| error.to_string())?;
+    let objects = archive::location::open(url, false).map_err(|error| error.to_string())?;
     let restored =
         fetch(objects.as_ref(), args, wanted).map_err(|error| format!("{url}: {error}"))?;
     for what in &restored.left_out {

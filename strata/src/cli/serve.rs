@@ -98,8 +98,8 @@ pub struct Serve {
     /// What to do with obsolete log segments: `archive` keeps them for `strata restore`
     #[arg(long, action = Set, value_parser = one_of([("remove", false), ("archive", true)]), default_value = "remove")]
     log_archive: bool,
-    /// Archive everything needed to restore a lost cluster to a directory, `s3://BUCKET/FOLDER` or
-    /// `webhdfs://HOST:PORT/FOLDER` (separate several name nodes with commas). Must be the same on all servers;
+    /// Archive everything needed to restore a lost cluster to a directory, `s3://BUCKET/DIR` or
+    /// `webhdfs://HOST:PORT/DIR` (separate several name nodes with commas). Must be the same on all servers;
     /// credentials come from the environment. Unrelated to `--log-archive`
     #[arg(long = "archive", value_name = "URL")]
     archive_url: Option<String>,

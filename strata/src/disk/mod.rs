@@ -8,12 +8,12 @@ mod lock;
 mod power_loss;
 mod real;
 mod sim;
-mod within;
+mod subdirectory;
 
 pub use power_loss::PowerLossDisk;
 pub use real::RealDisk;
 pub use sim::{CrashRng, SimDisk};
-pub use within::Subdirectory;
+pub use subdirectory::Subdirectory;
 
 use std::io;
 
@@ -32,6 +32,7 @@ pub trait Disk: Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes creations, renames and removals in this directory durable.
     fn sync_folder(&self, directory: &str) -> io::Result<()>;
+    /// Creates a directory.
     fn create_folder(&self, directory: &str) -> io::Result<()>;
 }
 

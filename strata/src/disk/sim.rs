@@ -359,9 +359,9 @@ mod tests {
             file.write_at(4, b"gone?").unwrap();
             disk.crash(&mut CrashRng::seed_from_u64(seed));
             let file = disk.open("a").unwrap();
-            let mut kept = [0; 4];
-            file.read_at(0, &mut kept).unwrap();
-            assert_eq!(&kept, b"kept");
+            let mut retained = [0; 4];
+            file.read_at(0, &mut retained).unwrap();
+            assert_eq!(&retained, b"kept");
             lost += u32::from(file.length().unwrap() < 9);
         }
         assert!(

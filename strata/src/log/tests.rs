@@ -257,9 +257,9 @@ fn data_of_a_failed_sync_is_rewritten_at_startup() {
 }
 
 fn shorten(disk: &SimDisk, file: &str, len: u64) {
-    let mut kept = vec![0; len as usize];
-    disk.open(file).unwrap().read_at(0, &mut kept).unwrap();
-    disk.create(file).unwrap().write_at(0, &kept).unwrap();
+    let mut retained = vec![0; len as usize];
+    disk.open(file).unwrap().read_at(0, &mut retained).unwrap();
+    disk.create(file).unwrap().write_at(0, &retained).unwrap();
 }
 
 #[test]

@@ -63,6 +63,7 @@ pub enum Refusal {
     Overflow,
     #[error("the value would have more than {MAX_STORED} bytes")]
     TooLong,
+    /// The response would exceed the size limit.
     #[error("the values read exceed the maximum response size")]
     AnswerTooLong,
 }

@@ -126,7 +126,7 @@ impl Machine {
             }
         }
         self.flush_all(&mut waiting, threads);
-        self.pages.hurry();
+        self.pages.prioritize_deferred();
         Ok(summary)
     }
 

@@ -39,8 +39,8 @@ pub(super) struct SessionRecord {
 pub(super) struct Totals {
     pub known: u64,
     /// Number of sessions whose response was dropped. They are exactly those last used at or before `unanswered_to`.
-    pub unanswered: u64,
-    pub unanswered_to: Index,
+    pub expired_results: u64,
+    pub results_expired_to: Index,
     /// The highest sequence number of any expired client that chose its own ID.
     pub highest_forgotten: u64,
 }
@@ -89,7 +89,7 @@ impl Machine {
                 self.pages
                     .remove(index, &stored::used(earlier.used, client));
                 let totals = &mut self.totals.sessions;
-                totals.unanswered -= u64::from(earlier.used <= totals.unanswered_to);
+                totals.expired_results -= u64::from(earlier.used <= totals.results_expired_to);
             }
             None => self.totals.sessions.known += 1,
         }
@@ -104,7 +104,9 @@ impl Machine {
         );
         self.pages.put(index, &stored::used(index, client), &[]);
         let Totals {
-            known, unanswered, ..
+            known,
+            expired_results,
+            ..
         } = self.totals.sessions;
         if let ClientId::Forgettable(_) = client {
             if known > MAX_SESSIONS {
@@ -112,7 +114,7 @@ impl Machine {
             }
             return;
         }
-        if known - unanswered > MAX_SESSIONS {
+        if known - expired_results > MAX_SESSIONS {
             self.expire_result(index);
         }
         if known > MAX_CLIENTS
@@ -130,7 +132,7 @@ impl Machine {
 
     /// Drops the oldest response. Two sessions share the same last use if one of them registered the other.
     fn expire_result(&mut self, index: Index) {
-        let after = self.totals.sessions.unanswered_to + 1;
+        let after = self.totals.sessions.results_expired_to + 1;
         let (mut clients, mut oldest) = (Vec::new(), None);
         self.pages.scan(
             &stored::used_since(after),
@@ -146,8 +148,8 @@ impl Machine {
             if let Some(mut remembered) = self.remembered(client) {
                 remembered.result = Applied::Duplicate;
                 self.put_session(index, client, &remembered);
-                self.totals.sessions.unanswered += 1;
-                self.totals.sessions.unanswered_to = remembered.used;
+                self.totals.sessions.expired_results += 1;
+                self.totals.sessions.results_expired_to = remembered.used;
             }
         }
     }
@@ -163,7 +165,7 @@ impl Machine {
         self.pages.remove(index, &stored::session(client));
         let totals = &mut self.totals.sessions;
         totals.known -= 1;
-        totals.unanswered -= u64::from(used <= totals.unanswered_to);
+        totals.expired_results -= u64::from(used <= totals.results_expired_to);
         remembered.filter(|_| !matches!(client, ClientId::Registered(_)))
     }
 }
@@ -404,13 +406,16 @@ mod tests {
         counter.add(client, 1);
         counter.others(MAX_SESSIONS, ClientId::Forgettable);
         let totals = counter.machine.totals.sessions;
-        assert_eq!((totals.known, totals.unanswered), (MAX_SESSIONS, 0));
+        assert_eq!((totals.known, totals.expired_results), (MAX_SESSIONS, 0));
         assert!(matches!(counter.add(client, 1), Applied::Sum { .. }));
         assert_eq!(counter.machine.totals.sessions.highest_forgotten, 0);
         // The first command in the current format keeps the existing sessions and expires no client.
         counter.others(1, |_| ClientId::Chosen(4));
         let totals = counter.machine.totals.sessions;
-        assert_eq!((totals.known, totals.unanswered), (MAX_SESSIONS + 1, 1));
+        assert_eq!(
+            (totals.known, totals.expired_results),
+            (MAX_SESSIONS + 1, 1)
+        );
     }
 
     #[test]
@@ -427,11 +432,11 @@ mod tests {
         // Both sessions were last used by the same entry, so their responses are dropped together.
         counter.others(MAX_SESSIONS - 1, ClientId::Chosen);
         let totals = counter.machine.totals.sessions;
-        assert_eq!((totals.unanswered, totals.unanswered_to), (2, 1));
+        assert_eq!((totals.expired_results, totals.results_expired_to), (2, 1));
         assert!(matches!(
             counter.add(ClientId::Registered(1), 1),
             Applied::Sum { .. }
         ));
-        assert_eq!(counter.machine.totals.sessions.unanswered, 1);
+        assert_eq!(counter.machine.totals.sessions.expired_results, 1);
     }
 }

@@ -307,11 +307,11 @@ impl Machine {
         } = self.totals;
         let session::Totals {
             known,
-            unanswered,
-            unanswered_to,
+            expired_results,
+            results_expired_to,
             highest_forgotten,
         } = sessions;
-        let forgotten = [unanswered, unanswered_to, highest_forgotten];
+        let forgotten = [expired_results, results_expired_to, highest_forgotten];
         // If no session has expired, omit these fields, so that the bytes and the checksum match version 3.
         let forgotten = forgotten.iter().filter(|_| forgotten != [0; 3]);
         for number in [self.applied, keys, bytes, known].iter().chain(forgotten) {
@@ -340,8 +340,8 @@ impl Machine {
             },
         };
         if has_forgotten {
-            totals.sessions.unanswered = number()?;
-            totals.sessions.unanswered_to = number()?;
+            totals.sessions.expired_results = number()?;
+            totals.sessions.results_expired_to = number()?;
             totals.sessions.highest_forgotten = number()?;
         }
         if found != applied {

@@ -274,11 +274,11 @@ mod tests {
         assert_eq!(machine.apply(3, &single), too_long(None));
         // The value is too large to read, even in a read-only transaction.
         let get = || Step::Get { key: "a".into() };
-        let answer = Applied::Refused {
+        let response = Applied::Refused {
             step: Some(0),
             why: Refusal::AnswerTooLong,
         };
-        assert_eq!(machine.apply(4, &command(vec![get()])), answer);
+        assert_eq!(machine.apply(4, &command(vec![get()])), response);
         assert_eq!(machine.get("a").unwrap().len(), MAX_STORED);
     }
 
@@ -289,14 +289,14 @@ mod tests {
         let add = r#"{"op":"add","key":"n","amount":1,"session":{"client":2,"sequence":1}}"#;
         let unmet = r#"{"op":"txn","session":{"client":3,"sequence":1},"if":[{"key":"n","is":null}],"steps":[{"op":"get","key":"n"},{"op":"delete","key":"n"}]}"#;
         let refused = r#"{"op":"txn","session":{"client":4,"sequence":1},"steps":[{"op":"put","key":"b","value":"b"},{"op":"add","key":"b","amount":1}]}"#;
-        let answers: Vec<Applied> = [txn, add, unmet, refused]
+        let responses: Vec<Applied> = [txn, add, unmet, refused]
             .map(|text| apply(&mut machine, text))
             .into();
         // The same holds after restoring the machine from its pages.
         let mut restored = Machine::from_capture(machine.capture()).unwrap();
         for machine in [&mut machine, &mut restored] {
-            for (text, answer) in [txn, add, unmet, refused].iter().zip(&answers) {
-                assert_eq!(apply(machine, text), *answer);
+            for (text, response) in [txn, add, unmet, refused].iter().zip(&responses) {
+                assert_eq!(apply(machine, text), *response);
             }
             assert_eq!(machine.get("n").as_deref(), Some("2"));
         }

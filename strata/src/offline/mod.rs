@@ -16,7 +16,7 @@ use crate::checkpoint::{CheckpointError, FileRef, Manifest, leftover};
 use crate::disk::{Disk, RealDisk};
 use crate::log::{self, LogError, Replayed, SegmentInfo};
 use crate::shards::Layout;
-use crate::shards::folder::{self, ShardDirError};
+use crate::shards::data_dir::{self, ShardDirError};
 use crate::store::StoreError;
 use crate::store::owner::{self, OwnerError};
 use crate::types::{ClusterId, Index, ServerId};
@@ -39,11 +39,13 @@ pub enum OfflineError {
     Shards(#[from] ShardDirError),
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// An I/O error in the data directory.
     #[error(transparent)]
     Folder(#[from] io::Error),
     /// An error that names its directory, for operations that involve two.
     #[error("{folder}: {source}")]
     In {
+        /// Path of the directory.
         folder: String,
         source: Box<OfflineError>,
     },
@@ -93,9 +95,9 @@ fn manifest(disk: &dyn Disk) -> Result<Manifest, OfflineError> {
 
 /// Reads a summary of a data directory.
 pub fn inspect(disk: &dyn Disk) -> Result<Contents, OfflineError> {
-    let layout = folder::read(disk)?;
+    let layout = data_dir::read(disk)?;
     let others = layout.all().skip(1);
-    let others = others.map(|shard| inspect_shard(&folder::view_shard(disk, shard)));
+    let others = others.map(|shard| inspect_shard(&data_dir::view_shard(disk, shard)));
     let others = others.collect::<Result<_, _>>()?;
     Ok(Contents {
         layout,

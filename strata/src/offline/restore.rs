@@ -11,7 +11,7 @@ use crate::checkpoint::{Captured, Checkpoints, Manifest, Policy, leftover, resto
 use crate::disk::{Disk, RealDisk};
 use crate::log::{self, DeltaLog, Replayed};
 use crate::machine::Machine;
-use crate::shards::{Layout, folder};
+use crate::shards::{Layout, data_dir};
 use crate::store;
 use crate::types::{HardState, Index, Lineage, Membership, SnapshotMeta, StateChecksum, Term};
 use std::path::{Path, PathBuf};
@@ -66,7 +66,7 @@ pub fn restore_dir(
         }
     };
     let source = super::open(from).map_err(|error| about(from)(error.into()))?;
-    if whole(out).starts_with(whole(from)) {
+    if absolute_path(out).starts_with(absolute_path(from)) {
         let what = "inside the directory to restore from; choose another one";
         return Err(about(out)(OfflineError::NotPossible(what.into())));
     }
@@ -75,14 +75,14 @@ pub fn restore_dir(
         ensure_empty(&found).map_err(about(out))?;
     }
     // Create nothing until it is certain that there is a state to restore.
-    let layout = folder::read(&source).map_err(|error| about(from)(error.into()))?;
+    let layout = data_dir::read(&source).map_err(|error| about(from)(error.into()))?;
     let rebuilt = rebuild_all(&source, &layout, point, threads).map_err(about(from))?;
     let into = RealDisk::open_exclusive(out).map_err(|error| about(out)(error.into()))?;
     write_all(Arc::new(into), &layout, rebuilt).map_err(about(out))
 }
 
 /// Returns the absolute path, with symbolic links resolved as far as the path exists.
-fn whole(path: &Path) -> PathBuf {
+fn absolute_path(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let known = path
         .ancestors()
@@ -101,7 +101,7 @@ pub fn restore(
     threads: usize,
 ) -> Result<Restored, OfflineError> {
     ensure_empty(into.as_ref())?;
-    let layout = folder::read(from)?;
+    let layout = data_dir::read(from)?;
     let rebuilt = rebuild_all(from, &layout, point, threads)?;
     write_all(into, &layout, rebuilt)
 }
@@ -141,7 +141,7 @@ fn rebuild_all(
         None => None,
     };
     let shards = layout.all().zip(replayed).map(|(shard, replayed)| {
-        let part = folder::view_shard(from, shard);
+        let part = data_dir::view_shard(from, shard);
         rebuild(&part, &replayed, lost.as_deref(), point, threads)
     });
     let rebuilt: Vec<Rebuilt> = shards.collect::<Result<_, _>>()?;

@@ -5,7 +5,7 @@ use crate::checkpoint::file::Reader;
 use crate::checkpoint::{CheckpointError, Manifest, corrupt, restore};
 use crate::disk::Disk;
 use crate::log;
-use crate::shards::folder;
+use crate::shards::data_dir;
 use crate::store::{StoreError, owner};
 use crate::types::Index;
 
@@ -23,15 +23,15 @@ pub struct Finding {
 /// data directory.
 pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineError> {
     let mut findings = Vec::new();
-    let layout = match folder::read(disk) {
+    let layout = match data_dir::read(disk) {
         Ok(layout) => layout,
-        Err(error) => return Ok(vec![broken(folder::NAME, error.to_string())]),
+        Err(error) => return Ok(vec![broken(data_dir::NAME, error.to_string())]),
     };
     let owner = owner::read(disk);
     let mut used = matches!(owner, Ok(Some(_)) | Err(_));
     let mut tips = Vec::new();
     for shard in layout.all() {
-        let part = folder::view_shard(disk, shard);
+        let part = data_dir::view_shard(disk, shard);
         let before = match layout.shards() {
             1 => String::new(),
             _ => format!("shard {}: ", shard.0),

@@ -11,19 +11,19 @@
 //! have the same checksum.
 
 mod bulk;
-mod chosen;
 mod cold;
 mod leaf;
 pub mod overlay;
+mod selection;
 #[cfg(test)]
 mod tests;
 mod tree;
 mod unloaded;
 
 pub use bulk::{Change, Growth};
-pub use chosen::PageSelection;
 pub use leaf::{Leaf, MAX_KEY};
 pub use overlay::{Page, Size};
+pub use selection::PageSelection;
 pub use unloaded::{Absent, Corruption, PageSource, Part};
 
 use cold::Files;
@@ -194,7 +194,7 @@ impl Pages {
     }
 
     /// Requests that parts with deferred changes be loaded first.
-    pub fn hurry(&mut self) {
+    pub fn prioritize_deferred(&mut self) {
         let Some(files) = &self.files else {
             return;
         };

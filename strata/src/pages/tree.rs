@@ -172,15 +172,15 @@ impl Inner {
             return;
         }
         let second = self.children.remove(first + 1);
-        let kept = &mut self.children[first];
-        kept.lsn = kept.lsn.max(second.lsn);
-        match (Arc::make_mut(&mut kept.node), &*second.node) {
+        let retained = &mut self.children[first];
+        retained.lsn = retained.lsn.max(second.lsn);
+        match (Arc::make_mut(&mut retained.node), &*second.node) {
             (Node::Leaf(leaf), Node::Leaf(next)) => {
                 counters.touch(leaf);
                 counters.touch(next);
                 leaf.absorb(lsn, next);
                 counters.join();
-                kept.lsn = lsn;
+                retained.lsn = lsn;
             }
             (Node::Inner(inner), Node::Inner(next)) => {
                 inner.children.extend(next.children.iter().cloned());

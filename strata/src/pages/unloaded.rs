@@ -197,10 +197,10 @@ impl Unloaded {
         });
         self.waiting.extend(changes);
         self.waiting.sort_by(|a, b| a.key.cmp(&b.key));
-        self.waiting.dedup_by(|later, kept| {
-            let same = later.key == kept.key;
+        self.waiting.dedup_by(|later, retained| {
+            let same = later.key == retained.key;
             if same {
-                std::mem::swap(later, kept);
+                std::mem::swap(later, retained);
             }
             same
         });

@@ -143,9 +143,9 @@ impl Raft {
             self.transferred_to(leader);
         }
         self.ticks_since_election = 0;
-        self.silences.heard();
-        self.ticks_since_heard = 0;
-        self.has_heard = true;
+        self.silences.record_leader_contact();
+        self.ticks_since_leader_contact = 0;
+        self.has_leader_contact = true;
         Ok(())
     }
 
@@ -217,8 +217,8 @@ impl Raft {
         match self.role {
             Role::Leader => true,
             _ => {
-                let heard = self.ticks_since_election < self.election_timeout();
-                (self.leader.is_some() && heard) || self.is_bound_by_lease()
+                let is_recent = self.ticks_since_election < self.election_timeout();
+                (self.leader.is_some() && is_recent) || self.is_bound_by_lease()
             }
         }
     }

@@ -68,7 +68,8 @@ impl Raft {
 
     /// Returns whether a leader may still hold a lease that this server granted.
     pub(super) fn is_bound_by_lease(&self) -> bool {
-        self.config.lease_ms.is_some() && self.ticks_since_heard < self.config.election_ticks
+        self.config.lease_ms.is_some()
+            && self.ticks_since_leader_contact < self.config.election_ticks
     }
 
     /// Starts a new round for the heartbeats about to be sent, so that their responses can extend the lease.

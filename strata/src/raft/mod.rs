@@ -174,8 +174,8 @@ pub struct Raft {
     ticks_since_election: u32,
     ticks_since_heartbeat: u32,
     /// Ticks since a message from any leader was accepted, or since startup.
-    ticks_since_heard: u32,
-    has_heard: bool,
+    ticks_since_leader_contact: u32,
+    has_leader_contact: bool,
     silences: timeout::Silences,
     /// `None` if there is a leader, or if this server has just voted for a candidate.
     leaderless: Option<suspicion::Leaderless>,
@@ -233,8 +233,8 @@ impl Raft {
             now_ms: 0,
             ticks_since_election: 0,
             ticks_since_heartbeat: 0,
-            ticks_since_heard: 0,
-            has_heard: false,
+            ticks_since_leader_contact: 0,
+            has_leader_contact: false,
             silences: timeout::Silences::default(),
             leaderless: Some(suspicion::Leaderless::UNKNOWN),
             deferred_vote_request: None,
@@ -364,7 +364,7 @@ impl Raft {
     /// leases depend on it.
     pub fn tick(&mut self, now_ms: u64) -> Result<(), InvariantViolation> {
         self.now_ms = now_ms;
-        self.ticks_since_heard = self.ticks_since_heard.saturating_add(1);
+        self.ticks_since_leader_contact = self.ticks_since_leader_contact.saturating_add(1);
         self.silences.tick();
         match self.role {
             Role::Leader => self.tick_leader(),

@@ -94,8 +94,8 @@ impl Raft {
     /// Returns whether a new leader is expected soon because the last one was heard recently. Requests may wait for it.
     pub fn expects_leader(&self) -> bool {
         self.leader.is_none()
-            && self.has_heard
-            && self.ticks_since_heard < self.config.election_ticks
+            && self.has_leader_contact
+            && self.ticks_since_leader_contact < self.config.election_ticks
     }
 
     pub(super) fn tick_suspicion(&mut self) {

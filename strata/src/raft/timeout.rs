@@ -38,7 +38,7 @@ impl Silences {
     }
 
     /// Records a message from the leader.
-    pub fn heard(&mut self) {
+    pub fn record_leader_contact(&mut self) {
         self.current_window = self.current_window.max(self.now);
         self.now = 0;
     }

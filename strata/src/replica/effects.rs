@@ -92,6 +92,7 @@ pub enum Input {
     /// The result of [`Effect::ReadChunk`]. `piece` is `None` if the capture was released.
     ChunkRead {
         request: ChunkRequest,
+        /// The snapshot chunk that was read.
         piece: Option<ChunkData>,
     },
     /// The result of [`Effect::Stage`].
@@ -124,6 +125,7 @@ pub enum Input {
     /// [`Input::Message`].
     Introduced {
         from: ServerId,
+        /// Information about the sender.
         standing: SenderInfo,
         message: Message,
     },
@@ -137,6 +139,7 @@ pub enum Effect {
     },
     /// Store this batch, in order, and respond with [`Input::Stored`].
     Store(Batch),
+    /// Sends the response to a client's request.
     Answer {
         ticket: Ticket,
         result: Result<ApiResponse, ApiError>,
@@ -196,6 +199,7 @@ pub enum Effect {
     /// Messages from `server` are rejected because it has a different lineage. Reported once.
     Refused {
         server: ServerId,
+        /// Information about the sender.
         standing: SenderInfo,
     },
 }

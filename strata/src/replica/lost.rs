@@ -34,11 +34,11 @@ impl Replica {
             return Ok(());
         }
         let message = "a part of this server's state is corrupt";
-        let no_answer = self.error("no-answer", false, message);
+        let no_response = self.error("no-answer", false, message);
         self.effects.retain_mut(|effect| match effect {
             // The outcome is unknown: only a server with an intact state can determine it.
             Effect::Answer { result, .. } => {
-                *result = Err(no_answer.clone());
+                *result = Err(no_response.clone());
                 true
             }
             // These may carry corrupt data. The leader will produce them again.
@@ -86,12 +86,12 @@ impl Replica {
             // If no successor is ready yet, the next tick retries.
             self.spread.in_progress = self.raft.transfer(spread::TICKET, None).is_ok();
         }
-        let (now_ms, comes) = (self.now_ms, self.raft.is_receiving());
+        let (now_ms, is_receiving) = (self.now_ms, self.raft.is_receiving());
         let leads = self.raft.leader().is_some();
         let Some(lost) = &mut self.lost else {
             return Ok(());
         };
-        if comes || !leads {
+        if is_receiving || !leads {
             lost.since_ms = now_ms;
         }
         if now_ms.saturating_sub(lost.since_ms) < SNAPSHOT_TIMEOUT_MS {

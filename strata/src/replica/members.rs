@@ -79,11 +79,11 @@ impl Replica {
         let mut fail = |code, definite, message: &str| self.fail(ticket, code, definite, message);
         match outcome {
             ChangeOutcome::Done { index } => {
-                let answer = ApiResponse {
+                let response = ApiResponse {
                     index,
                     ..ApiResponse::default()
                 };
-                self.send_response(ticket, Ok(answer));
+                self.send_response(ticket, Ok(response));
             }
             ChangeOutcome::LeadershipLost => {
                 let why =

@@ -18,9 +18,9 @@ mod lost;
 mod members;
 mod memory;
 mod requests;
+mod sender_info;
 mod snapshots;
 mod spread;
-mod standing;
 mod status;
 #[cfg(test)]
 mod succession_tests;
@@ -32,7 +32,7 @@ pub use config::{Ack, CaptureBy, Config, Reads, Retention, Trigger};
 pub use effects::{Effect, Input, Ticket};
 pub use members::{Admin, MAX_ADMIN_TIMEOUT_MS};
 pub use requests::{INSUFFICIENT_FUNDS, MAX_TIMEOUT_MS};
-pub use standing::SenderInfo;
+pub use sender_info::SenderInfo;
 
 use crate::checkpoint::FileRef;
 use crate::machine::{Command, Machine};
@@ -54,7 +54,7 @@ pub struct Replica {
     members: members::Members,
     archiving: archiving::Archiving,
     join: status::Join,
-    peer_info: standing::PeerInfo,
+    peer_info: sender_info::PeerInfo,
     spread: spread::Spread,
     channels: channels::Channels,
     /// `None` while the state is intact.
@@ -119,7 +119,7 @@ impl Replica {
             members: members::Members::default(),
             archiving: archiving::Archiving::default(),
             join: status::Join::default(),
-            peer_info: standing::PeerInfo::default(),
+            peer_info: sender_info::PeerInfo::default(),
             spread: spread::Spread::default(),
             channels: channels::Channels::default(),
             lost: None,
@@ -176,9 +176,9 @@ impl Replica {
             Input::Message { from, message } => self.receive_message(from, message)?,
             Input::Introduced {
                 from,
-                standing,
+                standing: sender_info,
                 message,
-            } => self.receive_with_standing(from, standing, message)?,
+            } => self.receive_with_sender_info(from, sender_info, message)?,
             Input::Request { ticket, request } => self.receive_request(ticket, request)?,
             Input::Admin {
                 ticket,
@@ -217,7 +217,10 @@ impl Replica {
             } => self.taken_by(by, up_to, snapshot),
             Input::Snapshot(number) => self.order_snapshot(number)?,
             Input::Named(cluster) => self.archiving.cluster = Some(cluster),
-            Input::ChunkRead { request, piece } => self.raft.chunk_read(&request, piece),
+            Input::ChunkRead {
+                request,
+                piece: chunk,
+            } => self.raft.chunk_read(&request, chunk),
             Input::Staged {
                 target,
                 base,

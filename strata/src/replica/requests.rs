@@ -62,7 +62,6 @@ enum RequestKind {
 }
 
 impl Requests {
-    #[cfg(test)]
     pub fn waiting(&self) -> usize {
         self.writes.len() + self.reads.len() + self.admitted.values().map(Vec::len).sum::<usize>()
     }
@@ -195,7 +194,7 @@ impl Replica {
                 self.requests.writes.insert(sequence, pending);
                 continue;
             };
-            let answer = match applied {
+            let response = match applied {
                 Applied::Duplicate if command.session.is_none() => Err(self.error(
                     "no-answer",
                     false,
@@ -203,7 +202,7 @@ impl Replica {
                 )),
                 applied => result(&command.op, applied),
             };
-            self.send_response(pending.ticket, answer);
+            self.send_response(pending.ticket, response);
         }
         Ok(())
     }
@@ -234,7 +233,7 @@ impl Replica {
     /// Serves a read from the current state.
     fn serve_read(&mut self, ticket: Ticket, op: &KvOp) {
         let index = self.machine.applied();
-        let answer = match op {
+        let response = match op {
             KvOp::Get { key } => Ok(ApiResponse {
                 value: self.machine.get(key).map(|value| value.into_owned()),
                 index,
@@ -252,7 +251,7 @@ impl Replica {
             // A read-only transaction.
             op => result(op, self.machine.evaluate(index, op)),
         };
-        self.send_response(ticket, answer);
+        self.send_response(ticket, response);
     }
 
     pub(super) fn expire_requests(&mut self) {
@@ -342,8 +341,8 @@ impl Replica {
         ticket: Ticket,
         mut result: Result<ApiResponse, ApiError>,
     ) {
-        if let Ok(answer) = &mut result {
-            answer.snapshot = self.machine.cut().snapshot;
+        if let Ok(response) = &mut result {
+            response.snapshot = self.machine.cut().snapshot;
         }
         self.effects.push(Effect::Answer { ticket, result });
     }

@@ -12,7 +12,7 @@ const ELECTION_TICKS: u64 = 10;
 struct Cluster {
     running: BTreeMap<ServerId, Replica>,
     now_ms: u64,
-    answers: BTreeMap<Ticket, Result<ApiResponse, ApiError>>,
+    responses: BTreeMap<Ticket, Result<ApiResponse, ApiError>>,
 }
 
 fn server(id: u64, lease: bool) -> Replica {
@@ -31,7 +31,7 @@ impl Cluster {
                 .map(|id| (ServerId(id), server(id, lease)))
                 .collect(),
             now_ms: 0,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
         };
         while cluster.leader().is_none() {
             cluster.tick();
@@ -81,7 +81,7 @@ impl Cluster {
                         },
                     )),
                     Effect::Answer { ticket, result } => {
-                        self.answers.insert(ticket, result);
+                        self.responses.insert(ticket, result);
                     }
                     _ => {}
                 }
@@ -118,11 +118,11 @@ fn a_crashed_leader_is_replaced_before_the_election_timeout() {
     assert_eq!(cluster.leader(), None);
     // The write waits: it is neither sent nor rejected.
     cluster.put(others[0], 1);
-    assert!(cluster.answers.is_empty());
+    assert!(cluster.responses.is_empty());
     cluster.step(others[1], Input::Ended { server: crashed });
     // The server with the lowest ID campaigns first, immediately.
     assert_eq!(cluster.leader(), Some(others[1]));
-    assert!(cluster.answers[&1].is_ok(), "{:?}", cluster.answers);
+    assert!(cluster.responses[&1].is_ok(), "{:?}", cluster.responses);
 }
 
 #[test]
@@ -166,8 +166,8 @@ fn a_leader_survives_false_suspicion_by_one_server() {
         cluster.tick();
     }
     assert_eq!((cluster.leader(), cluster.term()), (Some(leader), term));
-    assert_eq!(cluster.answers.len(), 20);
-    assert!(cluster.answers.values().all(Result::is_ok));
+    assert_eq!(cluster.responses.len(), 20);
+    assert!(cluster.responses.values().all(Result::is_ok));
 }
 
 #[test]
@@ -181,11 +181,11 @@ fn a_write_fails_definitely_if_no_leader_appears() {
     for _ in 0..ELECTION_TICKS {
         cluster.tick();
     }
-    let error = cluster.answers[&1].as_ref().unwrap_err();
+    let error = cluster.responses[&1].as_ref().unwrap_err();
     assert_eq!((error.code.as_str(), error.definite), ("no-leader", true));
     // By now, requests no longer wait for a leader.
     cluster.put(others[0], 2);
-    assert!(cluster.answers[&2].is_err());
+    assert!(cluster.responses[&2].is_err());
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_full_log_rejects_writes_forwarded_by_followers() {
     let refused = (1..10_000).find_map(|ticket| {
         cluster.put(follower, ticket);
         cluster.tick();
-        cluster.answers.remove(&ticket)?.err()
+        cluster.responses.remove(&ticket)?.err()
     });
     let refused = refused.expect("there is a limit");
     assert_eq!((&*refused.code, refused.definite), ("overloaded", true));

@@ -404,8 +404,8 @@ fn writes_contained_in_a_snapshot_get_their_responses_from_it() {
             timeout_ms: None,
         };
         let effects = replica.step(Input::Request { ticket, request }).unwrap();
-        let answers = |effect: &Effect| matches!(effect, Effect::Answer { .. });
-        assert!(!effects.iter().any(answers));
+        let responses = |effect: &Effect| matches!(effect, Effect::Answer { .. });
+        assert!(!effects.iter().any(responses));
     }
     // The leader's snapshot contains the first two writes, after other entries.
     let mut machine = Machine::new();
@@ -433,18 +433,21 @@ fn writes_contained_in_a_snapshot_get_their_responses_from_it() {
         machine: Box::new(machine),
         chain: vec![],
     };
-    let mut answers = BTreeMap::new();
+    let mut responses = BTreeMap::new();
     for effect in replica.step(installed).unwrap() {
         if let Effect::Answer { ticket, result } = effect {
-            answers.insert(ticket, result);
+            responses.insert(ticket, result);
         }
     }
-    let answer = answers[&1].as_ref().unwrap();
-    assert_eq!((answer.value.as_deref(), answer.index), (Some("5"), 101));
-    let error = answers[&2].as_ref().unwrap_err();
+    let response = responses[&1].as_ref().unwrap();
+    assert_eq!(
+        (response.value.as_deref(), response.index),
+        (Some("5"), 101)
+    );
+    let error = responses[&2].as_ref().unwrap_err();
     assert_eq!((error.code.as_str(), error.definite), ("no-answer", false));
     assert!(
-        !answers.contains_key(&3),
+        !responses.contains_key(&3),
         "the third write is still pending"
     );
 }

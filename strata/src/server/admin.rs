@@ -6,7 +6,7 @@ use super::snapshots;
 use crate::api::{
     ApiError, ApiResponse, Durable, MemberChange, MembersRequest, SnapshotTaken, TransferRequest,
 };
-use crate::archive::stock;
+use crate::archive::inventory;
 use crate::raft::Change;
 use crate::replica::{Admin, Input, MAX_ADMIN_TIMEOUT_MS};
 use crate::types::{ClusterId, ServerId, ShardId};
@@ -77,7 +77,7 @@ pub async fn durable(State(app): State<AppState>, body: Body) -> Result<Json<Dur
         let name = app.shared.status().cluster.unwrap_or_default();
         let name = u64::from_str_radix(&name, 16).map_err(|_| "the cluster has no ID yet")?;
         let objects = objects.clone();
-        let query = move || stock::durable(objects.as_ref(), ClusterId(name));
+        let query = move || inventory::durable(objects.as_ref(), ClusterId(name));
         let seen = tokio::task::spawn_blocking(query)
             .await
             .map_err(|error| error.to_string())?;

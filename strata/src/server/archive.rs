@@ -6,7 +6,7 @@ use super::shared::Shared;
 use super::storage::now_ms;
 use super::{Config, ServerError, thread};
 use crate::api::ArchiveStatus;
-use crate::archive::place::Location;
+use crate::archive::location::Location;
 use crate::archive::writer::Lane;
 use crate::archive::{ArchiveRequest, Writer};
 use crate::checkpoint::RateLimit;
@@ -73,10 +73,16 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
         thread(name, move || {
             for (shard, order) in queue {
                 let writer = writers.entry(shard).or_insert_with(|| {
-                    let pace = rate.map(RateLimit::new);
-                    Writer::new(objects.clone(), shard.0.into(), keep, pace, retry_timeout)
-                        .with_bounds(&bounds)
-                        .with_servers(&servers)
+                    let rate_limit = rate.map(RateLimit::new);
+                    Writer::new(
+                        objects.clone(),
+                        shard.0.into(),
+                        keep,
+                        rate_limit,
+                        retry_timeout,
+                    )
+                    .with_bounds(&bounds)
+                    .with_servers(&servers)
                 });
                 let report = writer.execute(*order, now_ms());
                 if jobs.input(shard, Input::Archived(report)).is_err() {

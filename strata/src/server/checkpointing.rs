@@ -7,7 +7,7 @@ use super::storage::now_ms;
 use super::{ServerError, thread};
 use crate::checkpoint::{CheckpointError, Checkpoints, RateLimit};
 use crate::replica::{Effect, Input};
-use crate::store::images;
+use crate::store::snapshots;
 use crate::transfer::Captures;
 use crate::types::ShardId;
 use std::sync::Arc;
@@ -56,22 +56,25 @@ impl CheckpointThreads {
     }
 
     /// Disables or re-enables the throttling of a shard's checkpoints.
-    pub fn hurry(&self, shard: ShardId, yes: bool) {
-        self.paces[shard.index()].hurry(yes);
+    pub fn set_urgent(&self, shard: ShardId, yes: bool) {
+        self.paces[shard.index()].set_urgent(yes);
     }
 }
 
 pub fn start(
     checkpoints: Vec<Checkpoints>,
-    pace: &RateLimit,
+    rate_limit: &RateLimit,
     jobs: Jobs,
     fatal: Sender<Result<(), ServerError>>,
 ) -> Result<CheckpointThreads, ServerError> {
     let (work, queue) = channel();
     let (reads, read_queue) = channel();
     let shards = checkpoints.len();
-    let paces: Arc<[RateLimit]> = checkpoints.iter().map(|_| pace.with_own_hurry()).collect();
-    let (own_paces, results) = (paces.clone(), jobs.clone());
+    let rate_limits: Arc<[RateLimit]> = checkpoints
+        .iter()
+        .map(|_| rate_limit.with_own_urgency())
+        .collect();
+    let (own_paces, results) = (rate_limits.clone(), jobs.clone());
     thread("images", move || {
         if let Err(error) = write(checkpoints, &own_paces, &queue, &results) {
             let error = ServerError::Stopped(format!("a checkpoint failed: {error}"));
@@ -79,12 +82,16 @@ pub fn start(
         }
     })?;
     thread("chunks", move || read(shards, &read_queue, &jobs))?;
-    Ok(CheckpointThreads { work, reads, paces })
+    Ok(CheckpointThreads {
+        work,
+        reads,
+        paces: rate_limits,
+    })
 }
 
 fn write(
     mut checkpoints: Vec<Checkpoints>,
-    paces: &[RateLimit],
+    rate_limits: &[RateLimit],
     queue: &Receiver<CheckpointWork>,
     jobs: &Jobs,
 ) -> Result<(), CheckpointError> {
@@ -100,14 +107,14 @@ fn write(
     {
         let checkpoints = &mut checkpoints[shard.index()];
         // Do not throttle a write that the replica is blocked on.
-        let pace = done.is_none().then_some(&paces[shard.index()]);
+        let rate_limit = done.is_none().then_some(&rate_limits[shard.index()]);
         let began = Instant::now();
-        let mut input = images::write(checkpoints, effect, now_ms(), pace)?;
+        let mut input = snapshots::write(checkpoints, effect, now_ms(), rate_limit)?;
         drop(done);
         if let Input::CheckpointWritten { millis: took, .. } = &mut input {
             *took = millis(began);
         }
-        let follows = images::in_files(checkpoints, &input);
+        let follows = snapshots::in_files(checkpoints, &input);
         for input in [Some(input), follows].into_iter().flatten() {
             if jobs.input(shard, input).is_err() {
                 return Ok(());
@@ -120,7 +127,7 @@ fn write(
 fn read(shards: usize, queue: &Receiver<(ShardId, Effect)>, jobs: &Jobs) {
     let mut captures: Vec<Captures> = (0..shards).map(|_| Captures::default()).collect();
     for (shard, effect) in queue {
-        let result = images::read(&mut captures[shard.index()], effect);
+        let result = snapshots::read(&mut captures[shard.index()], effect);
         if result.is_some_and(|result| jobs.input(shard, result).is_err()) {
             return;
         }

@@ -217,7 +217,7 @@ impl ShardSlot {
             self.replica.paused(pause.as_secs_f64() * 1e6);
         }
         let behind = self.replica.checkpoints_fall_behind();
-        sinks.checkpointing.hurry(self.shard, behind);
+        sinks.checkpointing.set_urgent(self.shard, behind);
         Ok(())
     }
 
@@ -242,9 +242,12 @@ impl ShardSlot {
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => sinks.peers.send(shard, ours, to, message),
-                Effect::Refused { server, standing } => tracing::error!(
+                Effect::Refused {
+                    server,
+                    standing: sender_info,
+                } => tracing::error!(
                     shard = shard.0,
-                    "refused {server}: its data directory has {standing}, but this server's has {ours}. Stop the servers whose data you don't \
+                    "refused {server}: its data directory has {sender_info}, but this server's has {ours}. Stop the servers whose data you don't \
                      want, and start them on empty directories with --join"
                 ),
                 Effect::Peers { keep, addresses } => sinks.peers.keep(shard, keep, addresses),

@@ -58,8 +58,8 @@ impl AppState {
             Err(_) => None,
         };
         let message = "the server is stopping or stuck; the request may take effect";
-        let no_answer = || ApiError::new("no-answer", false, message);
-        result.and_then(Result::ok).ok_or_else(no_answer)?
+        let no_response = || ApiError::new("no-answer", false, message);
+        result.and_then(Result::ok).ok_or_else(no_response)?
     }
 }
 

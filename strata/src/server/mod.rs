@@ -132,12 +132,13 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     );
     let limit = config.backlog_bytes / 2;
     let writes = LastWrite::default();
-    let mut pace = RateLimit::new(config.checkpoint_rate);
+    let mut rate_limit = RateLimit::new(config.checkpoint_rate);
     if config.checkpoint_uses_quiet_disk {
-        pace = pace.beside(writes.clone());
+        rate_limit = rate_limit.yielding_to(writes.clone());
     }
     let log = storage::start(log, config.sync, limit, writes, jobs.clone(), fatal.clone())?;
-    let checkpointing = checkpointing::start(checkpoints, &pace, jobs.clone(), fatal.clone())?;
+    let checkpointing =
+        checkpointing::start(checkpoints, &rate_limit, jobs.clone(), fatal.clone())?;
     let sinks = core::EffectSinks {
         peers,
         log,

@@ -117,14 +117,14 @@ struct Link {
 }
 
 impl Peers {
-    pub fn send(&self, shard: ShardId, standing: SenderInfo, to: ServerId, message: Message) {
+    pub fn send(&self, shard: ShardId, sender_info: SenderInfo, to: ServerId, message: Message) {
         if let Some(link) = self.0.lock().link(to) {
             let queue = match message {
                 Message::Chunk { .. } => &link.bulk,
                 _ => &link.queue,
             };
             // If the queue is full, the peer is down or slow. Raft will retry.
-            let _ = queue.try_send((shard, standing, message));
+            let _ = queue.try_send((shard, sender_info, message));
         }
     }
 
@@ -153,11 +153,11 @@ impl Links {
         let mut links = std::mem::take(&mut self.links);
         // Dropping a link's queues closes its connections.
         links.retain(|&id, link| {
-            let kept = keep.contains(&id) && self.address(id).as_ref() == Some(&link.addr);
-            if !kept {
+            let retained = keep.contains(&id) && self.address(id).as_ref() == Some(&link.addr);
+            if !retained {
                 tracing::info!(peer = %id, addr = link.addr, "disconnected from peer");
             }
-            kept
+            retained
         });
         self.links = links;
         for id in keep {
@@ -215,7 +215,7 @@ pub fn start(
         id: config.id,
         layout: config.layout.fingerprint(),
         handshakes: Mutex::default(),
-        kept: Mutex::default(),
+        retained: Mutex::default(),
         closed: Notify::new(),
         greeted: Notify::new(),
         jobs,
@@ -324,7 +324,7 @@ async fn send(
     queue: &mut mpsc::Receiver<Addressed>,
 ) -> io::Result<()> {
     let mut messages = Vec::new();
-    let mut sent_standings = BTreeMap::new();
+    let mut sent_infos = BTreeMap::new();
     loop {
         if !bytes.is_empty() {
             timeout(SEND_TIMEOUT, stream.write_all(&bytes)).await??;
@@ -346,9 +346,9 @@ async fn send(
                 }
             }
         }
-        for (shard, standing, message) in messages.drain(..) {
-            if sent_standings.insert(shard, standing) != Some(standing) {
-                wire::encode_standing(shard, standing, &mut bytes);
+        for (shard, sender_info, message) in messages.drain(..) {
+            if sent_infos.insert(shard, sender_info) != Some(sender_info) {
+                wire::encode_sender_info(shard, sender_info, &mut bytes);
             }
             wire::encode(shard, &message, &mut bytes);
         }
@@ -362,7 +362,7 @@ struct Local {
     layout: u64,
     handshakes: Mutex<Handshakes>,
     /// Incoming connections by sender, oldest first.
-    kept: Mutex<BTreeMap<ServerId, VecDeque<Incoming>>>,
+    retained: Mutex<BTreeMap<ServerId, VecDeque<Incoming>>>,
     /// Notified when an incoming connection closes.
     closed: Notify,
     /// Notified when a peer connects.
@@ -459,12 +459,14 @@ impl Local {
     ) -> io::Result<()> {
         // The sender's cluster ID, kept until it can be compared with this server's, which may not be known yet.
         let mut cluster = None;
-        let mut standings = BTreeMap::new();
+        let mut sender_infos = BTreeMap::new();
         loop {
             let frame = wire::read(&mut stream).await?;
             match frame {
                 Frame::Cluster(theirs) => cluster = Some(theirs),
-                Frame::Standing(shard, standing) => _ = standings.insert(shard, standing),
+                Frame::SenderInfo(shard, sender_info) => {
+                    _ = sender_infos.insert(shard, sender_info)
+                }
                 Frame::Message(..) => {}
             }
             if let Some(theirs) = cluster
@@ -482,10 +484,10 @@ impl Local {
             if !self.jobs.has(shard) {
                 return Err(io::Error::other(format!("there is no shard {}", shard.0)));
             }
-            let input = match standings.get(&shard) {
-                Some(&standing) => Input::Introduced {
+            let input = match sender_infos.get(&shard) {
+                Some(&sender_info) => Input::Introduced {
                     from,
-                    standing,
+                    standing: sender_info,
                     message,
                 },
                 None => Input::Message { from, message },
@@ -512,8 +514,8 @@ impl Local {
 
     /// Returns the probe handles of a sender's open connections.
     fn open(&self, from: ServerId) -> Vec<Arc<Notify>> {
-        let kept = self.kept.lock();
-        let connections = kept.get(&from).into_iter().flatten();
+        let retained = self.retained.lock();
+        let connections = retained.get(&from).into_iter().flatten();
         let open = connections.filter(|connection| !connection.end.is_closed());
         open.map(|connection| connection.probe.clone()).collect()
     }
@@ -523,8 +525,8 @@ impl Local {
     fn keep(&self, from: ServerId) -> (oneshot::Receiver<()>, Arc<Notify>) {
         let (end, replaced) = oneshot::channel();
         let probe = Arc::new(Notify::new());
-        let mut kept = self.kept.lock();
-        let connections = kept.entry(from).or_default();
+        let mut retained = self.retained.lock();
+        let connections = retained.entry(from).or_default();
         connections.retain(|connection| !connection.end.is_closed());
         connections.push_back(Incoming {
             end,
@@ -548,7 +550,7 @@ mod tests {
             id: ServerId(1),
             layout: 7,
             handshakes: Mutex::default(),
-            kept: Mutex::default(),
+            retained: Mutex::default(),
             closed: Notify::new(),
             greeted: Notify::new(),
             jobs,

@@ -29,7 +29,7 @@ const MAGIC: &[u8; 8] = b"STRATAP4";
 const SHARDED_MAGIC: &[u8; 8] = b"STRATAP5";
 /// Maximum frame length. A longer one is treated as corrupt.
 const MAX_FRAME: usize = 64 << 20;
-const STANDING_BYTES: usize = 19;
+const SENDER_INFO_BYTES: usize = 19;
 
 /// The first message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ pub enum Frame {
     /// The sender belongs to this cluster.
     Cluster(ClusterId),
     /// Applies to the following messages of this shard.
-    Standing(ShardId, SenderInfo),
+    SenderInfo(ShardId, SenderInfo),
 }
 
 /// Appends a frame to `out`.
@@ -111,12 +111,12 @@ pub fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
     encode_with(&Message::NOTHING, &cluster.0.to_le_bytes(), out);
 }
 
-pub fn encode_standing(shard: ShardId, standing: SenderInfo, out: &mut Vec<u8>) {
+pub fn encode_sender_info(shard: ShardId, sender_info: SenderInfo, out: &mut Vec<u8>) {
     let SenderInfo {
         lineage,
         cluster,
         overloaded,
-    } = standing;
+    } = sender_info;
     let mut trailer = shard.0.to_le_bytes().to_vec();
     trailer.put_u8(
         u8::from(lineage.is_some()) | u8::from(cluster.is_some()) << 1 | u8::from(overloaded) << 2,
@@ -126,14 +126,14 @@ pub fn encode_standing(shard: ShardId, standing: SenderInfo, out: &mut Vec<u8>) 
     encode_with(&Message::NOTHING, &trailer, out);
 }
 
-fn decode_standing(mut trailer: &[u8]) -> Frame {
+fn decode_sender_info(mut trailer: &[u8]) -> Frame {
     let (shard, flags) = (ShardId(trailer.get_u16_le()), trailer.get_u8());
-    let standing = SenderInfo {
+    let sender_info = SenderInfo {
         lineage: (flags & 1 != 0).then_some(Lineage(trailer.get_u64_le())),
         cluster: (flags & 2 != 0).then_some(ClusterId(trailer.get_u64_le())),
         overloaded: flags & 4 != 0,
     };
-    Frame::Standing(shard, standing)
+    Frame::SenderInfo(shard, sender_info)
 }
 
 fn encode_with(message: &Message, trailer: &[u8], out: &mut Vec<u8>) {
@@ -166,8 +166,8 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
     if let Ok(name) = trailer.try_into() {
         return Ok(Frame::Cluster(ClusterId(u64::from_le_bytes(name))));
     }
-    if trailer.len() == STANDING_BYTES {
-        return Ok(decode_standing(trailer));
+    if trailer.len() == SENDER_INFO_BYTES {
+        return Ok(decode_sender_info(trailer));
     }
     let shard = trailer.try_into().map_or(0, u16::from_le_bytes);
     Ok(Frame::Message(ShardId(shard), message))
@@ -217,18 +217,18 @@ mod tests {
         encode(ShardId(0), &message, &mut bytes);
         encode_cluster(ClusterId(9), &mut bytes);
         encode(ShardId(300), &Message::ReadIndex { id: 7 }, &mut bytes);
-        let standing = SenderInfo {
+        let sender_info = SenderInfo {
             lineage: None,
             cluster: Some(ClusterId(9)),
             overloaded: true,
         };
-        encode_standing(ShardId(2), standing, &mut bytes);
+        encode_sender_info(ShardId(2), sender_info, &mut bytes);
         let mut stream = bytes.as_slice();
         let frames = [
             Frame::Message(ShardId(0), message),
             Frame::Cluster(ClusterId(9)),
             Frame::Message(ShardId(300), Message::ReadIndex { id: 7 }),
-            Frame::Standing(ShardId(2), standing),
+            Frame::SenderInfo(ShardId(2), sender_info),
         ];
         for frame in frames {
             assert_eq!(read(&mut stream).await.unwrap(), frame);

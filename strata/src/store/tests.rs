@@ -115,7 +115,7 @@ fn put(at: u64) -> Command {
 }
 
 /// Creates a data directory with entries 1 to 100 in several segments, and checkpoints at 40 and 80.
-fn folder() -> SimDisk {
+fn data_dir() -> SimDisk {
     let disk = SimDisk::new();
     let mut recovered = start(&disk).unwrap();
     let mut machine = Machine::new();
@@ -186,7 +186,7 @@ fn assert_rejected(disk: &SimDisk, expected: &str) {
 
 #[test]
 fn a_directory_without_a_valid_manifest_is_rejected_unchanged() {
-    let intact = folder();
+    let intact = data_dir();
     assert!(intact.list("checkpoint").unwrap().len() > 1);
     let gone = intact.fork();
     gone.remove("MANIFEST").unwrap();
@@ -215,7 +215,7 @@ fn a_directory_without_a_valid_manifest_is_rejected_unchanged() {
 
 #[test]
 fn an_old_manifest_beside_a_newer_state_removes_nothing() {
-    let intact = folder();
+    let intact = data_dir();
     let manifest = intact.open("MANIFEST").unwrap();
     let mut bytes = vec![0; manifest.length().unwrap() as usize];
     manifest.read_at(0, &mut bytes).unwrap();
@@ -231,7 +231,7 @@ fn an_old_manifest_beside_a_newer_state_removes_nothing() {
 
 #[test]
 fn partial_files_are_removed_and_foreign_files_are_kept() {
-    let disk = folder();
+    let disk = data_dir();
     disk.create("checkpoint/F-000000000000-000000000090-0badcafe.ckp")
         .unwrap();
     disk.create("checkpoint/notes.txt").unwrap();
@@ -246,7 +246,7 @@ fn partial_files_are_removed_and_foreign_files_are_kept() {
 
 #[test]
 fn a_directory_records_its_owner_on_first_start() {
-    let disk = folder();
+    let disk = data_dir();
     let before = content(&disk);
     let refused = start_as(ServerId(2), &disk)
         .map(|_| ())
@@ -271,7 +271,7 @@ fn a_directory_records_its_owner_on_first_start() {
 
 #[test]
 fn a_lost_log_tail_is_detected() {
-    let intact = folder();
+    let intact = data_dir();
     let last = last_segment(&intact);
     let removed = intact.fork();
     removed.remove(&last).unwrap();

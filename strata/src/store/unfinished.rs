@@ -5,7 +5,7 @@ use super::owner;
 use crate::checkpoint::{self, CheckpointError, io_error};
 use crate::disk::{Disk, found};
 use crate::log;
-use crate::shards::folder;
+use crate::shards::data_dir;
 use std::io;
 
 pub const NAME: &str = "RESTORING";
@@ -32,13 +32,15 @@ pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {
 }
 
 fn clear(disk: &dyn Disk) -> io::Result<()> {
-    for shard in folder::read(disk).map_err(io::Error::other)?.all() {
-        let part = folder::view_shard(disk, shard);
+    for shard in data_dir::read(disk).map_err(io::Error::other)?.all() {
+        let part = data_dir::view_shard(disk, shard);
         remove(&part, "", |file| file == checkpoint::MANIFEST)?;
         remove(&part, checkpoint::DIR, |_| true)?;
     }
     remove(disk, log::DIR, |_| true)?;
-    remove(disk, "", |file| [log::REACH, folder::NAME].contains(&file))
+    remove(disk, "", |file| {
+        [log::REACH, data_dir::NAME].contains(&file)
+    })
 }
 
 fn remove(

@@ -104,7 +104,7 @@ pub(crate) mod tests {
     }
 
     /// Returns up to `max_chunks` chunks of about `bytes` each, as a follower would receive them.
-    pub fn pieces(
+    pub fn chunks(
         capture: &Capture,
         base: Index,
         have: &[(Vec<u8>, Index)],
@@ -140,7 +140,7 @@ pub(crate) mod tests {
         stop_after: usize,
     ) -> (Vec<crate::pages::Page>, Option<Vec<u8>>) {
         let (mut pages, mut reached) = (Vec::new(), None);
-        for chunk in pieces(capture, base, have, 20_000, stop_after) {
+        for chunk in chunks(capture, base, have, 20_000, stop_after) {
             pages.extend(decode_pages(Arc::new(chunk.data), 0).unwrap());
             reached = chunk.reached;
         }

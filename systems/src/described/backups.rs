@@ -9,10 +9,10 @@ mod files;
 
 pub(super) use catalog::Catalog;
 
-use super::ask::Request;
 use super::description::{DurationField, Setting};
+use super::maintenance::MaintenanceScope;
+use super::request::Request;
 use super::steps::Steps;
-use super::upkeep::MaintenanceScope;
 use super::{Described, NodeContext, programs};
 use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
 use crate::{Backups, Error, Result, Servers, System};
@@ -298,12 +298,12 @@ impl Backups for Described {
         self.catalog.resume();
     }
 
-    async fn remove_except(&self, kept: &[u32]) -> Result<()> {
+    async fn remove_except(&self, retained: &[u32]) -> Result<()> {
         for node in self.deployment.env()?.nodes() {
             files::remove_except(
                 &self.deployment.on(node.id())?,
                 self.catalog.attempts(),
-                kept,
+                retained,
             )
             .await?;
         }

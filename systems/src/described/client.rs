@@ -3,10 +3,10 @@
 //! A response is matched against the operation's `ok`, then its `fail`, then the top-level `fail`. If nothing matches,
 //! the outcome is indefinite.
 
-use super::ask::{Connections, Request};
 use super::description::Description;
 use super::node_context::NodeContext;
 use super::operations;
+use super::request::{Connections, Request};
 use super::response::ServerResponse;
 use super::template::{Placeholder, Resolver};
 use crate::request::{Failure, outcome};
@@ -50,7 +50,7 @@ impl RequestClient {
         Ok(Self {
             description,
             node,
-            connections: Connections::kept()?,
+            connections: Connections::persistent()?,
         })
     }
 
@@ -71,7 +71,14 @@ impl RequestClient {
             return (Outcome::Fail(reason), None);
         };
         let names = names_of(op, &self.node, deadline);
-        if matches!(op, Op::Cas { from: Value::Nil, .. }) && !supports(self.description, op) {
+        if matches!(
+            op,
+            Op::Cas {
+                from: Value::Nil,
+                ..
+            }
+        ) && !supports(self.description, op)
+        {
             let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
             return (Outcome::Fail(Reason::new(reason)), None);
         }
@@ -135,7 +142,7 @@ impl Client for RequestClient {
 
     fn disconnect(&mut self) {
         // Building a client should not fail after it has succeeded once. If it does, the old connection is kept.
-        if let Ok(fresh) = Connections::kept() {
+        if let Ok(fresh) = Connections::persistent() {
             self.connections = fresh;
         }
     }

@@ -2,7 +2,7 @@
 
 use super::node_context::NodeContext;
 use super::steps::StepError;
-use crate::{Result, last_words};
+use crate::{Result, log_excerpt};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Node, Process, ProcessState, Program, Signal};
@@ -71,21 +71,27 @@ impl NodeContext {
             .await_state(&process, ProcessState::Gone, timeout)
             .await;
         exited.map_err(|error| {
-            StepError::unanswered(format!("{id}: `{shown}` did not finish: {error}"))
+            StepError::no_response(format!("{id}: `{shown}` did not finish: {error}"))
         })?;
         running.1 = None;
         let code = node.read(&code, None, 16).await?;
         let code = match String::from_utf8_lossy(&code).trim() {
             "0" => return Ok(()),
-            "" => return Err(StepError::unanswered(format!("{id}: `{shown}` was killed"))),
+            "" => {
+                return Err(StepError::no_response(format!(
+                    "{id}: `{shown}` was killed"
+                )));
+            }
             code => code.to_owned(),
         };
         let logged = node.bytes(&log).await?.saturating_sub(logged_before);
-        let output = node.read(&log, None, logged.min(last_words::BYTES)).await?;
+        let output = node
+            .read(&log, None, logged.min(log_excerpt::BYTES))
+            .await?;
         Err(StepError::refused(format!(
             "{id}: `{shown}` exited with code {code}; its log {} ends:\n{}",
             log.display(),
-            last_words::excerpt(&String::from_utf8_lossy(&output))
+            log_excerpt::excerpt(&String::from_utf8_lossy(&output))
         )))
     }
 }

@@ -1,6 +1,6 @@
 //! Control requests to a described system: readiness checks, status polls, leadership transfers and membership changes.
 
-use super::ask::{Connections, Request};
+use super::request::{Connections, Request};
 use super::response::ServerResponse;
 use super::status::{ReportedStatus, StatusField};
 use super::template::Resolver;
@@ -101,12 +101,12 @@ impl Described {
         if let (0, Some(started)) = (reported.status.uptime_ms, started) {
             reported.status.uptime_ms = (started.elapsed().as_millis() as u64).max(1);
         }
-        if let (None, Some(applied), Some(kept)) = (
+        if let (None, Some(applied), Some(retained)) = (
             reported.status.first_index,
             reported.status.applied,
             Monitor::entries_kept(self),
         ) {
-            reported.status.first_index = Some(applied.saturating_sub(kept).max(1));
+            reported.status.first_index = Some(applied.saturating_sub(retained).max(1));
         }
         Ok(reported)
     }
@@ -165,12 +165,15 @@ impl Monitor for Described {
     fn missing_log_fields(&self) -> Vec<&'static str> {
         let server = &self.description.server;
         let has_log_start =
-            server.tells(StatusField::FirstIndex) || !server.keeps_entries.is_empty();
+            server.reports(StatusField::FirstIndex) || !server.keeps_entries.is_empty();
         let fields = [
             ("first-index", has_log_start),
-            ("last-index", server.tells(StatusField::LastIndex)),
-            ("applied", server.tells(StatusField::Applied)),
-            ("images-received", server.tells(StatusField::ImagesReceived)),
+            ("last-index", server.reports(StatusField::LastIndex)),
+            ("applied", server.reports(StatusField::Applied)),
+            (
+                "images-received",
+                server.reports(StatusField::ImagesReceived),
+            ),
         ];
         let missing = fields.into_iter().filter(|(_, is_reported)| !is_reported);
         missing.map(|(name, _)| name).collect()
@@ -180,9 +183,9 @@ impl Monitor for Described {
         let server = &self.description.server;
         if !server.keeps_entries_since.is_empty()
             && let Some(version) = self.version()
-            && let Some(kept) = server.kept_by(&version)
+            && let Some(retained) = server.retained_entries_for(&version)
         {
-            return Some(kept);
+            return Some(retained);
         }
         let settings = self.deployment.settings.lock();
         let names = description::Settings(&settings);

@@ -168,7 +168,7 @@ impl Deployment {
             let node = state.names.get(&name).or_else(by_address);
             node.map_or(name, NodeId::to_string)
         };
-        let reports_leader = self.description.server.tells(StatusField::Leader);
+        let reports_leader = self.description.server.reports(StatusField::Leader);
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
             _ if reports_leader => status.leader.map(node_of),

@@ -11,12 +11,12 @@ mod setting;
 pub use extensions::{Extensions, LogRules};
 pub use setting::{Setting, SettingMeaning};
 
-use super::ask::{OneOrMany, Request};
+use super::maintenance::MaintenanceTask;
 use super::operations::CLIENT_LOCAL_READS;
+use super::request::{OneOrMany, Request};
 use super::response::Conditions;
 use super::status::StatusField;
 use super::template::{Placeholder, Template};
-use super::upkeep::MaintenanceTask;
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result};
 use parking_lot::Mutex;
@@ -155,7 +155,7 @@ pub struct Server {
 }
 
 impl Server {
-    pub(super) fn tells(&self, field: StatusField) -> bool {
+    pub(super) fn reports(&self, field: StatusField) -> bool {
         let mut requests = self.status.0.iter();
         requests.any(|request| request.tells.contains_key(&field))
     }
@@ -167,21 +167,21 @@ impl Server {
     }
 
     /// Returns the `retained-entries-since` entry that applies to a server that prints this version line.
-    pub(super) fn kept_by(&self, version: &str) -> Option<u64> {
+    pub(super) fn retained_entries_for(&self, version: &str) -> Option<u64> {
         let numbers = |word: &str| -> Vec<u64> {
             word.split('.')
                 .map_while(|number| number.parse().ok())
                 .collect()
         };
-        let words = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
-        let version = words.map(numbers).find(|numbers| numbers.len() > 1)?;
+        let tokens = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
+        let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
         let all = self
             .keeps_entries_since
             .iter()
-            .map(|(since, kept)| (numbers(since), *kept));
+            .map(|(since, retained)| (numbers(since), *retained));
         all.filter(|(since, _)| !since.is_empty() && *since <= version)
             .max()
-            .map(|(_, kept)| kept)
+            .map(|(_, retained)| retained)
     }
 }
 
@@ -316,9 +316,9 @@ impl Description {
         let dir = std::path::absolute(path).map_err(|error| to_error(&error))?;
         description.folder = dir.parent().map(Path::to_owned).unwrap_or_default();
         description.expand_here();
-        let kept: &'static Self = Box::leak(Box::new(description));
-        read.insert(path.to_owned(), kept);
-        Ok(kept)
+        let retained: &'static Self = Box::leak(Box::new(description));
+        read.insert(path.to_owned(), retained);
+        Ok(retained)
     }
 
     /// Parses a description. `origin` names its source in errors.
@@ -365,7 +365,7 @@ impl Description {
     }
 
     /// Returns whether the description uses the `{shared}` directory.
-    pub fn shares_folder(&self) -> bool {
+    pub fn uses_shared_dir(&self) -> bool {
         let mut lines = self
             .text
             .lines()

@@ -1,6 +1,6 @@
 //! Helper programs that run next to a server: keeps them running, and detects crash loops.
 
-use crate::last_words;
+use crate::log_excerpt;
 use std::path::Path;
 use std::time::Duration;
 use testbed::{Node, Process, ProcessState, Program, Signal};
@@ -68,7 +68,7 @@ pub async fn signal(
     let process = node.spawn(&script).await?;
     node.await_state(&process, ProcessState::Gone, Duration::from_secs(60))
         .await?;
-    let output = node.read(&script.log, None, last_words::BYTES).await?;
+    let output = node.read(&script.log, None, log_excerpt::BYTES).await?;
     let output = String::from_utf8_lossy(&output);
     let output = output.lines().last().unwrap_or_default();
     let pid = output
@@ -88,7 +88,7 @@ pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option
     let now = *numbers(&node.read_tail_blocking(Path::new("/proc/uptime"))?).first()?;
     let code = failing(&starts, now, start.as_secs_f64())?;
     let log = dir.join(format!("{name}.log"));
-    let output = last_words::excerpt(&node.read_tail_blocking(&log)?);
+    let output = log_excerpt::excerpt(&node.read_tail_blocking(&log)?);
     let output = if output.is_empty() {
         "is empty".to_owned()
     } else {

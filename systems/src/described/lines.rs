@@ -126,10 +126,10 @@ impl LinesClient {
         String,
         std::result::Result<Option<ProgramResponse>, Failure>,
     )> {
-        let kept = self.slot.take().filter(|slot| !slot.process.has_exited());
+        let cached = self.slot.take().filter(|slot| !slot.process.has_exited());
         // The previous user of another slot may have left a connection open.
-        self.fresh |= kept.is_none();
-        let slot = kept.map_or_else(|| self.programs.take(), Ok)?;
+        self.fresh |= cached.is_none();
+        let slot = cached.map_or_else(|| self.programs.take(), Ok)?;
         let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
         let request = self.request(id, slot.number, operation, own, deadline);
         let response = slot.process.send(id, &request, deadline + GRACE).await;

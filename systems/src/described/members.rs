@@ -2,7 +2,7 @@
 //! data.
 
 use super::Described;
-use super::ask::Request;
+use super::request::Request;
 use super::response::plain;
 use super::steps::Steps;
 use crate::{Error, Result};

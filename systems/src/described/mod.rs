@@ -4,22 +4,20 @@
 //! |---|---|
 //! | [`description`] | parses and validates the file |
 //! | [`template`], `response`, `body` | strings with placeholders, response selectors, and request bodies |
-//! | [`ask`] | sends one request and interprets its response; `redis` implements the Redis protocol |
+//! | [`request`] | sends one request and interprets its response; `redis` implements the Redis protocol |
 //! | `deployment`, `node_context` | the cluster's state; the placeholders and the server command of one node |
 //! | `placeholders` | the placeholders that are defined before a run, and in the client program |
 //! | `programs`, `jar`, `helpers` | locate programs and JAR files; supervise the programs that run next to a server |
 //! | `installation`, `placement` | images and remote machines: what is uploaded, and how a command runs there |
 //! | `operations`, `client`, `subscription` | turn workload operations into requests |
-//! | [`by_hand`] | formats operations as commands for the store's own client |
+//! | [`manual_commands`] | formats operations as commands for the store's own client |
 //! | `lines` | a client program in any language |
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
-//! | [`upkeep`] (maintenance), `snapshots`, `members`, `backups` | the sections that consist of such procedures |
+//! | [`maintenance`] (maintenance), `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
-pub mod ask;
 mod backups;
 mod body;
-pub mod by_hand;
 mod client;
 mod command;
 mod control;
@@ -29,6 +27,8 @@ mod helpers;
 mod installation;
 mod jar;
 mod lines;
+pub mod maintenance;
+pub mod manual_commands;
 mod members;
 mod node_context;
 mod nodes;
@@ -37,6 +37,7 @@ mod placeholders;
 mod placement;
 mod programs;
 mod redis;
+pub mod request;
 pub(crate) mod response;
 pub mod shipped;
 mod snapshots;
@@ -45,7 +46,6 @@ mod steps;
 mod subscription;
 pub mod template;
 mod tuning;
-pub mod upkeep;
 
 pub use description::Description;
 pub use helpers::HELPER_EXITS;
@@ -57,10 +57,10 @@ use crate::{
     Admin, Backups, Client, DEFAULT_STARTUP_TIMEOUT, Error, Guarantees, Interval, IntervalSetting,
     Monitor, Processes, Releases, Result, Servers, SettingDoc, Snapshots, System, Unit,
 };
-use ask::Request;
 use async_trait::async_trait;
 use checker::Op;
 pub(crate) use node_context::NodeContext;
+use request::Request;
 
 use deployment::Deployment;
 use description::{Addresses, Extensions, SettingMeaning};
@@ -72,6 +72,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
+
+#[doc(hidden)]
+pub use crate::compat::described::*;
 
 /// Interval between readiness checks.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -122,7 +125,7 @@ impl Described {
         let commands = [&description.server.start[..], description.client_command()];
         if let Some(file) = commands
             .iter()
-            .find_map(|words| programs::missing(description, words))
+            .find_map(|args| programs::missing(description, args))
             .filter(|_| installation.image.is_none())
         {
             return Err(Error::Setting(format!(
@@ -238,7 +241,7 @@ impl System for Described {
     }
 
     fn shares_folder(&self) -> bool {
-        self.description.shares_folder()
+        self.description.uses_shared_dir()
     }
 
     fn late_after(&self) -> Duration {

@@ -120,7 +120,7 @@ impl NodeContext {
         for word in self.fill_all(argv, field)? {
             let is_installed = command.is_empty() && !word.contains('/');
             let file = self
-                .beside(&word)
+                .sibling_file(&word)
                 .filter(|_| !self.deployment.description.server.files.contains_key(&word))
                 .filter(|_| !is_installed && !self.node.dir().join(&word).exists())
                 .filter(|file| !command.iter().any(|earlier| Path::new(earlier) == file));

@@ -48,9 +48,8 @@ impl Entry {
     }
 
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
-        let words = self.entrypoint.iter().chain(&self.start).flatten();
-        words
-            .chain(self.environment.values())
+        let args = self.entrypoint.iter().chain(&self.start).flatten();
+        args.chain(self.environment.values())
             .chain(self.mounts.values())
     }
 }

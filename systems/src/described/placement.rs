@@ -29,8 +29,8 @@ impl NodeContext {
     }
 
     /// If `word` names a file next to the description, returns that file's path on this node.
-    pub(super) fn beside(&self, word: &str) -> Option<PathBuf> {
-        let file = programs::beside(self.deployment.description, word);
+    pub(super) fn sibling_file(&self, word: &str) -> Option<PathBuf> {
+        let file = programs::sibling_file(self.deployment.description, word);
         file.filter(|_| !word.starts_with('/'))
             .map(|file| self.path_on_node(&file))
     }
@@ -119,7 +119,7 @@ impl NodeContext {
             let argv = self.fill_all(argv, field)?.into_iter().enumerate();
             let absolute = argv.map(|(at, word)| {
                 let file = self
-                    .beside(&word)
+                    .sibling_file(&word)
                     .filter(|_| at > 0 || word.contains(['/', '.']));
                 file.map_or(word, |file| file.display().to_string())
             });

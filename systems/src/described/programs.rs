@@ -94,7 +94,7 @@ pub fn required_on_hosts(
     settings: &BTreeMap<String, String>,
 ) -> BTreeSet<String> {
     let mut needed = BTreeSet::from_iter(description.server.needs.iter().cloned());
-    for (at, word) in commands(description).flat_map(|words| words.iter().enumerate()) {
+    for (at, word) in commands(description).flat_map(|args| args.iter().enumerate()) {
         let word = outline(word, settings);
         let parts = word.split(':').filter(|part| {
             at == 0 || part.starts_with('/') && part.ends_with(".jar") && !part.contains([' ', '*'])
@@ -157,7 +157,7 @@ pub fn own_files<'a>(
 ) -> BTreeSet<PathBuf> {
     let mut files = Vec::new();
     for text in texts.map(|text| outline(text, settings)) {
-        files.extend(beside(description, &text).filter(|_| !text.starts_with('/')));
+        files.extend(sibling_file(description, &text).filter(|_| !text.starts_with('/')));
         for rest in text.split(HERE).skip(1) {
             let first = rest
                 .split(|c: char| c.is_whitespace() || ":;,\"')".contains(c))
@@ -185,21 +185,20 @@ pub fn own_files<'a>(
 }
 
 /// Returns the command words that are the same on every node, each with a flag that says whether it is the program.
-fn words(
+fn constant_args(
     description: &Description,
     settings: &BTreeMap<String, String>,
     more: &[Vec<Template>],
 ) -> Vec<(bool, String)> {
     let client = description.client.iter().map(|client| &client.program);
     let commands = commands(description).chain(client).chain(more);
-    let words = commands.flat_map(|command| command.iter().enumerate());
+    let args = commands.flat_map(|command| command.iter().enumerate());
     // Relative, so that these files count as the description's own.
     let names = |name: &Placeholder| match name.name.as_str() {
         "here" => Some(".".to_owned()),
         _ => StaticNames::new(description, settings).owned(name),
     };
-    words
-        .filter_map(|(at, word)| Some((at == 0, word.fill(&names).ok()?)))
+    args.filter_map(|(at, word)| Some((at == 0, word.fill(&names).ok()?)))
         .collect()
 }
 
@@ -210,7 +209,7 @@ pub fn installed(description: &Description) -> Result<PathBuf> {
         description,
         &description.resolve_settings(&BTreeMap::new())?,
     )?;
-    for (is_program, word) in words(description, &BTreeMap::new(), &[]) {
+    for (is_program, word) in constant_args(description, &BTreeMap::new(), &[]) {
         for part in word
             .split(':')
             .filter(|part| is_program || part.ends_with(".jar"))
@@ -232,7 +231,8 @@ pub fn named_files(
     settings: &BTreeMap<String, String>,
 ) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
-    for (is_program, word) in words(description, settings, &procedure_commands(description)) {
+    for (is_program, word) in constant_args(description, settings, &procedure_commands(description))
+    {
         if is_program && !word.contains('/') {
             files.extend(find(&word, &description.folder, &description.server.paths));
             continue;
@@ -242,7 +242,7 @@ pub fn named_files(
             if part.starts_with('/') {
                 Path::new(part).is_file()
             } else {
-                beside(description, part).is_some()
+                sibling_file(description, part).is_some()
             }
         };
         files.extend(parts.filter(is_file).map(PathBuf::from));
@@ -251,7 +251,7 @@ pub fn named_files(
         let mounted = mount_sources(description, settings).into_iter();
         files.extend(
             mounted
-                .filter(|path| beside(description, path).is_some())
+                .filter(|path| sibling_file(description, path).is_some())
                 .map(PathBuf::from),
         );
         files.retain(|path| path.is_relative());
@@ -260,27 +260,27 @@ pub fn named_files(
 }
 
 /// Returns the file next to the description that a command word such as `server.py` refers to, if it exists.
-pub fn beside(description: &Description, word: &str) -> Option<PathBuf> {
+pub fn sibling_file(description: &Description, word: &str) -> Option<PathBuf> {
     let path = description.folder.join(word);
     let is_there = !description.folder.as_os_str().is_empty() && path.is_file();
     is_there.then_some(path)
 }
 
 /// Returns an argument that is clearly a script or JAR file, but does not exist next to the description.
-pub fn missing(description: &Description, words: &[Template]) -> Option<String> {
+pub fn missing(description: &Description, args: &[Template]) -> Option<String> {
     const SOURCES: [&str; 6] = [".py", ".rb", ".js", ".jar", ".pl", ".sh"];
-    let mut words = words.iter().skip(1).filter_map(Template::literal);
-    words.find(|word| {
+    let mut args = args.iter().skip(1).filter_map(Template::literal);
+    args.find(|word| {
         let is_source = !word.contains('/') && SOURCES.iter().any(|source| word.ends_with(source));
         let is_known = description.files.iter().any(|(name, _)| name == word);
-        is_source && !is_known && beside(description, word).is_none()
+        is_source && !is_known && sibling_file(description, word).is_none()
     })
 }
 
 /// Returns the file under test: the script that is passed to an interpreter, or else the program itself.
 pub fn tested(description: &Description, program: &Path) -> PathBuf {
-    let mut words = description.server.start.iter().skip(1);
-    let file = words.find_map(|word| beside(description, &word.literal()?));
+    let mut args = description.server.start.iter().skip(1);
+    let file = args.find_map(|word| sibling_file(description, &word.literal()?));
     file.unwrap_or_else(|| program.to_owned())
 }
 
@@ -291,8 +291,8 @@ pub fn version(
     program: &Path,
 ) -> Option<String> {
     let names = StaticNames::new(description, settings);
-    let words = fill_all(&description.server.version, &names).ok()?;
-    let (first, args) = words.split_first()?;
+    let argv = fill_all(&description.server.version, &names).ok()?;
+    let (first, args) = argv.split_first()?;
     let is_server = Some(first) == description.server_program(settings).as_ref();
     let path = if is_server {
         program.to_owned()
@@ -301,7 +301,7 @@ pub fn version(
     };
     let args = args
         .iter()
-        .map(|word| beside(description, word).unwrap_or_else(|| word.into()));
+        .map(|word| sibling_file(description, word).unwrap_or_else(|| word.into()));
     let output = std::process::Command::new(path).args(args).output().ok()?;
     first_line(&output.stdout)
 }
@@ -387,7 +387,7 @@ pub fn add_imports(files: &mut Vec<PathBuf>) {
         let Some(Ok(text)) = is_small.then(|| fs::read_to_string(&file)) else {
             continue;
         };
-        let words: HashSet<&str> = text
+        let args: HashSet<&str> = text
             .split(|c: char| !c.is_alphanumeric() && !"_-".contains(c))
             .collect();
         let dir = file.parent().unwrap_or(&file);
@@ -397,7 +397,7 @@ pub fn add_imports(files: &mut Vec<PathBuf>) {
         let mut found: Vec<PathBuf> = paths.map(|path| join(dir, Path::new(path))).collect();
         for entry in entries(dir) {
             let path = entry.path();
-            if !words.contains(&*path.file_stem().unwrap_or_default().to_string_lossy()) {
+            if !args.contains(&*path.file_stem().unwrap_or_default().to_string_lossy()) {
                 continue;
             }
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {

@@ -24,17 +24,17 @@ type Reply = Result<Value, String>;
 /// Sends a command on the cached connection, or on a new one. The connection is kept only after a complete reply, so
 /// that a late reply is never attributed to another command.
 pub async fn send(
-    kept: &mut Option<Connection>,
+    cached: &mut Option<Connection>,
     server: SocketAddr,
     argv: &[String],
     limit: Duration,
 ) -> Result<ServerResponse, Failure> {
-    let mut connection = match kept.take() {
+    let mut connection = match cached.take() {
         Some(connection) => connection,
         None => Connection(BufStream::new(connect(server, limit).await?)),
     };
     let reply = within(limit, connection.round_trip(argv)).await?;
-    *kept = Some(connection);
+    *cached = Some(connection);
     Ok(reply.map_or_else(ServerResponse::of_error, ServerResponse::of_json))
 }
 
@@ -137,35 +137,35 @@ mod tests {
             stream.write_all(reply.as_bytes()).await.unwrap();
             String::from_utf8(received[..read].to_vec()).unwrap()
         });
-        let mut kept = None;
+        let mut cached = None;
         let argv = ["GET", "k 1"].map(String::from);
-        let response = send(&mut kept, server, &argv, LIMIT).await;
-        (response, kept.is_some(), serving.await.unwrap())
+        let response = send(&mut cached, server, &argv, LIMIT).await;
+        (response, cached.is_some(), serving.await.unwrap())
     }
 
     #[tokio::test]
     async fn replies_are_parsed_by_type() {
-        let (response, kept, received) =
+        let (response, cached, received) =
             send_to_fake_server("*3\r\n$2\r\nab\r\n:7\r\n$-1\r\n").await;
         assert_eq!(received, "*2\r\n$3\r\nGET\r\n$3\r\nk 1\r\n");
         assert_eq!(response.unwrap().text, r#"["ab",7,null]"#);
-        assert!(kept);
+        assert!(cached);
         let (response, _, _) = send_to_fake_server("+OK\r\n").await;
         assert_eq!(response.unwrap().text, "OK");
     }
 
     #[tokio::test]
     async fn an_error_reply_is_a_response_but_a_broken_connection_is_indefinite() {
-        let (response, kept, _) = send_to_fake_server("-READONLY You can't write\r\n").await;
+        let (response, cached, _) = send_to_fake_server("-READONLY You can't write\r\n").await;
         assert_eq!(response.unwrap().error.unwrap(), "READONLY You can't write");
-        assert!(kept, "the next command can use the connection");
+        assert!(cached, "the next command can use the connection");
         for broken in ["", "$5\r\nab", "!what\r\n", "$99999999999\r\n"] {
-            let (response, kept, _) = send_to_fake_server(broken).await;
+            let (response, cached, _) = send_to_fake_server(broken).await;
             assert!(
                 matches!(response, Err(Failure::Indefinite(_))),
                 "{broken:?}"
             );
-            assert!(!kept, "{broken:?}: the connection must not be reused");
+            assert!(!cached, "{broken:?}: the connection must not be reused");
         }
     }
 }

@@ -137,14 +137,15 @@ mod tests {
             reported.add(&etcd.server.status.0[1], &response(200, metrics), &names);
             assert_eq!(reported.status.snapshots_installed, Some(snapshots));
         }
-        for (version, kept) in [
+        for (version, retained) in [
             ("3.5.21", None),
             ("3.6.0-rc.1", Some(5100)),
             ("3.10.2", Some(5100)),
         ] {
             assert_eq!(
-                etcd.server.kept_by(&format!("etcd Version: {version}")),
-                kept
+                etcd.server
+                    .retained_entries_for(&format!("etcd Version: {version}")),
+                retained
             );
         }
     }

@@ -1,8 +1,8 @@
 //! The section `snapshots` of a description, which the fault `lag` uses to trigger and recognize snapshot transfers.
 
 use super::Described;
-use super::ask::Request;
 use super::description::Settings;
+use super::request::Request;
 use super::steps::Steps;
 use super::template::Template;
 use crate::{Result, Servers, SnapshotRules, Snapshots};

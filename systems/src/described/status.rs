@@ -1,6 +1,6 @@
 //! Builds a system-independent [`ServerStatus`] from the responses of a described server.
 
-use super::ask::Request;
+use super::request::Request;
 use super::response::{Selector, ServerResponse};
 use super::template::Resolver;
 use crate::ServerStatus;

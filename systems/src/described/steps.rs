@@ -1,6 +1,6 @@
 //! An operator's procedure: requests and commands that are performed on one server, one after the other.
 
-use super::ask::{OneOrMany, Request};
+use super::request::{OneOrMany, Request};
 use super::response::{Selector, plain};
 use super::template::Check;
 use super::{Described, NodeContext};
@@ -33,7 +33,7 @@ impl StepError {
         }
     }
 
-    pub fn unanswered(message: String) -> Self {
+    pub fn no_response(message: String) -> Self {
         Self {
             message,
             is_refusal: false,
@@ -43,13 +43,13 @@ impl StepError {
 
 impl From<Error> for StepError {
     fn from(error: Error) -> Self {
-        Self::unanswered(error.to_string())
+        Self::no_response(error.to_string())
     }
 }
 
 impl From<testbed::Error> for StepError {
     fn from(error: testbed::Error) -> Self {
-        Self::unanswered(error.to_string())
+        Self::no_response(error.to_string())
     }
 }
 
@@ -114,7 +114,7 @@ impl Described {
             }
             let message = |why: String| format!("{id}: {why}");
             let response = self.send(step, &node, &node, timeout).await;
-            let response = response.map_err(|why| StepError::unanswered(message(why)))?;
+            let response = response.map_err(|why| StepError::no_response(message(why)))?;
             if !step.is_success(&response, &node) {
                 return Err(StepError::refused(message(response.in_short())));
             }

@@ -1,6 +1,6 @@
 //! The operation `watch`: extracts events from responses, including streaming HTTP responses with one message per line.
 
-use super::ask::{Connections, Request};
+use super::request::{Connections, Request};
 use super::response::{Conditions, Selector, ServerResponse, plain};
 use super::template::Resolver;
 use crate::request::{Failure, classify};
@@ -63,13 +63,13 @@ impl Events {
         message: &ServerResponse,
         names: &dyn Resolver,
     ) -> Result<Vec<(Key, Value)>, String> {
-        let kept = self
+        let retained = self
             .compacted
             .as_ref()
             .and_then(|selector| selector.number(message));
-        let gone = kept
-            .filter(|kept| *kept > 0)
-            .map(|kept| (Key::Int((kept - 1) as i64), Value::Nil));
+        let gone = retained
+            .filter(|retained| *retained > 0)
+            .map(|retained| (Key::Int((retained - 1) as i64), Value::Nil));
         let mut received = Vec::from_iter(gone);
         let events = match self.each.read(message)? {
             Json::Null => Vec::new(),
@@ -93,14 +93,14 @@ impl Events {
     /// Performs a watch. The open subscription is reused if it continues at the position where the watch begins.
     pub(super) async fn watch(
         &self,
-        (ask, op): (&Request, &Op),
+        (template, op): (&Request, &Op),
         connections: &mut Connections,
         server: SocketAddr,
         names: &dyn Resolver,
         limit: Duration,
     ) -> Result<Ret, Failure> {
         let events = |message: ServerResponse| {
-            if ask.is_success(&message, names) {
+            if template.is_success(&message, names) {
                 self.extract(&message, names)
                     .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
             } else {
@@ -114,8 +114,8 @@ impl Events {
         {
             Some(open) => open,
             None => {
-                let Some(request) = ask.http(connections, server, names)? else {
-                    let reply = ask.send(connections, server, names, limit).await?;
+                let Some(request) = template.http(connections, server, names)? else {
+                    let reply = template.send(connections, server, names, limit).await?;
                     return Ok(Ret::Map(events(reply)?.into()));
                 };
                 let response = timeout(limit, request.timeout(STREAM_TIMEOUT).send())

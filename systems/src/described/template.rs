@@ -65,8 +65,8 @@ impl<F: Fn(&Placeholder) -> Option<String> + Sync> Resolver for F {
 }
 
 /// Expands all placeholders in the words of a command.
-pub(super) fn fill_all(words: &[Template], names: &dyn Resolver) -> Result<Vec<String>, String> {
-    words.iter().map(|word| word.fill(names)).collect()
+pub(super) fn fill_all(args: &[Template], names: &dyn Resolver) -> Result<Vec<String>, String> {
+    args.iter().map(|word| word.fill(names)).collect()
 }
 
 /// A function that validates a placeholder before any values are known.
@@ -200,13 +200,13 @@ impl FromStr for Placeholder {
 
 /// Looks up each word in a table. An error lists the known words.
 pub(super) fn look_up<'w, T: Copy>(
-    words: impl Iterator<Item = &'w str>,
+    args: impl Iterator<Item = &'w str>,
     what: &str,
     table: &[(&str, T)],
 ) -> Result<Vec<T>, String> {
     let known = || Vec::from_iter(table.iter().map(|(name, _)| *name)).join(", ");
-    let found = words.map(|word| match table.iter().find(|(name, _)| *name == word) {
-        Some((_, meant)) => Ok(*meant),
+    let found = args.map(|word| match table.iter().find(|(name, _)| *name == word) {
+        Some((_, intended)) => Ok(*intended),
         None => Err(format!("unknown {what} `{word}`; known: {}", known())),
     });
     found.collect()

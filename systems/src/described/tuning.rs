@@ -1,8 +1,8 @@
 //! The section `tuning` of a description: the store's own defaults, its log and checkpoint files, and batch loading.
 
-use super::ask::Request;
 use super::body::Body;
 use super::description::Setting;
+use super::request::Request;
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use super::{Described, operations, redis};
 use crate::{Error, LogFiles, Result, Tunable};
@@ -176,8 +176,8 @@ impl Batch {
             known(name)
         })?;
         match &self.each {
-            Body::List(words)
-                if is_redis && words.iter().all(|word| matches!(word, Body::Text(_))) =>
+            Body::List(args)
+                if is_redis && args.iter().all(|word| matches!(word, Body::Text(_))) =>
             {
                 Ok(())
             }
@@ -197,11 +197,11 @@ impl Batch {
         node: &dyn Resolver,
     ) -> std::result::Result<Vec<String>, String> {
         let mut command = fill_all(&self.request.redis, node)?;
-        let Body::List(words) = &self.each else {
+        let Body::List(args) = &self.each else {
             return Ok(command);
         };
         for write in writes {
-            for word in words {
+            for word in args {
                 command.push(word.fill(&names_of(write))?.0);
             }
         }

@@ -215,14 +215,14 @@ fn store_image(
     fill: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<String> {
     let id = sha256(configuration);
-    let (new, kept) = (work.join("image"), cache.join(&id));
-    if !kept.exists() {
+    let (new, cached) = (work.join("image"), cache.join(&id));
+    if !cached.exists() {
         fs::create_dir_all(new.join("root"))?;
         fill(&new.join("root"))?;
         fs::write(new.join(CONFIGURATION), configuration)?;
         // Another source may have added the same image in the meantime.
-        if let Err(error) = fs::rename(new, &kept)
-            && !kept.exists()
+        if let Err(error) = fs::rename(new, &cached)
+            && !cached.exists()
         {
             return Err(error);
         }

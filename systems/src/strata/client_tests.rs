@@ -11,7 +11,7 @@ const DEADLINE: Duration = Duration::from_millis(400);
 #[derive(Clone)]
 enum Behavior {
     /// Responds to each request with these bytes.
-    Answer(String),
+    Respond(String),
     /// Reads a request, writes these bytes, and closes the connection.
     Close(String),
     /// Reads a request and never responds.
@@ -57,7 +57,7 @@ async fn converse(mut stream: TcpStream, behavior: Behavior, requests: Arc<Atomi
     while read_request(&mut stream).await.is_some() {
         requests.fetch_add(1, Ordering::SeqCst);
         match &behavior {
-            Behavior::Answer(text) => stream.write_all(text.as_bytes()).await.unwrap(),
+            Behavior::Respond(text) => stream.write_all(text.as_bytes()).await.unwrap(),
             Behavior::Close(text) => {
                 stream.write_all(text.as_bytes()).await.unwrap();
                 return;
@@ -100,7 +100,7 @@ fn read() -> Op {
 }
 
 /// Formats an outcome as `ok <value>`, `fail <reason>` or `info <reason>`.
-fn shown(outcome: Outcome) -> String {
+fn describe(outcome: Outcome) -> String {
     match outcome {
         Outcome::Ok(ret) => format!("ok {ret:?}"),
         Outcome::Fail(reason) => format!("fail {reason}"),
@@ -111,8 +111,8 @@ fn shown(outcome: Outcome) -> String {
 /// Returns the outcomes of a write and a read against such a server, and checks that each is sent exactly once.
 async fn outcomes(behavior: Behavior) -> (String, String) {
     let server = Server::start(behavior).await;
-    let wrote = shown(server.client().invoke(&write(), DEADLINE).await);
-    let seen = shown(server.client().invoke(&read(), DEADLINE).await);
+    let wrote = describe(server.client().invoke(&write(), DEADLINE).await);
+    let seen = describe(server.client().invoke(&read(), DEADLINE).await);
     assert_eq!(server.counts(), (2, 2), "nothing is retried");
     (wrote, seen)
 }
@@ -131,7 +131,7 @@ async fn a_refused_connection_is_a_definite_failure() {
         let shards = Arc::new(Shards::new(1));
         let mut client = StrataClient::new(addr, shards).unwrap();
         let outcome = client.invoke(&op, DEADLINE).await;
-        let text = shown(outcome);
+        let text = describe(outcome);
         assert!(
             text.starts_with("fail connect: Connection refused"),
             "{text}"
@@ -174,7 +174,7 @@ async fn a_request_to_a_hung_server_times_out_at_the_deadline() {
 
 #[tokio::test]
 async fn an_error_that_the_server_calls_definite_fails_with_its_code() {
-    let (wrote, seen) = outcomes(Behavior::Answer(http(
+    let (wrote, seen) = outcomes(Behavior::Respond(http(
         "503 Service Unavailable",
         "{\"code\":\"no-leader\",\"definite\":true,\"message\":\"election on\"}",
     )))
@@ -185,7 +185,7 @@ async fn an_error_that_the_server_calls_definite_fails_with_its_code() {
 
 #[tokio::test]
 async fn an_error_that_the_server_does_not_call_definite_leaves_a_write_unknown() {
-    let (wrote, seen) = outcomes(Behavior::Answer(http(
+    let (wrote, seen) = outcomes(Behavior::Respond(http(
         "504 Gateway Timeout",
         "{\"code\":\"timeout\",\"definite\":false,\"message\":\"in 5 s\"}",
     )))
@@ -196,7 +196,7 @@ async fn an_error_that_the_server_does_not_call_definite_leaves_a_write_unknown(
 
 #[tokio::test]
 async fn a_cas_that_found_another_value_fails() {
-    let server = Server::start(Behavior::Answer(http(
+    let server = Server::start(Behavior::Respond(http(
         "409 Conflict",
         "{\"code\":\"cas-mismatch\",\"definite\":true,\"message\":\"holds 3\"}",
     )))
@@ -216,7 +216,7 @@ async fn a_response_that_is_not_json_leaves_a_write_unknown() {
         http("200 OK", "hello"),
         http("500 Internal Server Error", "hello"),
     ] {
-        let (wrote, seen) = outcomes(Behavior::Answer(response)).await;
+        let (wrote, seen) = outcomes(Behavior::Respond(response)).await;
         assert!(wrote.starts_with("info bad-answer: "), "{wrote}");
         assert!(seen.starts_with("fail bad-answer: "), "{seen}");
     }
@@ -224,12 +224,12 @@ async fn a_response_that_is_not_json_leaves_a_write_unknown() {
 
 #[tokio::test]
 async fn a_redirect_is_not_followed() {
-    let elsewhere = Server::start(Behavior::Answer(http("200 OK", ""))).await;
+    let elsewhere = Server::start(Behavior::Respond(http("200 OK", ""))).await;
     let location = format!(
         "HTTP/1.1 307 Temporary Redirect\r\nlocation: http://{}/v1/kv\r\ncontent-length: 0\r\n\r\n",
         elsewhere.addr
     );
-    let (wrote, seen) = outcomes(Behavior::Answer(location)).await;
+    let (wrote, seen) = outcomes(Behavior::Respond(location)).await;
     assert_eq!(wrote, "info bad-answer: status 307 without a reason");
     assert_eq!(seen, "fail bad-answer: status 307 without a reason");
     assert_eq!(elsewhere.counts(), (0, 0));
@@ -237,7 +237,7 @@ async fn a_redirect_is_not_followed() {
 
 #[tokio::test]
 async fn one_connection_is_kept_until_it_is_dropped_on_purpose() {
-    let server = Server::start(Behavior::Answer(http(
+    let server = Server::start(Behavior::Respond(http(
         "200 OK",
         "{\"value\":\"4\",\"index\":9}",
     )))

@@ -155,8 +155,8 @@ impl Node for FakeNode {
 
     async fn spawn(&self, program: &Program) -> testbed::Result<Process> {
         self.programs.lock().push(program.clone());
-        if let Some(words) = *self.dies.lock() {
-            fs::write(&program.log, words).unwrap();
+        if let Some(phrase) = *self.dies.lock() {
+            fs::write(&program.log, phrase).unwrap();
             *self.state.lock() = ProcessState::Gone;
         } else {
             *self.state.lock() = ProcessState::Running;

@@ -42,6 +42,7 @@ pub struct Exchange {
 /// The next step of an [`Exchange`]: another request, or the final outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ExchangeStep {
+    /// Sends this request next.
     Ask(KvOp),
     End(Outcome),
 }

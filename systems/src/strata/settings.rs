@@ -341,8 +341,8 @@ impl Settings {
 
     /// Returns a copy with the given settings changed.
     pub(super) fn with(&self, changed: &BTreeMap<String, String>) -> Result<Self> {
-        let kept = self.values.iter();
-        let mut chosen: BTreeMap<String, String> = kept
+        let retained = self.values.iter();
+        let mut chosen: BTreeMap<String, String> = retained
             .map(|(key, value)| ((*key).to_owned(), value.clone()))
             .collect();
         chosen.extend(changed.clone());

@@ -47,7 +47,7 @@ struct Baseline {
 }
 
 /// Returns why the clock cannot be skewed on this machine, or `None` if it can.
-pub fn obstacle() -> Option<String> {
+pub fn why_unavailable() -> Option<String> {
     let namespace = fs::read_link("/proc/self/ns/pid").ok()?;
     if namespace != Path::new(FIRST_PID_NAMESPACE) {
         return Some("it is a container and shares the clock of its host".into());

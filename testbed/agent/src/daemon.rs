@@ -164,21 +164,21 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
         let leave = matches!(command, Some(AgentCommand::Leave));
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
-            let answer = match request {
+            let response = match request {
                 AnyRequest::Ask(request) => match request.ask {
                     AgentCommand::Controllers => Ok(AgentResponse::Number(daemon.controllers())),
-                    command => daemon.host.answer(command).await,
+                    command => daemon.host.execute(command).await,
                 },
                 AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
                 _ => Err(Error::Unsupported(
                     "the agent does not support this request".into(),
                 )),
             };
-            let answer = answer.map_err(ErrorResponse::from);
+            let response = response.map_err(ErrorResponse::from);
             let reply = Reply {
                 id,
                 at_ns: facts::clocks().monotonic_ns,
-                answer,
+                answer: response,
             };
             if let Ok(mut text) = serde_json::to_vec(&reply) {
                 text.push(b'\n');

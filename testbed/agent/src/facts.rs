@@ -26,8 +26,12 @@ pub fn collect(dir: &Path, is_first: bool) -> Result<Facts> {
         memory_bytes: memory(&read("/proc/meminfo")),
         free_bytes: space.blocks_available() as u64 * space.fragment_size() as u64,
         no_rules: if root { no_rules() } else { not_root() },
-        no_shapes: if root { shapes::obstacle() } else { not_root() },
-        no_clock: clock::obstacle(),
+        no_shapes: if root {
+            shapes::why_unavailable()
+        } else {
+            not_root()
+        },
+        no_clock: clock::why_unavailable(),
         is_first,
         root,
     })

@@ -57,7 +57,7 @@ impl Host {
         blocking(move || disk.execute(request).map(AgentResponse::Disk)).await
     }
 
-    pub async fn answer(&self, command: AgentCommand) -> Result<AgentResponse> {
+    pub async fn execute(&self, command: AgentCommand) -> Result<AgentResponse> {
         match command {
             AgentCommand::Hello { .. } => {
                 let (dir, is_first) = (self.dir.clone(), self.journal.is_new);
@@ -105,9 +105,13 @@ impl Host {
             }
             AgentCommand::MakeFolder { path } => done(move || files::create_dir(&path)).await,
             AgentCommand::RemoveFolder { path } => done(move || files::remove_dir(&path)).await,
-            AgentCommand::Read { path, offset, most } => {
+            AgentCommand::Read {
+                path,
+                offset,
+                most: max_bytes,
+            } => {
                 blocking(move || {
-                    let bytes = files::read(&path, offset, most.min(MAX_READ_BYTES))?;
+                    let bytes = files::read(&path, offset, max_bytes.min(MAX_READ_BYTES))?;
                     Ok(AgentResponse::Bytes(BASE64_STANDARD.encode(bytes)))
                 })
                 .await
@@ -115,10 +119,14 @@ impl Host {
             AgentCommand::Bytes { path } => {
                 blocking(move || Ok(AgentResponse::Number(files::bytes(&path)?))).await
             }
-            AgentCommand::Disk { folder, key, order } => {
+            AgentCommand::Disk {
+                folder: directory,
+                key,
+                order,
+            } => {
                 let disk = self.disk.clone();
                 blocking(move || {
-                    disk.execute_command(folder, key, order)
+                    disk.execute_command(directory, key, order)
                         .map(AgentResponse::Disk)
                 })
                 .await

@@ -132,10 +132,10 @@ fn run() -> Result<()> {
     };
     match cli.command {
         Command::Attach {
-            place,
+            place: run_args,
             only_if_there,
         } => {
-            let attached = attach::attach(&place, only_if_there);
+            let attached = attach::attach(&run_args, only_if_there);
             let runtime = runtime()?;
             let ended = runtime.block_on(attached);
             if let Err(error) = &ended {
@@ -165,8 +165,10 @@ fn run() -> Result<()> {
             };
             served().with_context(|| dir.display().to_string())
         }
-        Command::Receive { folder } => testbed::tree::receive(std::io::stdin().lock(), &folder)
-            .with_context(|| folder.display().to_string()),
+        Command::Receive { folder: directory } => {
+            testbed::tree::receive(std::io::stdin().lock(), &directory)
+                .with_context(|| directory.display().to_string())
+        }
         Command::InContainer { container, command } => {
             std::process::exit(testbed::container::run(&container, &command).into())
         }

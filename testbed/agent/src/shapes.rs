@@ -193,7 +193,7 @@ pub fn heal() -> Result<()> {
 }
 
 /// Returns why this machine cannot shape links, or `None` if it can. The test uses a temporary network namespace.
-pub fn obstacle() -> Option<String> {
+pub fn why_unavailable() -> Option<String> {
     let attempt = [
         "-n", "tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms",
     ];

@@ -67,6 +67,7 @@ const PROBE_PREFIX: &str = ".probe-";
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {what}: {source}", .folder.display())]
 pub struct Error {
+    /// The directory.
     pub folder: PathBuf,
     pub what: &'static str,
     pub source: io::Error,
@@ -130,7 +131,7 @@ impl Disk {
     }
 
     /// Sets the disk fault, which lasts until the next call.
-    pub fn set_trouble(&self, fault: DiskFault) {
+    pub fn set_fault(&self, fault: DiskFault) {
         self.state.set_fault(fault);
     }
 
@@ -355,7 +356,7 @@ impl Disk {
 impl Drop for Disk {
     /// Releases all blocked requests.
     fn drop(&mut self) {
-        self.set_trouble(DiskFault::None);
+        self.set_fault(DiskFault::None);
         self.act(PointAction::Resume);
     }
 }

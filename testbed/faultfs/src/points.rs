@@ -117,9 +117,9 @@ impl FromStr for Point {
             name: name.to_owned(),
             problem: problem.to_owned(),
         };
-        let mut words = name.splitn(3, ' ');
-        let (side, kind) = (words.next(), words.next());
-        let paths = words.next().unwrap_or_default();
+        let mut tokens = name.splitn(3, ' ');
+        let (side, kind) = (tokens.next(), tokens.next());
+        let paths = tokens.next().unwrap_or_default();
         let side = (Side::ALL.into_iter())
             .find(|known| Some(known.name()) == side)
             .ok_or_else(|| error("it must start with `before` or `after`"))?;

@@ -199,7 +199,7 @@ impl DiskState {
 
     /// Discards unsynced data, and returns the numbers of lost and surviving bytes.
     pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
-        let (mut lost, mut kept) = (0, 0);
+        let (mut lost, mut retained) = (0, 0);
         for number in self.files() {
             let content = self.tree.lock().content(number);
             let (Ok(path), Some(content)) = (self.path(number), content) else {
@@ -216,10 +216,10 @@ impl DiskState {
                     }
                 };
                 lost += of_file.0;
-                kept += of_file.1;
+                retained += of_file.1;
             }
         }
-        Ok((lost, kept))
+        Ok((lost, retained))
     }
 
     /// Returns the current path of a file. The caller must hold `names`.

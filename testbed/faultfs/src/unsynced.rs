@@ -240,7 +240,7 @@ impl Unsynced {
     /// Reverts some of the changed sectors. Returns the numbers of lost and surviving bytes.
     pub fn tear(&mut self, file: &File, tear: TornWrite) -> io::Result<(u64, u64)> {
         let disk_len = self.pending(file)?.disk_len;
-        let (mut lost, mut kept) = (0, 0);
+        let (mut lost, mut retained) = (0, 0);
         // Data whose sync failed is not on its way to the disk, so no part of it survives.
         for (start, extent) in &self.extents {
             if extent.state != State::Dirty {
@@ -273,7 +273,7 @@ impl Unsynced {
                 index < first_lost
             };
             if survives {
-                kept += now.len() as u64;
+                retained += now.len() as u64;
                 length = length.max(from + now.len() as u64);
             } else {
                 lost += now.len() as u64;
@@ -282,7 +282,7 @@ impl Unsynced {
         }
         file.set_len(length)?;
         *self = Self::default();
-        Ok((lost, kept))
+        Ok((lost, retained))
     }
 
     /// Gives the file the content that the disk holds. Returns how many bytes were lost.
@@ -370,13 +370,13 @@ impl Unsynced {
 
     /// Returns the durable content of the range that starts at `from` and currently holds `now`.
     fn disk_content(&self, from: u64, now: &[u8]) -> Vec<u8> {
-        let (mut piece, to) = (now.to_vec(), from + now.len() as u64);
+        let (mut sector, to) = (now.to_vec(), from + now.len() as u64);
         for (start, extent) in self.overlapping(from, to) {
             let (first, end) = (start.max(from), (start + extent.len).min(to));
-            piece[(first - from) as usize..(end - from) as usize]
+            sector[(first - from) as usize..(end - from) as usize]
                 .copy_from_slice(&extent.disk_bytes(first - start, end - first));
         }
-        piece
+        sector
     }
 }
 
@@ -386,7 +386,7 @@ mod tests {
 
     #[test]
     fn each_sector_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
-        for (piece, reorders) in [(512, false), (512, true), (4096, false), (4096, true)] {
+        for (sector, reorders) in [(512, false), (512, true), (4096, false), (4096, true)] {
             let (mut gaps, mut partly) = (0, 0);
             for seed in 0..40 {
                 let file = tempfile::tempfile().unwrap();
@@ -397,12 +397,12 @@ mod tests {
                 file.write_all_at(&[2; 25_000], 5_000).unwrap();
                 let new = [vec![1; 5_000], vec![2; 25_000]].concat();
 
-                let (lost, kept) = unsynced
+                let (lost, retained) = unsynced
                     .tear(
                         &file,
                         TornWrite {
                             seed,
-                            piece,
+                            piece: sector,
                             reorders,
                         },
                     )
@@ -413,13 +413,13 @@ mod tests {
                     "seed {seed}"
                 );
                 old.resize(30_000, 0);
-                let [found, old, new] = [&found, &old, &new].map(|all| all.chunks(piece as usize));
+                let [found, old, new] = [&found, &old, &new].map(|all| all.chunks(sector as usize));
                 let is_lost = found.zip(old.zip(new)).map(|(found, (old, new))| {
                     assert!(found == old || found == new, "seed {seed}");
                     found != new
                 });
                 gaps += usize::from(!Vec::from_iter(is_lost).is_sorted());
-                partly += usize::from(lost > 0 && kept > 0);
+                partly += usize::from(lost > 0 && retained > 0);
             }
             assert!(partly > 20);
             assert_eq!(gaps > 0, reorders);

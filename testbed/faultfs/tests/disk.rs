@@ -178,7 +178,7 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
     let path = dir.path().join("file");
     let mut file = OpenOptions::new().append(true).open(&path).unwrap();
 
-    disk.set_trouble(DiskFault::Full);
+    disk.set_fault(DiskFault::Full);
     let full = |result: std::io::Result<()>| {
         assert_eq!(result.unwrap_err().kind(), ErrorKind::StorageFull);
     };
@@ -191,13 +191,13 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
     assert_eq!(disk.met(), 3);
     assert_eq!(disk.probe().unwrap_err().kind(), ErrorKind::StorageFull);
 
-    disk.set_trouble(DiskFault::Errors);
+    disk.set_fault(DiskFault::Errors);
     file.write_all(b"more").unwrap();
     assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(5));
     assert_eq!(disk.met(), 1);
 
     let long = Duration::from_millis(60);
-    disk.set_trouble(DiskFault::Slow(long));
+    disk.set_fault(DiskFault::Slow(long));
     let start = Instant::now();
     file.sync_data().unwrap();
     assert!(start.elapsed() >= long);
@@ -205,7 +205,7 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
 
     assert!(disk.probe().unwrap() >= long);
 
-    disk.set_trouble(DiskFault::None);
+    disk.set_fault(DiskFault::None);
     // The failed sync has dropped these bytes.
     inside.write_all_at(b"Contentmore", 0).unwrap();
     file.sync_data().unwrap();
@@ -235,14 +235,14 @@ fn a_request_to_a_hung_disk_resumes_when_the_fault_is_cleared() {
         return;
     };
     let long = Duration::from_secs(120);
-    disk.set_trouble(DiskFault::Slow(long));
+    disk.set_fault(DiskFault::Slow(long));
     std::thread::scope(|scope| {
         let probe = scope.spawn(|| disk.probe());
         while disk.met() == 0 && !probe.is_finished() {
             std::thread::sleep(Duration::from_millis(10));
         }
         assert!(!probe.is_finished());
-        disk.set_trouble(DiskFault::None);
+        disk.set_fault(DiskFault::None);
         assert!(probe.join().unwrap().unwrap() < long);
     });
 }
@@ -262,10 +262,10 @@ fn a_retried_sync_does_not_save_what_a_failed_one_dropped() {
     let path = dir.path().join("log");
     let open = || OpenOptions::new().write(true).open(&path).unwrap();
     open().write_all_at(b"new.one.two.", 0).unwrap();
-    disk.set_trouble(DiskFault::Errors);
+    disk.set_fault(DiskFault::Errors);
     // Another thread, with another descriptor, is still the same process.
     std::thread::scope(|scope| drop(scope.spawn(|| open().sync_data().unwrap_err())));
-    disk.set_trouble(DiskFault::None);
+    disk.set_fault(DiskFault::None);
     File::open(&path).unwrap().sync_data().unwrap();
     open().write_all_at(b"two.end.", 8).unwrap();
     open().sync_data().unwrap();
@@ -284,11 +284,11 @@ fn a_process_that_exits_at_a_failed_sync_leaves_dirty_data_to_its_successor() {
         return;
     };
     let root = dir.path();
-    disk.set_trouble(DiskFault::Errors);
+    disk.set_fault(DiskFault::Errors);
     for file in ["synced", "unsynced"] {
         assert!(!shell(root, &format!("printf one. > {file}; sync {file}")));
     }
-    disk.set_trouble(DiskFault::None);
+    disk.set_fault(DiskFault::None);
     assert!(shell(
         root,
         "printf two. >> synced && sync synced && cat unsynced"
@@ -305,13 +305,13 @@ fn reading_the_file_again_after_a_failed_sync_counts_as_a_restart() {
     };
     let path = dir.path().join("log");
     let mut log = File::create(&path).unwrap();
-    disk.set_trouble(DiskFault::Errors);
+    disk.set_fault(DiskFault::Errors);
     log.write_all(b"one.").unwrap();
     log.sync_data().unwrap_err();
     let _ = fs::read(&path);
     log.write_all(b"two.").unwrap();
     log.sync_data().unwrap_err();
-    disk.set_trouble(DiskFault::None);
+    disk.set_fault(DiskFault::None);
     log.sync_data().unwrap();
     assert_eq!(disk.lose_power().unwrap(), 0);
     assert_eq!(fs::read(&path).unwrap(), b"one.two.");
@@ -323,7 +323,7 @@ fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
         return;
     };
     let path = dir.path().join("log");
-    disk.set_trouble(DiskFault::Errors);
+    disk.set_fault(DiskFault::Errors);
     let mut log = File::create(&path).unwrap();
     log.write_all(&[1; 20_000]).unwrap();
     log.sync_data().unwrap_err();
@@ -413,11 +413,11 @@ fn writes_into_reserved_space_succeed_on_a_full_disk() {
         return;
     };
     for mode in [FallocateFlags::empty(), FallocateFlags::FALLOC_FL_KEEP_SIZE] {
-        disk.set_trouble(DiskFault::None);
+        disk.set_fault(DiskFault::None);
         let log = File::create(dir.path().join("log")).unwrap();
         fallocate(&log, mode, 0, 8192).unwrap();
         fallocate(&log, mode, 8192, 8192).unwrap();
-        disk.set_trouble(DiskFault::Full);
+        disk.set_fault(DiskFault::Full);
         log.write_all_at(&[1; 10_000], 0).unwrap();
         fallocate(&log, mode, 0, 16_384).unwrap();
         log.write_all_at(&[1; 6_384], 10_000).unwrap();

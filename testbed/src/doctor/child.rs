@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// The error code that signals success. None of the tested system calls fails with it.
-const WORKED: Errno = Errno::ECANCELED;
+const SUCCESS: Errno = Errno::ECANCELED;
 
 /// Runs `attempt` in a forked child, and returns its result.
 ///
@@ -20,7 +20,7 @@ pub(super) fn attempt(
 ) -> io::Result<()> {
     let mut command = Command::new("/");
     let hook = move || match attempt() {
-        Ok(()) => Err(WORKED.into()),
+        Ok(()) => Err(SUCCESS.into()),
         Err(errno) => Err(errno.into()),
     };
     // SAFETY: only async-signal-safe work is allowed after the fork. The attempts in this module make system calls on
@@ -30,7 +30,7 @@ pub(super) fn attempt(
         command.pre_exec(hook);
     }
     match command.spawn() {
-        Err(error) if error.raw_os_error() == Some(WORKED as i32) => Ok(()),
+        Err(error) if error.raw_os_error() == Some(SUCCESS as i32) => Ok(()),
         Err(error) => Err(error),
         Ok(_) => Err(io::Error::other("executing `/` unexpectedly succeeded")),
     }

@@ -32,7 +32,7 @@ impl Link {
         self.open.send_replace(false);
     }
 
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         self.open.send_replace(true);
     }
 

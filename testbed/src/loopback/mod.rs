@@ -148,12 +148,12 @@ impl Network for Fabric {
     }
 
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
-        self.link(from, to)?.mend();
+        self.link(from, to)?.heal();
         Ok(())
     }
 
     async fn heal(&self) -> Result<()> {
-        self.links.iter().for_each(|link| link.mend());
+        self.links.iter().for_each(|link| link.heal());
         Ok(())
     }
 

@@ -40,12 +40,12 @@ impl Link {
         self.cut.store(true, Relaxed);
     }
 
-    pub fn mend(&self) {
+    pub fn heal(&self) {
         self.cut.store(false, Relaxed);
         self.resets.store(false, Relaxed);
     }
 
-    pub fn reset_until_mended(&self) {
+    pub fn reset_until_healed(&self) {
         self.resets.store(true, Relaxed);
     }
 
@@ -186,11 +186,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_link_passes_nothing_and_counts_it_until_mended() {
+    fn a_cut_link_passes_nothing_and_counts_it_until_healed() {
         let (link, mut rng) = (Link::default(), Pcg64::seed_from_u64(1));
         link.cut();
         assert_eq!(link.decide(&mut rng), PacketAction::Drop);
-        link.mend();
+        link.heal();
         assert_ne!(link.decide(&mut rng), PacketAction::Drop);
         assert_eq!(link.counters().cut, 1);
     }

@@ -299,12 +299,12 @@ impl Network for Fabric {
     }
 
     async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
-        self.link(from, to)?.mend();
+        self.link(from, to)?.heal();
         Ok(())
     }
 
     async fn reset_until_mended(&self, from: &NodeId, to: &NodeId) -> Result<bool> {
-        self.link(from, to)?.reset_until_mended();
+        self.link(from, to)?.reset_until_healed();
         Ok(true)
     }
 
@@ -333,7 +333,7 @@ impl Network for Fabric {
     async fn heal(&self) -> Result<()> {
         for link in self.links.iter() {
             link.shape(&LinkQuality::default());
-            link.mend();
+            link.heal();
             link.hold(false);
         }
         Ok(())

@@ -49,10 +49,10 @@ pub struct Stream {
 
 /// Sends a request, and unwraps the expected variant of the response.
 macro_rules! request_as {
-    ($answer:path, $channel:expr, $ask:expr, $limit:expr) => {{
+    ($variant:path, $channel:expr, $command:expr, $limit:expr) => {{
         let channel = &$channel;
-        match channel.ask($ask, $limit).await? {
-            $answer(value) => Ok(value),
+        match channel.call($command, $limit).await? {
+            $variant(value) => Ok(value),
             _ => Err(channel.unexpected_response()),
         }
     }};
@@ -168,10 +168,10 @@ impl Channel {
         lock(&self.shared.gaps).clone()
     }
 
-    /// Like [`Channel::ask`], for a request without a result. Returns its completion time on the controller's clock.
+    /// Like [`Channel::call`], for a request without a result. Returns its completion time on the controller's clock.
     pub async fn done(&self, command: AgentCommand, limit: Duration) -> Result<Instant> {
         let sent_at = Instant::now();
-        match self.reply(Message::Ask(command), limit).await? {
+        match self.reply(Message::Agent(command), limit).await? {
             (AgentResponse::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
@@ -207,11 +207,11 @@ impl Channel {
 
     /// Sends a request and waits up to `limit` for the response. If the connection is lost, waits up to `RECONNECT_TIMEOUT` from
     /// the loss and resends the request, which is safe because all requests are idempotent.
-    pub async fn ask(&self, command: AgentCommand, limit: Duration) -> Result<AgentResponse> {
-        Ok(self.reply(Message::Ask(command), limit).await?.0)
+    pub async fn call(&self, command: AgentCommand, limit: Duration) -> Result<AgentResponse> {
+        Ok(self.reply(Message::Agent(command), limit).await?.0)
     }
 
-    /// Sends a request to the node's disk, as [`Channel::ask`] does.
+    /// Sends a request to the node's disk, as [`Channel::call`] does.
     pub(super) async fn request_disk(
         &self,
         request: DiskRequest,
@@ -226,7 +226,7 @@ impl Channel {
         for attempt in 0.. {
             let began = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
-                && !matches!(command, Message::Ask(AgentCommand::Leave))
+                && !matches!(command, Message::Agent(AgentCommand::Leave))
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
@@ -238,14 +238,14 @@ impl Channel {
             }
             match tokio::time::timeout(limit.min(left), self.once(&command)).await {
                 Ok(Some(reply)) => {
-                    let answer = match reply.answer {
+                    let response = match reply.answer {
                         // An earlier attempt, whose response was lost, has already killed the process.
                         Err(ErrorResponse::Gone(_)) if attempt > 0 && command.ends() => {
                             AgentResponse::Done
                         }
-                        answer => answer.map_err(|refusal| refusal.at(&self.node))?,
+                        response => response.map_err(|refusal| refusal.at(&self.node))?,
                     };
-                    return Ok((answer, reply.at_ns));
+                    return Ok((response, reply.at_ns));
                 }
                 Ok(None) if self.is_closed() => break,
                 // The connection broke.
@@ -277,7 +277,7 @@ impl Channel {
         command: AgentCommand,
         limit: Duration,
     ) -> Result<AgentResponse> {
-        match tokio::time::timeout(limit, self.once(&Message::Ask(command))).await {
+        match tokio::time::timeout(limit, self.once(&Message::Agent(command))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.silence())),
         }
@@ -285,15 +285,15 @@ impl Channel {
 
     /// Sends a final request, after which the channel no longer reconnects.
     pub async fn close(&self, last: AgentCommand, limit: Duration) -> Result<()> {
-        let answer = if self.is_closed() {
+        let response = if self.is_closed() {
             return Ok(());
         } else {
-            self.ask(last, limit).await
+            self.call(last, limit).await
         };
         self.closed.store(true, Ordering::Relaxed);
         self.connection_task.abort();
         self.shared.out.send_replace(None);
-        answer.map(drop)
+        response.map(drop)
     }
 
     fn is_closed(&self) -> bool {
@@ -370,14 +370,14 @@ impl Drop for Channel {
 /// A request that has no id yet.
 #[derive(Clone)]
 enum Message {
-    Ask(AgentCommand),
+    Agent(AgentCommand),
     Disk(DiskRequest),
 }
 
 impl Message {
     /// Returns whether the request normally terminates a process.
     fn ends(&self) -> bool {
-        let Self::Ask(AgentCommand::Signal { signal, .. }) = self else {
+        let Self::Agent(AgentCommand::Signal { signal, .. }) = self else {
             return false;
         };
         matches!(signal, Signal::Kill | Signal::Terminate)
@@ -388,7 +388,7 @@ impl Message {
 struct Connection {
     lines: Lines,
     to: Box<dyn AsyncWrite + Send + Unpin>,
-    said: RemoteStderr,
+    stderr: RemoteStderr,
 }
 
 /// Reads replies, one per line.
@@ -443,11 +443,7 @@ async fn greet(
         FIRST_HANDSHAKE_TIMEOUT
     };
     let lines = Lines(BufReader::new(from));
-    let mut connection = Connection {
-        lines,
-        to,
-        said: stderr,
-    };
+    let mut connection = Connection { lines, to, stderr };
     let greeting = async {
         let hello = AgentCommand::Hello { version: VERSION };
         let facts = match handshake_request(&mut connection, &hello, shared, limit).await? {
@@ -489,7 +485,7 @@ async fn greet(
         .unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
     match greeted {
         Ok(facts) => Ok((connection, facts)),
-        Err(why) => Err(prefer_stderr(why, &connection.said)),
+        Err(why) => Err(prefer_stderr(why, &connection.stderr)),
     }
 }
 
@@ -508,7 +504,7 @@ async fn handshake_request(
     limit: Duration,
 ) -> std::result::Result<AgentResponse, String> {
     let line =
-        request_line(0, &Message::Ask(command.clone())).ok_or("cannot serialize the request")?;
+        request_line(0, &Message::Agent(command.clone())).ok_or("cannot serialize the request")?;
     // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
@@ -578,7 +574,7 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), line: &[u8]) -> std::io::Resul
 
 fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
     let request = match message.clone() {
-        Message::Ask(ask) => AnyRequest::Ask(Request { id, ask }),
+        Message::Agent(command) => AnyRequest::Ask(Request { id, ask: command }),
         Message::Disk(disk) => AnyRequest::Disk { id, disk },
     };
     let mut line = serde_json::to_vec(&request).ok()?;
@@ -631,7 +627,7 @@ async fn serve_connection(mut connection: Connection, shared: &Shared) -> String
         why = reading => why,
         () = beating => unreachable!("the heartbeat loop never ends"),
     };
-    prefer_stderr(why, &connection.said)
+    prefer_stderr(why, &connection.stderr)
 }
 
 #[cfg(test)]

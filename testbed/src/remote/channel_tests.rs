@@ -74,9 +74,18 @@ impl Agent {
         serde_json::from_str(&line).unwrap()
     }
 
-    async fn reply(&mut self, id: u64, answer: std::result::Result<AgentResponse, ErrorResponse>) {
+    async fn reply(
+        &mut self,
+        id: u64,
+        response: std::result::Result<AgentResponse, ErrorResponse>,
+    ) {
         let at_ns = 1;
-        let mut line = serde_json::to_vec(&Reply { id, at_ns, answer }).unwrap();
+        let mut line = serde_json::to_vec(&Reply {
+            id,
+            at_ns,
+            answer: response,
+        })
+        .unwrap();
         line.push(b'\n');
         self.lines.get_mut().write_all(&line).await.unwrap();
     }
@@ -111,8 +120,8 @@ async fn replies_are_matched_to_requests_in_any_order() {
         agent.reply(clock.id, Err(refusal)).await;
     };
     let (one, two, ()) = tokio::join!(
-        channel.ask(AgentCommand::Clock, LIMIT),
-        channel.ask(AgentCommand::Counters, LIMIT),
+        channel.call(AgentCommand::Clock, LIMIT),
+        channel.call(AgentCommand::Counters, LIMIT),
         responding
     );
     assert_eq!(one.unwrap_err().to_string(), "n1: no room");
@@ -144,8 +153,8 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
         second.reply(again.id, Ok(AgentResponse::Number(5))).await;
         second
     };
-    let (answer, mut second) = tokio::join!(channel.ask(AgentCommand::Clock, LIMIT), breaking);
-    assert!(matches!(answer.unwrap(), AgentResponse::Number(5)));
+    let (response, mut second) = tokio::join!(channel.call(AgentCommand::Clock, LIMIT), breaking);
+    assert!(matches!(response.unwrap(), AgentResponse::Number(5)));
     let gaps = channel.gaps();
     assert!(gaps.len() == 1 && gaps[0].back.is_some(), "{gaps:?}");
     assert!(gaps[0].why.ends_with(AGENT_REPLACED), "{gaps:?}");
@@ -156,8 +165,8 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
         drop(second);
     };
     let try_request = channel.try_request(AgentCommand::Clock, Duration::from_millis(300));
-    let (answer, ()) = tokio::join!(try_request, breaking);
-    let error = answer.unwrap_err().to_string();
+    let (response, ()) = tokio::join!(try_request, breaking);
+    let error = response.unwrap_err().to_string();
     assert!(error.starts_with("n1: there is no connection"), "{error}");
 }
 
@@ -209,7 +218,7 @@ async fn the_reconnect_timeout_counts_from_the_loss_of_the_connection() {
     tokio::time::sleep(INITIAL_BACKOFF).await;
     lock(&channel.shared.gaps)[0].lost -= RECONNECT_TIMEOUT;
     let sent_at = tokio::time::Instant::now();
-    let error = channel.ask(AgentCommand::Clock, LIMIT).await.unwrap_err();
+    let error = channel.call(AgentCommand::Clock, LIMIT).await.unwrap_err();
     assert!(error.to_string().contains("there is no connection"));
     assert!(sent_at.elapsed() < LIMIT);
 }
@@ -231,7 +240,7 @@ async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
     while lock(&channel.shared.lost).is_none() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let error = channel.ask(AgentCommand::Clock, LIMIT).await.unwrap_err();
+    let error = channel.call(AgentCommand::Clock, LIMIT).await.unwrap_err();
     assert_eq!(error.to_string(), format!("n1: {RUN_DISCARDED}"));
     assert!(channel.gaps()[0].why.ends_with(RUN_DISCARDED));
     // The request to shut down is still allowed.

@@ -30,6 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskCommand {
+    /// Sets the disk fault.
     Trouble(DiskFault),
     Met,
     Probe,
@@ -39,6 +40,7 @@ pub enum DiskCommand {
     Files,
     Corrupt {
         seed: u64,
+        /// Number of positions to corrupt.
         places: usize,
         files: BTreeSet<PathBuf>,
     },
@@ -86,13 +88,13 @@ impl AgentDisk {
         let none = None::<&str>;
         let own = unshare(CloneFlags::CLONE_NEWNS)
             .and_then(|()| mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none));
-        let obstacle = match own {
+        let why_unavailable = match own {
             Ok(()) => crate::disk::unavailable()
                 .map(|why| format!("{why}; run as root on that host: modprobe fuse")),
             Err(errno) => Some(format!("cannot create a mount namespace: {errno}")),
         };
         Self {
-            obstacle,
+            obstacle: why_unavailable,
             mounted: Mutex::default(),
             responses: Mutex::default(),
         }
@@ -113,11 +115,11 @@ impl AgentDisk {
             ));
         }
         let mut responses = lock(&self.responses);
-        if let Some(answer) = responses.get(&key) {
-            return Ok(answer.clone());
+        if let Some(response) = responses.get(&key) {
+            return Ok(response.clone());
         }
-        let answer = match order {
-            DiskCommand::Trouble(trouble) => json!(disk.set_trouble(trouble)),
+        let response = match order {
+            DiskCommand::Trouble(fault) => json!(disk.set_trouble(fault)),
             DiskCommand::Met | DiskCommand::Probe => json!(disk.met()),
             DiskCommand::LosePower => json!(disk.lose_power()?),
             DiskCommand::Tear(tear) => json!(disk.tear(tear)?),
@@ -130,13 +132,13 @@ impl AgentDisk {
             }
             DiskCommand::Corrupt {
                 seed,
-                places,
+                places: count,
                 files,
-            } => json!(disk.corrupt_among(seed, places, &|file| files.contains(file))?),
+            } => json!(disk.corrupt_among(seed, count, &|file| files.contains(file))?),
             DiskCommand::Repair(flips) => json!(disk.repair(&flips)?),
         };
-        responses.insert(key, answer.clone());
-        Ok(answer)
+        responses.insert(key, response.clone());
+        Ok(response)
     }
 
     /// Mounts the disk if necessary, and executes the request. Blocks.
@@ -193,7 +195,7 @@ impl AgentDisk {
 
 /// The controller's side of a remote disk.
 pub(super) struct RemoteDisk {
-    folder: PathBuf,
+    directory: PathBuf,
     channel: Arc<Channel>,
     runtime: Handle,
     next_key: AtomicU64,
@@ -204,7 +206,7 @@ pub(super) struct RemoteDisk {
 impl RemoteDisk {
     pub fn new(directory: PathBuf, channel: Arc<Channel>) -> Self {
         Self {
-            folder: directory,
+            directory,
             channel,
             runtime: Handle::current(),
             next_key: AtomicU64::new(0),
@@ -217,7 +219,7 @@ impl RemoteDisk {
         self.send_command(DiskCommand::Met).await?;
         let filesystem = lock(&self.filesystem).clone();
         if let Some(method) = filesystem {
-            let directory = self.folder.clone();
+            let directory = self.directory.clone();
             self.channel
                 .request_disk(
                     DiskRequest {
@@ -233,7 +235,7 @@ impl RemoteDisk {
 
     async fn send_command(&self, order: DiskCommand) -> Result<Json> {
         let (directory, key) = (
-            self.folder.clone(),
+            self.directory.clone(),
             self.next_key.fetch_add(1, Ordering::Relaxed),
         );
         request_as!(
@@ -249,13 +251,13 @@ impl RemoteDisk {
     }
 
     fn order<T: DeserializeOwned>(&self, order: DiskCommand) -> Result<T> {
-        let answer =
+        let response =
             tokio::task::block_in_place(|| self.runtime.block_on(self.send_command(order)))?;
-        serde_json::from_value(answer).map_err(|_| self.channel.unexpected_response())
+        serde_json::from_value(response).map_err(|_| self.channel.unexpected_response())
     }
 
     fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
-        let directory = self.folder.clone();
+        let directory = self.directory.clone();
         let response = self.channel.request_disk(
             DiskRequest {
                 folder: directory,
@@ -301,14 +303,14 @@ impl Disk for RemoteDisk {
     fn corrupt_among(
         &self,
         seed: u64,
-        places: usize,
+        count: usize,
         among: &dyn Fn(&Path) -> bool,
     ) -> Result<Vec<Flip>> {
         let mut files: BTreeSet<PathBuf> = self.order(DiskCommand::Files)?;
         files.retain(|file| among(file));
         self.order(DiskCommand::Corrupt {
             seed,
-            places,
+            places: count,
             files,
         })
     }

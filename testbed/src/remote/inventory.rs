@@ -91,6 +91,7 @@ const DEFAULT_KEYS: [&str; 3] = ["id_ed25519", "id_ecdsa", "id_rsa"];
 /// The local user, whose name and home directory provide the defaults for an inventory.
 pub struct Home {
     pub user: String,
+    /// The user's home directory.
     pub folder: PathBuf,
 }
 

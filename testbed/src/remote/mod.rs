@@ -61,7 +61,7 @@ pub struct Remote {
     channels: Vec<Arc<Channel>>,
     network: Arc<RemoteNetwork>,
     no_disks: Option<String>,
-    client_folder: OnceLock<PathBuf>,
+    client_dir: OnceLock<PathBuf>,
 }
 
 impl Remote {
@@ -99,7 +99,7 @@ impl Remote {
         });
         let queries = channels
             .iter()
-            .map(|channel| channel.ask(AgentCommand::HasDisks, RULES_TIMEOUT));
+            .map(|channel| channel.call(AgentCommand::HasDisks, RULES_TIMEOUT));
         let (_, refusals) = partition_results(join_all(queries).await);
         let no_disks = (!refusals.is_empty()).then(|| refusals.join("; "));
         Ok(Arc::new(Self {
@@ -108,13 +108,13 @@ impl Remote {
             channels,
             network,
             no_disks,
-            client_folder: OnceLock::new(),
+            client_dir: OnceLock::new(),
         }))
     }
 
     /// Sets the [`Environment::client_folder`]. Only the first call has an effect.
     pub fn keep_clients_in(&self, dir: PathBuf) {
-        self.client_folder.get_or_init(|| dir);
+        self.client_dir.get_or_init(|| dir);
     }
 
     fn facts(&self) -> impl Iterator<Item = (&NodeId, &Facts)> {
@@ -169,7 +169,7 @@ impl Environment for Remote {
     }
 
     fn client_folder(&self) -> Option<&Path> {
-        self.client_folder.get().map(PathBuf::as_path)
+        self.client_dir.get().map(PathBuf::as_path)
     }
 
     async fn machines(&self) -> Vec<(String, String)> {

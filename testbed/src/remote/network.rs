@@ -228,7 +228,7 @@ impl Network for RemoteNetwork {
         let nodes: BTreeSet<&NodeId> = links.iter().map(filtering_node).collect();
         let queries = nodes.into_iter().map(|node| async move {
             let channel = &self.end(node)?.channel;
-            match channel.ask(AgentCommand::Counters, RULES_TIMEOUT).await? {
+            match channel.call(AgentCommand::Counters, RULES_TIMEOUT).await? {
                 AgentResponse::Counters { from, to } => Ok((node, (from, to))),
                 _ => Err(channel.unexpected_response()),
             }

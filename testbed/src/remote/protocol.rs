@@ -31,6 +31,7 @@ pub const MAX_READ_BYTES: u64 = 512 << 10;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Request {
     pub id: u64,
+    /// The command to execute.
     pub ask: AgentCommand,
 }
 
@@ -40,6 +41,7 @@ pub struct Request {
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum AnyRequest {
+    /// A request for the agent itself.
     Ask(Request),
     /// A disk request, whose response is [`AgentResponse::Disk`].
     Disk {
@@ -63,6 +65,7 @@ pub struct Reply {
     pub id: u64,
     /// Completion time on the machine's monotonic clock.
     pub at_ns: u64,
+    /// The response, or the error.
     pub answer: Result<AgentResponse, ErrorResponse>,
 }
 
@@ -103,6 +106,7 @@ pub enum AgentCommand {
     Resident {
         process: Process,
     },
+    /// Returns the CPU time of a process.
     ProcessorTime {
         process: Process,
     },
@@ -111,9 +115,11 @@ pub enum AgentCommand {
         /// The content in Base64.
         bytes: String,
     },
+    /// Creates a directory and its parents.
     MakeFolder {
         path: PathBuf,
     },
+    /// Removes a directory recursively.
     RemoveFolder {
         path: PathBuf,
     },
@@ -121,6 +127,7 @@ pub enum AgentCommand {
     Read {
         path: PathBuf,
         offset: Option<u64>,
+        /// Maximum number of bytes to read.
         most: u64,
     },
     Bytes {
@@ -129,6 +136,7 @@ pub enum AgentCommand {
     /// Sends a request to the disk over this directory, mounting it if necessary. A request with a repeated key is not
     /// executed again.
     Disk {
+        /// The disk's directory.
         folder: PathBuf,
         key: u64,
         order: super::disk::DiskCommand,
@@ -139,6 +147,7 @@ pub enum AgentCommand {
     Join(Links),
     /// Blocks traffic from and to these peers.
     Cut(Peers),
+    /// Heals the links to these peers.
     Mend(Peers),
     /// Sets the quality of the outgoing link to a peer.
     Shape {
@@ -232,6 +241,7 @@ pub struct Facts {
     pub boot: String,
     pub hostname: String,
     pub kernel: String,
+    /// The CPU architecture, as `uname -m` prints it.
     pub processor: String,
     pub cores: usize,
     pub memory_bytes: u64,

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BuildTarget {
     /// The CPU architecture, as `uname -m` prints it.
-    pub processor: String,
+    pub arch: String,
     /// Whether the local build fails to start there despite the same architecture, because of an older or different
     /// libc.
     pub is_static: bool,
@@ -19,19 +19,19 @@ pub(super) struct BuildTarget {
 impl BuildTarget {
     pub fn for_arch(arch: &str) -> Self {
         Self {
-            processor: arch.to_owned(),
+            arch: arch.to_owned(),
             is_static: false,
         }
     }
 
     /// Returns the path of a suitable build of a program. An error explains how to build one.
     pub fn build(&self, program: &Path) -> Result<PathBuf, String> {
-        if self.processor == std::env::consts::ARCH && !self.is_static {
+        if self.arch == std::env::consts::ARCH && !self.is_static {
             return Ok(program.to_owned());
         }
         let candidates = ["musl", "gnu"].map(|libc| {
             let dir = program.parent()?;
-            let target = format!("{}-unknown-linux-{libc}", self.processor);
+            let target = format!("{}-unknown-linux-{libc}", self.arch);
             let root = dir.parent()?.join(target);
             Some(root.join(dir.file_name()?).join(program.file_name()?))
         });
@@ -51,7 +51,7 @@ impl BuildTarget {
     }
 
     fn how_to_build(&self) -> String {
-        let arch = &self.processor;
+        let arch = &self.arch;
         let build = "cargo build --release -p agent -p cluster --target";
         if arch == std::env::consts::ARCH {
             // The toolchain that produced the controller's own build can also produce this one.
@@ -73,7 +73,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let program = root.path().join("release/strata");
         let needs = |arch: &str, is_static| BuildTarget {
-            processor: arch.into(),
+            arch: arch.into(),
             is_static,
         };
         let here = std::env::consts::ARCH;

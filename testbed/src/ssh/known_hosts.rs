@@ -20,21 +20,21 @@ impl KnownKeys {
     pub fn parse(text: &str, host: &str, session: &Session) -> Self {
         let mut known = Self::default();
         for line in text.trim_start_matches('\u{feff}').lines() {
-            let mut words = line.split_whitespace().peekable();
-            let marker = words.next_if(|word| word.starts_with(['@', '#']));
+            let mut tokens = line.split_whitespace().peekable();
+            let marker = tokens.next_if(|word| word.starts_with(['@', '#']));
             let (Some(names), Some(Ok(key))) = (
-                words.next(),
-                words.nth(1).map(|key| BASE64_STANDARD.decode(key)),
+                tokens.next(),
+                tokens.nth(1).map(|key| BASE64_STANDARD.decode(key)),
             ) else {
                 continue;
             };
-            let is_meant = if names.starts_with('|') {
+            let is_match = if names.starts_with('|') {
                 is_hash_of(names, &host.to_lowercase(), session)
             } else {
                 is_among(host, names.split(','))
             };
             match marker {
-                _ if !is_meant => {}
+                _ if !is_match => {}
                 None => known.keys.push(key),
                 Some("@revoked") => known.revoked.push(key),
                 Some("@cert-authority") => known.has_authority = true,

@@ -61,7 +61,7 @@ struct SshHost {
     uploads: UploadCache,
     /// Set once the agent has been uploaded.
     agent: Arc<Mutex<Option<Agent>>>,
-    processor: String,
+    arch: String,
 }
 
 /// The agent's executable on a remote machine.
@@ -103,7 +103,7 @@ pub async fn open_for(
             plan: plan.clone(),
             uploads: uploads.clone(),
             agent: Arc::default(),
-            processor: seen.processor,
+            arch: seen.arch,
         };
         members.push(Member {
             node: host.login.node.clone(),
@@ -201,10 +201,7 @@ impl Host for SshHost {
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
         let agent = lock(&self.agent).clone();
-        let needs = agent.map_or_else(
-            || BuildTarget::for_arch(&self.processor),
-            |agent| agent.needs,
-        );
+        let needs = agent.map_or_else(|| BuildTarget::for_arch(&self.arch), |agent| agent.needs);
         let build = build(&self.login, &needs, program);
         self.logged_in(|host, shell| host.upload_program(&shell, &build?))
             .await
@@ -228,7 +225,7 @@ impl SshHost {
     /// Uploads a build of the agent that runs on the machine. Blocks.
     fn upload_agent(&self, shell: &Shell) -> Result<Agent> {
         let (login, program) = (&self.login, &self.plan.agent);
-        let mut needs = BuildTarget::for_arch(&self.processor);
+        let mut needs = BuildTarget::for_arch(&self.arch);
         let remote_path = self.upload_program(shell, &build(login, &needs, program)?)?;
         let Some(why) = shell.startup_error(&remote_path)? else {
             return Ok(Agent { remote_path, needs });
@@ -252,7 +249,7 @@ impl SshHost {
 
     /// Uploads a program unless it is already there, reports the upload, and returns the remote path. Blocks.
     fn upload_program(&self, shell: &Shell, program: &Path) -> Result<PathBuf> {
-        let upload = self.uploads.of(program)?;
+        let upload = self.uploads.get(program)?;
         let began = Instant::now();
         let name = program.file_name().unwrap_or_default().to_string_lossy();
         let remote_path = deliver::bin(&self.login).join(format!("{:.16}-{name}", upload.sha256));
@@ -278,7 +275,7 @@ fn build(login: &Login, needs: &BuildTarget, program: &Path) -> Result<PathBuf> 
     build.map_err(|error| {
         Error::Unsupported(format!(
             "{host_label}: it runs Linux on {}, and {error}",
-            needs.processor
+            needs.arch
         ))
     })
 }

@@ -19,7 +19,7 @@ pub(super) struct MachineInfo {
     /// The port that sshd listens on, which may differ from the one that was dialled.
     pub ssh_port: u16,
     /// The CPU architecture, as `uname -m` prints it.
-    pub processor: String,
+    pub arch: String,
 }
 
 /// Checks a machine. An error names the machine and the remedy. Blocks.
@@ -45,7 +45,7 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
         .and_then(|line| line.split(' ').nth(3)?.trim().parse().ok());
     let seen = MachineInfo {
         ssh_port: port.unwrap_or(login.port),
-        processor: arch,
+        arch,
     };
     if login.sudo {
         let outcome = shell.run("sudo -n true")?;

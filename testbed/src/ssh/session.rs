@@ -277,9 +277,9 @@ fn append_host_key(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
             .create(directory)?;
     }
     let kind = kind_of(key).ok_or_else(|| std::io::Error::other("the host key has no type"))?;
-    let is_unended =
+    let lacks_newline =
         std::fs::read(file).is_ok_and(|text| text.last().is_some_and(|last| *last != b'\n'));
-    let end = if is_unended { "\n" } else { "" };
+    let end = if lacks_newline { "\n" } else { "" };
     let line = format!("{end}{host} {kind} {}\n", BASE64_STANDARD.encode(key));
     let mut file = std::fs::OpenOptions::new()
         .create(true)

@@ -21,7 +21,7 @@ pub(super) struct UploadCache(Arc<Mutex<HashMap<PathBuf, Arc<Upload>>>>);
 
 impl UploadCache {
     /// Returns the compressed program. Blocks, including while another machine's thread is compressing.
-    pub fn of(&self, program: &Path) -> Result<Arc<Upload>> {
+    pub fn get(&self, program: &Path) -> Result<Arc<Upload>> {
         let mut uploads = lock(&self.0);
         if let Some(upload) = uploads.get(program) {
             return Ok(upload.clone());
@@ -53,14 +53,14 @@ mod tests {
         let bytes = b"the same over and over ".repeat(1000);
         std::fs::write(&program, &bytes).unwrap();
         let uploads = UploadCache::default();
-        let upload = uploads.of(&program).unwrap();
+        let upload = uploads.get(&program).unwrap();
         assert!(upload.packed.len() < bytes.len() / 10);
         let mut unpacked = Vec::new();
         flate2::read::GzDecoder::new(upload.packed.as_slice())
             .read_to_end(&mut unpacked)
             .unwrap();
         assert_eq!(unpacked, bytes);
-        assert!(Arc::ptr_eq(&upload, &uploads.of(&program).unwrap()));
-        assert!(uploads.of(Path::new("/no/such/program")).is_err());
+        assert!(Arc::ptr_eq(&upload, &uploads.get(&program).unwrap()));
+        assert!(uploads.get(Path::new("/no/such/program")).is_err());
     }
 }

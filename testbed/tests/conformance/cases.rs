@@ -142,7 +142,7 @@ pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseRe
     Ok(())
 }
 
-pub async fn heal_mends_every_link(env: Arc<dyn Environment>) -> CaseResult {
+pub async fn heal_restores_every_link(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
     let nodes: Vec<NodeId> = env.nodes().iter().map(|node| node.id().clone()).collect();
     for from in &nodes {

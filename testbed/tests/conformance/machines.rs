@@ -10,7 +10,7 @@ use testbed::remote::inventory::{self, Home};
 /// Runs all cases on the simulated machines, and returns whether they passed.
 pub fn in_lab(filters: &[&str]) -> bool {
     println!("\nssh on {NODES} machines of a lab");
-    if let Some(reason) = obstacle() {
+    if let Some(reason) = why_unavailable() {
         crate::tools::skip_named("ssh", &reason);
         return true;
     }
@@ -27,7 +27,7 @@ pub fn in_lab(filters: &[&str]) -> bool {
         .is_ok_and(|status| status.success())
 }
 
-fn obstacle() -> Option<String> {
+fn why_unavailable() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
         return Some("this is not the root user".into());
     }

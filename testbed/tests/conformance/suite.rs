@@ -69,7 +69,7 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
         a_program_that_is_missing_is_named_in_the_error,
         a_client_reaches_a_node_and_is_refused_where_none_listens,
         a_cut_stops_one_direction_only,
-        heal_mends_every_link,
+        heal_restores_every_link,
         a_slow_link_is_slow_or_refused_by_name,
         an_established_connection_survives_a_cut_without_losing_a_byte,
         a_resetting_cut_aborts_an_established_connection,

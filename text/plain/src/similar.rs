@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn a_typo_is_recognized_and_an_unrelated_word_is_not() {
         let known = ["process", "type", "f", "key", "value", "check_time"];
-        for (name, meant) in [
+        for (name, intended) in [
             ("Process", Some("process")),
             ("proces", Some("process")),
             ("val", Some("value")),
@@ -60,7 +60,7 @@ mod tests {
             ("k", None),
             ("", None),
         ] {
-            assert_eq!(closest(name, known), meant, "{name}");
+            assert_eq!(closest(name, known), intended, "{name}");
         }
         let settings = ["checkpoint.every", "log.retention", "sync"];
         assert_eq!(

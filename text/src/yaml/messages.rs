@@ -71,7 +71,7 @@ fn unknown(what: &str, name: &str, known: &[&'static str], renamed: Renamed) -> 
         all => format!("expected one of {}", all.join(", ")),
     };
     let hint = similar::closest(name, known.iter().copied())
-        .map(|meant| format!("; did you mean `{}`?", current(meant)));
+        .map(|intended| format!("; did you mean `{}`?", current(intended)));
     format!(
         "unknown {what} `{name}`, {expected}{}",
         hint.unwrap_or_default()

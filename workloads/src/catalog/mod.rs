@@ -191,14 +191,14 @@ const _: () = verify(ALL, DEFINITIONS);
 const fn choice(
     name: &'static str,
     default: u64,
-    [least, most]: [u64; 2],
+    [min, max]: [u64; 2],
     about: &'static str,
 ) -> WorkloadOption {
     WorkloadOption {
         name,
         default,
-        least,
-        most,
+        least: min,
+        most: max,
         about,
     }
 }

@@ -39,7 +39,7 @@ struct Load {
 }
 
 /// Publishes one more event, and watches from the beginning until it arrives. All acknowledged events precede it.
-struct Finale {
+struct FinalWatch {
     due: Retries<Op>,
     last: i64,
     tries: u32,
@@ -67,7 +67,7 @@ impl Workload for WatchWorkload {
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
-        let final_reads = Finale {
+        let final_reads = FinalWatch {
             due: Retries::new([publish(FINAL)]),
             last: FINAL,
             tries: TRIES,
@@ -142,7 +142,7 @@ impl Generator for Load {
     }
 }
 
-impl Generator for Finale {
+impl Generator for FinalWatch {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         self.due.next(ctx, |op, process| (process, op.clone()))
     }

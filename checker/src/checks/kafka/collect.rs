@@ -132,8 +132,8 @@ impl<'a> Collected<'a> {
                 self.end_assignment(consumer);
                 consumer.is_subscribed = false;
                 let assigned: FxHashSet<&Key> = keys.iter().collect();
-                let is_kept = |key: &Key| !rewinds && assigned.contains(key);
-                consumer.positions.retain(|key, _| is_kept(key));
+                let is_retained = |key: &Key| !rewinds && assigned.contains(key);
+                consumer.positions.retain(|key, _| is_retained(key));
                 consumer.rewound = if rewinds { keys } else { Vec::new() };
             }
             Request::Subscribe { .. } => {

@@ -61,7 +61,7 @@ pub(super) struct Summary {
     /// Acknowledged records that no successful poll returned.
     pub unseen: u64,
     /// Why the log could not be checked completely.
-    pub doubt: Option<String>,
+    pub unknown_reason: Option<String>,
 }
 
 /// A value at an offset, and an operation that reported it.
@@ -131,14 +131,14 @@ impl Log<'_> {
         // The rules below remove the records that they report, so that each is counted once.
         let mut unreported = analysis.by_offset.clone();
         analysis.check_end(&mut unreported);
-        let doubt = analysis.check_polls(&mut unreported, meter)?;
+        let unknown_reason = analysis.check_polls(&mut unreported, meter)?;
         let acknowledged = self.sends.iter().filter(|(_, send)| send.by.is_ok());
         let is_unseen = |(value, _): &(&Value, _)| !analysis.polled.contains(value);
         let summary = Summary {
             acknowledged: acknowledged.clone().count() as u64,
             polled: analysis.polled.len() as u64,
             unseen: acknowledged.filter(is_unseen).count() as u64,
-            doubt,
+            unknown_reason,
         };
         if context.has_all_polls && (summary.unseen > 0 || !context.committed.is_empty()) {
             analysis.check_unseen(&unreported);
@@ -348,7 +348,7 @@ impl<'l> Analysis<'l, '_> {
         meter: &mut Meter,
     ) -> Result<Option<String>, Exhausted> {
         let (key, polls) = (self.key, &self.log.polls);
-        let mut doubt = None;
+        let mut unknown_reason = None;
         for poll in polls {
             meter.work(1 + poll.records.len())?;
             // The next record must have at least offset `min_offset`, and must not skip a record at or after offset
@@ -368,7 +368,7 @@ impl<'l> Analysis<'l, '_> {
             }
             for polled in &poll.records {
                 let Some(record) = self.resolve(poll.by, polled) else {
-                    doubt.get_or_insert_with(|| {
+                    unknown_reason.get_or_insert_with(|| {
                         format!(
                             "{} polled {} from log {key}, and no result has its offset: its order cannot be checked",
                             who(poll.by), polled.1
@@ -407,7 +407,7 @@ impl<'l> Analysis<'l, '_> {
                 next = min_offset;
             }
         }
-        Ok(doubt)
+        Ok(unknown_reason)
     }
 
     /// Returns the highest record up to which successful polls should have returned everything.

@@ -110,15 +110,15 @@ fn check(
         has_all_polls: collected.unreadable.is_none(),
     };
     let (mut acknowledged, mut polled, mut unseen) = (0, 0, 0);
-    let mut doubt = collected.unreadable;
+    let mut unknown_reason = collected.unreadable;
     for (key, log) in &mut collected.logs {
         let summary = log.check(key, &context, &mut findings, meter)?;
         acknowledged += summary.acknowledged;
         polled += summary.polled;
         unseen += summary.unseen;
-        doubt = doubt.or(summary.doubt);
+        unknown_reason = unknown_reason.or(summary.unknown_reason);
     }
-    let verdict = findings.verdict(|| match (doubt, acknowledged, unseen) {
+    let verdict = findings.verdict(|| match (unknown_reason, acknowledged, unseen) {
         (Some(reason), ..) => Verdict::unknown(reason),
         (_, 0, _) => Verdict::unknown("no send was acknowledged"),
         (_, _, 0) => Verdict::valid(),

@@ -3,7 +3,7 @@
 use super::lists::{Append, AppendOutcome, List, Read};
 use super::{LedgerReport, LedgerStats, LostAppend, MAX_LISTED};
 use crate::Key;
-use crate::explain::words::ms;
+use crate::explain::wording::ms;
 use crate::history::Event;
 use std::collections::{BTreeMap, HashMap, HashSet};
 

@@ -84,6 +84,7 @@ pub struct LedgerStats {
 /// The result of a durability check: statistics and violations.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LedgerReport {
+    /// Statistics about the acknowledged and lost writes.
     pub figures: LedgerStats,
     /// One sentence for each kind of violation with its first cases, most severe first.
     pub violations: Vec<String>,
@@ -154,23 +155,23 @@ impl Checker for Ledger {
 
     /// Ignores the budget: apart from sorting, the check is linear in the length of the history.
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
-        let judgement = self.analyze(history);
-        let mut verdict = match (judgement.violations.first(), judgement.unknown) {
+        let result = self.analyze(history);
+        let mut verdict = match (result.violations.first(), result.unknown) {
             (Some(worst), _) => {
-                Verdict::invalid(worst.clone()).with("operations", judgement.operations)
+                Verdict::invalid(worst.clone()).with("operations", result.operations)
             }
             (None, Some(reason)) => Verdict::unknown(reason),
             (None, None) => Verdict::valid(),
         };
-        if let Ok(serde_json::Value::Object(metrics)) = serde_json::to_value(&judgement.figures) {
+        if let Ok(serde_json::Value::Object(metrics)) = serde_json::to_value(&result.figures) {
             verdict.details.extend(metrics);
         }
-        if !judgement.lost.is_empty() {
-            let lost = serde_json::to_value(&judgement.lost).unwrap_or_default();
+        if !result.lost.is_empty() {
+            let lost = serde_json::to_value(&result.lost).unwrap_or_default();
             verdict = verdict.with("first_lost", lost);
         }
-        if !judgement.violations.is_empty() {
-            verdict = verdict.with("violations", judgement.violations);
+        if !result.violations.is_empty() {
+            verdict = verdict.with("violations", result.violations);
         }
         verdict
     }

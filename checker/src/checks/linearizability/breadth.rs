@@ -8,7 +8,7 @@
 use super::depth;
 use super::memo::Memo;
 use super::moves::{Configuration, Move, Moves};
-use super::search::{Answer, Limit, Limiter, Limits, SearchResult};
+use super::search::{Limit, Limiter, Limits, SearchOutcome, SearchResult};
 use super::slots::Slots;
 use std::collections::BTreeMap;
 
@@ -196,8 +196,8 @@ pub fn search<S: Slots>(moves: &mut Moves<'_>, limits: Limits, base_memory: usiz
     let outcome = breadth.advance(end);
     let steps = breadth.steps();
     limiter.found(match outcome {
-        Ok(true) => Answer::Linearizable(depth::replay::<S>(moves, &steps)),
-        Ok(false) => Answer::NotLinearizable,
-        Err(limit) => Answer::OutOf(limit),
+        Ok(true) => SearchOutcome::Linearizable(depth::replay::<S>(moves, &steps)),
+        Ok(false) => SearchOutcome::NotLinearizable,
+        Err(limit) => SearchOutcome::OutOf(limit),
     })
 }

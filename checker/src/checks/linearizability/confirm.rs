@@ -4,7 +4,7 @@
 //! with real time and replayed on the model ([`linearization_while`]), by code that shares nothing with the code that
 //! found it.
 
-use super::search::{Answer, SearchResult};
+use super::search::{SearchOutcome, SearchResult};
 use super::{Linearizable, Object};
 use crate::explain::verify::linearization_while;
 use crate::model::Model;
@@ -21,13 +21,13 @@ impl<M: Model> Linearizable<M> {
     pub(super) fn confirm(
         &self,
         objects: &[Object<'_>],
-        answers: &[SearchResult],
+        results: &[SearchResult],
         search_time: Duration,
     ) -> Verdict {
         let deadline = Instant::now() + EXTRA_TIME + search_time;
         let mut confirmed = 0;
-        for (object, found) in objects.iter().zip(answers) {
-            let Answer::Linearizable(order) = &found.answer else {
+        for (object, found) in objects.iter().zip(results) {
+            let SearchOutcome::Linearizable(order) = &found.outcome else {
                 continue;
             };
             let order = order.iter().map(|at| *at as usize);

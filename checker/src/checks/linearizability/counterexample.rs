@@ -8,7 +8,7 @@
 //! operation on its own, moving outward from there in both directions.
 
 use super::entries::NO_DEADLINE;
-use super::search::{Answer, Limits};
+use super::search::{Limits, SearchOutcome};
 use super::{Linearizable, Object};
 use crate::explain::traces::Traces;
 use crate::findings::completions;
@@ -44,8 +44,8 @@ impl<M: Model> Linearizable<M> {
             let members = traces.open(some, max_size)?;
             let part: Vec<Operation<'_>> =
                 members.iter().map(|at| operations[*at as usize]).collect();
-            let answer = self.check_object(&part, NO_DEADLINE, limits).answer;
-            Some((answer == Answer::NotLinearizable, members))
+            let outcome = self.check_object(&part, NO_DEADLINE, limits).outcome;
+            Some((outcome == SearchOutcome::NotLinearizable, members))
         };
         let end = operations.get(stuck as usize)?.completed_at;
         let completed = completions(operations);

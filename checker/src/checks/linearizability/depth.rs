@@ -6,7 +6,7 @@
 use super::entries::NO_DEADLINE;
 use super::memo::Memo;
 use super::moves::{Configuration, Move, Moves};
-use super::search::{Answer, Limit, Limiter, Limits, SearchResult};
+use super::search::{Limit, Limiter, Limits, SearchOutcome, SearchResult};
 use super::slots::Slots;
 
 /// A configuration on the current path, and the moves already tried from it.
@@ -37,9 +37,9 @@ pub fn search<S: Slots>(
     let mut optional: Vec<Move> = Vec::new();
     memo.admit(&path[0].configuration);
     let end = moves.schedule.len();
-    let answer = loop {
+    let outcome = loop {
         let Some(frame) = path.last_mut() else {
-            break Answer::NotLinearizable;
+            break SearchOutcome::NotLinearizable;
         };
         if frame.configuration.rank > limiter.reached {
             limiter.reached = frame.configuration.rank;
@@ -47,7 +47,7 @@ pub fn search<S: Slots>(
         }
         if frame.configuration.rank == end {
             let steps: Vec<u32> = path.iter().skip(1).map(|frame| frame.entry).collect();
-            break Answer::Linearizable(replay::<S>(moves, &steps));
+            break SearchOutcome::Linearizable(replay::<S>(moves, &steps));
         }
         let Some(step) = next_step(moves, frame, &mut optional) else {
             path.pop();
@@ -72,13 +72,13 @@ pub fn search<S: Slots>(
                 + moves.memory()
         };
         if let Some(limit) = limiter.exceeded(memory) {
-            break Answer::OutOf(limit);
+            break SearchOutcome::OutOf(limit);
         }
         if limiter.configurations() - met_at > max_stalled {
-            break Answer::OutOf(Limit::Configurations);
+            break SearchOutcome::OutOf(Limit::Configurations);
         }
     };
-    limiter.found(answer)
+    limiter.found(outcome)
 }
 
 fn next_step<S: Slots>(
@@ -134,13 +134,13 @@ pub fn search_relaxed<S: Slots>(
     base_memory: usize,
 ) -> SearchResult {
     let mut found = search::<S>(moves, limits, u64::MAX, base_memory);
-    if let Answer::Linearizable(order) = &found.answer {
+    if let SearchOutcome::Linearizable(order) = &found.outcome {
         let mut seen = vec![false; moves.schedule.items.len()];
         let twice = order
             .iter()
             .any(|entry| std::mem::replace(&mut seen[*entry as usize], true));
         if twice {
-            found.answer = Answer::OutOf(Limit::Configurations);
+            found.outcome = SearchOutcome::OutOf(Limit::Configurations);
         }
     }
     found

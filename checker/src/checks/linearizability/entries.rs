@@ -7,7 +7,7 @@
 
 use super::look_ahead;
 use super::schedule::Schedule;
-use super::search::Answer;
+use super::search::SearchOutcome;
 use crate::history::Operation;
 use crate::model::{Footprint, Model, OperationClass};
 pub use crate::special::NO_DEADLINE;
@@ -37,10 +37,10 @@ pub struct Entries<'a, M> {
     pub entries: Vec<Entry<'a>>,
     pub classes: Vec<Class<'a>>,
     /// The result, if it is known without a search.
-    pub answer: Option<Answer>,
-    /// Some entries that contradict each other, if `answer` is `NotLinearizable`.
+    pub outcome: Option<SearchOutcome>,
+    /// Some entries that contradict each other, if `outcome` is `NotLinearizable`.
     pub contradiction: Vec<u32>,
-    /// Empty if `answer` is set.
+    /// Empty if `outcome` is set.
     pub schedule: Schedule,
 }
 
@@ -99,16 +99,16 @@ impl<'a, M: Model> Entries<'a, M> {
             footprints.and_then(|footprints| Some(prepared.number_values(footprints, &[])?.0));
         let values = values.map(|mut values| {
             match look_ahead::apply(&mut prepared.entries, &mut values) {
-                Some(Ok(order)) => prepared.answer = Some(Answer::Linearizable(order)),
+                Some(Ok(order)) => prepared.outcome = Some(SearchOutcome::Linearizable(order)),
                 Some(Err(contradiction)) => {
-                    prepared.answer = Some(Answer::NotLinearizable);
+                    prepared.outcome = Some(SearchOutcome::NotLinearizable);
                     prepared.contradiction = contradiction;
                 }
                 None => {}
             }
             values
         });
-        if prepared.answer.is_none() {
+        if prepared.outcome.is_none() {
             prepared.schedule =
                 Schedule::arrange(&prepared.entries, prepared.classes.len(), values);
         }
@@ -161,7 +161,7 @@ impl<'a, M: Model> Entries<'a, M> {
             initial,
             entries,
             classes,
-            answer: None,
+            outcome: None,
             contradiction: Vec::new(),
             schedule: Schedule::default(),
         }

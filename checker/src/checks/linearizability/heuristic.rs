@@ -2,7 +2,7 @@
 
 use super::Linearizable;
 use super::entries::position;
-use super::search::{Answer, Limits, SearchResult};
+use super::search::{Limits, SearchOutcome, SearchResult};
 use crate::explain::traces::Traces;
 use crate::explain::verify::linearization;
 use crate::guided::{BYTES_PER_OPERATION, Effort};
@@ -32,7 +32,7 @@ impl<M: Model> Linearizable<M> {
             let order =
                 order.filter(|order| linearization(&self.initial, operations, order).is_ok());
             let order = order.ok_or(effort.furthest())?;
-            Ok(Answer::Linearizable(order.into_iter().map(position).collect()).into())
+            Ok(SearchOutcome::Linearizable(order.into_iter().map(position).collect()).into())
         };
         let count = operations.len() as u64;
         if limits.tried > 0 {
@@ -44,7 +44,7 @@ impl<M: Model> Linearizable<M> {
                 Err(furthest) => furthest,
             };
             if let Some(near) = self.refute_at(operations, furthest?, limits) {
-                let refuted = Answer::NotLinearizable.into();
+                let refuted = SearchOutcome::NotLinearizable.into();
                 return Some(SearchResult { near, ..refuted });
             }
         }

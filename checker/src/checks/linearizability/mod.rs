@@ -51,7 +51,7 @@ use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, stats};
 use entries::{Entries, NO_DEADLINE, position};
 use rustc_hash::FxHashMap;
-use search::{Answer, GROWTH_FACTOR, Limit, Limits, SearchResult, first_try, search};
+use search::{GROWTH_FACTOR, Limit, Limits, SearchOutcome, SearchResult, first_try, search};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -151,19 +151,19 @@ impl<M: Model> Linearizable<M> {
         deadline: Instant,
         memory: usize,
     ) -> Vec<SearchResult> {
-        let mut answers: Vec<Option<SearchResult>> = objects.iter().map(|_| None).collect();
+        let mut results: Vec<Option<SearchResult>> = objects.iter().map(|_| None).collect();
         for round in 0.. {
             let undecided: Vec<usize> = (0..objects.len())
                 .filter(|at| {
-                    answers[*at]
-                        .as_ref()
-                        .is_none_or(|found| found.answer == Answer::OutOf(Limit::Configurations))
+                    results[*at].as_ref().is_none_or(|found| {
+                        found.outcome == SearchOutcome::OutOf(Limit::Configurations)
+                    })
                 })
                 .collect();
-            let refuted = answers
+            let refuted = results
                 .iter()
                 .flatten()
-                .any(|found| found.answer == Answer::NotLinearizable);
+                .any(|found| found.outcome == SearchOutcome::NotLinearizable);
             if undecided.is_empty() || refuted {
                 break;
             }
@@ -182,11 +182,11 @@ impl<M: Model> Linearizable<M> {
                 memory: memory / threads,
             };
             for (at, found) in self.round(objects, &undecided, round, threads) {
-                answers[at] = Some(found);
+                results[at] = Some(found);
             }
-            self.refute_by_counterexample(objects, &mut answers, round);
+            self.refute_by_counterexample(objects, &mut results, round);
         }
-        answers.into_iter().flatten().collect()
+        results.into_iter().flatten().collect()
     }
 
     /// Searches the undecided objects for a small counterexample, smallest object first, and stops at the first one
@@ -194,15 +194,15 @@ impl<M: Model> Linearizable<M> {
     fn refute_by_counterexample(
         &self,
         objects: &[Object<'_>],
-        answers: &mut [Option<SearchResult>],
+        results: &mut [Option<SearchResult>],
         round: Round,
     ) {
-        let open = answers
+        let open = results
             .iter_mut()
             .zip(objects)
             .filter_map(|(found, object)| {
                 let found = found.as_mut()?;
-                let is_open = found.answer == Answer::OutOf(Limit::Configurations);
+                let is_open = found.outcome == SearchOutcome::OutOf(Limit::Configurations);
                 let limits = round.limits(object.operations.len());
                 let is_worth_it = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
                 (is_open && is_worth_it).then_some((found, object))
@@ -216,7 +216,7 @@ impl<M: Model> Linearizable<M> {
             if let Some(counterexample) =
                 self.counterexample(&object.operations, &traces, stuck, limits)
             {
-                found.answer = Answer::NotLinearizable;
+                found.outcome = SearchOutcome::NotLinearizable;
                 found.near = counterexample;
                 return;
             }
@@ -243,13 +243,13 @@ impl<M: Model> Linearizable<M> {
             return undecided.iter().map(|at| checked(*at)).collect();
         }
         let next = AtomicUsize::new(0);
-        let answers = Mutex::new(Vec::with_capacity(undecided.len()));
+        let results = Mutex::new(Vec::with_capacity(undecided.len()));
         std::thread::scope(|scope| {
             for _ in 0..threads {
                 scope.spawn(|| {
                     while let Some(at) = undecided.get(next.fetch_add(1, Ordering::Relaxed)) {
                         let found = checked(*at);
-                        answers
+                        results
                             .lock()
                             .unwrap_or_else(PoisonError::into_inner)
                             .push(found);
@@ -257,7 +257,7 @@ impl<M: Model> Linearizable<M> {
                 });
             }
         });
-        answers.into_inner().unwrap_or_else(PoisonError::into_inner)
+        results.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes one short attempt at an object. Returns a linearization, or some operations near the violation, or `None`
@@ -274,10 +274,10 @@ impl<M: Model> Linearizable<M> {
             tried: 0,
         };
         let found = self.check_object(operations, NO_DEADLINE, limits);
-        match found.answer {
-            Answer::Linearizable(order) => Some(Ok(order)),
-            Answer::NotLinearizable => Some(Err(found.near)),
-            Answer::OutOf(_) => None,
+        match found.outcome {
+            SearchOutcome::Linearizable(order) => Some(Ok(order)),
+            SearchOutcome::NotLinearizable => Some(Err(found.near)),
+            SearchOutcome::OutOf(_) => None,
         }
     }
 
@@ -285,13 +285,14 @@ impl<M: Model> Linearizable<M> {
     /// in the result are indices into `operations`.
     fn check_object(&self, operations: &[Operation<'_>], end: u32, limits: Limits) -> SearchResult {
         if Instant::now() > limits.deadline {
-            return Answer::OutOf(Limit::Time).into();
+            return SearchOutcome::OutOf(Limit::Time).into();
         }
         match self.initial.decide(operations, end) {
             Some(Decision::Linearizable(order)) => {
-                return Answer::Linearizable(order.into_iter().map(position).collect()).into();
+                return SearchOutcome::Linearizable(order.into_iter().map(position).collect())
+                    .into();
             }
-            Some(Decision::NotLinearizable) => return Answer::NotLinearizable.into(),
+            Some(Decision::NotLinearizable) => return SearchOutcome::NotLinearizable.into(),
             None => {}
         }
         let entries = Entries::prepare(operations, end, self.initial.clone(), true);
@@ -303,8 +304,8 @@ impl<M: Model> Linearizable<M> {
                 ..limits
             },
         );
-        let order = match &mut found.answer {
-            Answer::Linearizable(order) => order.as_mut_slice(),
+        let order = match &mut found.outcome {
+            SearchOutcome::Linearizable(order) => order.as_mut_slice(),
             _ => &mut [],
         };
         for at in order.iter_mut().chain(&mut found.near) {
@@ -353,11 +354,11 @@ impl<M: Model + 'static> Linearizable<M> {
             return stats::nothing_succeeded(operations.iter().any(Operation::is_ignored_nil_read))
                 .with("judged", checked);
         }
-        let answers = self.check_objects(&objects, budget.deadline(started), budget.memory);
+        let results = self.check_objects(&objects, budget.deadline(started), budget.memory);
         let refuted: Vec<(&Object<'_>, &SearchResult)> = objects
             .iter()
-            .zip(&answers)
-            .filter(|(_, found)| found.answer == Answer::NotLinearizable)
+            .zip(&results)
+            .filter(|(_, found)| found.outcome == SearchOutcome::NotLinearizable)
             .collect();
         let verdict = if let Some((object, found)) = refuted.first() {
             let limits = explain::limits(budget.deadline(started), budget.memory);
@@ -370,10 +371,10 @@ impl<M: Model + 'static> Linearizable<M> {
                     .collect::<Vec<_>>(),
             )
         } else {
-            undecided(&objects, &answers, started.elapsed())
-                .unwrap_or_else(|| self.confirm(&objects, &answers, started.elapsed()))
+            undecided(&objects, &results, started.elapsed())
+                .unwrap_or_else(|| self.confirm(&objects, &results, started.elapsed()))
         };
-        let configurations: u64 = answers.iter().map(|found| found.configurations).sum();
+        let configurations: u64 = results.iter().map(|found| found.configurations).sum();
         verdict
             .with("objects", objects.len())
             .with("judged", checked)
@@ -426,14 +427,14 @@ fn any_succeeded(objects: &[Object<'_>]) -> bool {
 /// Returns an unknown verdict if any object is undecided.
 fn undecided(
     objects: &[Object<'_>],
-    answers: &[SearchResult],
+    results: &[SearchResult],
     elapsed: Duration,
 ) -> Option<Verdict> {
     let open: Vec<(&Object<'_>, &SearchResult, Limit)> = objects
         .iter()
-        .zip(answers)
-        .filter_map(|(object, found)| match found.answer {
-            Answer::OutOf(limit) => Some((object, found, limit)),
+        .zip(results)
+        .filter_map(|(object, found)| match found.outcome {
+            SearchOutcome::OutOf(limit) => Some((object, found, limit)),
             _ => None,
         })
         .collect();

@@ -38,7 +38,7 @@ pub enum Limit {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum SearchOutcome {
     /// Contains a linearization of the entries.
     Linearizable(Vec<u32>),
     NotLinearizable,
@@ -47,7 +47,7 @@ pub enum Answer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchResult {
-    pub answer: Answer,
+    pub outcome: SearchOutcome,
     pub configurations: u64,
     /// Number of deadlines met by the furthest configuration.
     pub reached: u32,
@@ -55,11 +55,11 @@ pub struct SearchResult {
     pub near: Vec<u32>,
 }
 
-impl From<Answer> for SearchResult {
+impl From<SearchOutcome> for SearchResult {
     /// Wraps a result that needed no search.
-    fn from(answer: Answer) -> Self {
+    fn from(outcome: SearchOutcome) -> Self {
         Self {
-            answer,
+            outcome,
             configurations: 0,
             reached: 0,
             near: Vec::new(),
@@ -120,9 +120,9 @@ impl Limiter {
         self.configurations
     }
 
-    pub fn found(self, answer: Answer) -> SearchResult {
+    pub fn found(self, outcome: SearchOutcome) -> SearchResult {
         SearchResult {
-            answer,
+            outcome,
             configurations: self.configurations,
             reached: self.reached,
             near: Vec::new(),
@@ -132,16 +132,16 @@ impl Limiter {
 
 /// Searches for a linearization within the given limits.
 pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResult {
-    let at_once = |answer: Answer| SearchResult {
+    let at_once = |outcome: SearchOutcome| SearchResult {
         near: prepared.contradiction.clone(),
-        ..answer.into()
+        ..outcome.into()
     };
-    if let Some(answer) = &prepared.answer {
-        return at_once(answer.clone());
+    if let Some(outcome) = &prepared.outcome {
+        return at_once(outcome.clone());
     }
     let base_memory = prepared.memory();
     if base_memory > limits.memory {
-        return at_once(Answer::OutOf(Limit::Memory));
+        return at_once(SearchOutcome::OutOf(Limit::Memory));
     }
     let schedule = &prepared.schedule;
     let mut states = States::new(&prepared.classes);
@@ -160,7 +160,7 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
         limits,
         base_memory,
     );
-    if !matches!(found.answer, Answer::Linearizable(_)) {
+    if !matches!(found.outcome, SearchOutcome::Linearizable(_)) {
         // Report the entry whose deadline no strategy got past.
         found
             .near
@@ -171,10 +171,10 @@ pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResu
 
 fn window_result((refuted, spent): (Result<bool, Limit>, u64), reached: u32) -> SearchResult {
     SearchResult {
-        answer: match refuted {
-            Ok(true) => Answer::NotLinearizable,
-            Ok(false) => Answer::OutOf(Limit::Configurations),
-            Err(limit) => Answer::OutOf(limit),
+        outcome: match refuted {
+            Ok(true) => SearchOutcome::NotLinearizable,
+            Ok(false) => SearchOutcome::OutOf(Limit::Configurations),
+            Err(limit) => SearchOutcome::OutOf(limit),
         },
         configurations: spent,
         reached,
@@ -210,9 +210,9 @@ fn run_strategies<S: Slots>(
             ..limits
         };
         let mut timed_out = false;
-        let mut answer = None;
+        let mut outcome = None;
         strategies.retain(|strategy| {
-            if answer.is_some() || timed_out {
+            if outcome.is_some() || timed_out {
                 return true;
             }
             let found = match strategy {
@@ -228,17 +228,17 @@ fn run_strategies<S: Slots>(
             if *strategy != Strategy::Relaxed {
                 reached = reached.max(found.reached);
             }
-            match found.answer {
+            match found.outcome {
                 // Drop the relaxed strategy if it finished inconclusively rather than by reaching the limit.
-                Answer::OutOf(Limit::Configurations) => {
+                SearchOutcome::OutOf(Limit::Configurations) => {
                     *strategy != Strategy::Relaxed || found.configurations > configurations
                 }
-                Answer::OutOf(limit) => {
+                SearchOutcome::OutOf(limit) => {
                     timed_out |= limit == Limit::Time;
                     false
                 }
                 found => {
-                    answer = Some(found);
+                    outcome = Some(found);
                     true
                 }
             }
@@ -253,9 +253,9 @@ fn run_strategies<S: Slots>(
         } else {
             (configurations == limits.configurations).then_some(Limit::Configurations)
         };
-        if let Some(answer) = answer.or(out_of.map(Answer::OutOf)) {
+        if let Some(outcome) = outcome.or(out_of.map(SearchOutcome::OutOf)) {
             return SearchResult {
-                answer,
+                outcome,
                 configurations: all,
                 reached,
                 near: Vec::new(),
@@ -306,7 +306,7 @@ pub fn search_with_strategy<M: Model>(
     wide: bool,
     limits: Limits,
 ) -> SearchResult {
-    if prepared.answer.is_some() {
+    if prepared.outcome.is_some() {
         return search(prepared, limits);
     }
     let mut states = States::new(&prepared.classes);

@@ -237,17 +237,17 @@ impl Graph {
         meter: &mut Meter,
     ) -> Result<(Graph, Vec<Node>), Exhausted> {
         const OUTSIDE: Node = Node::MAX;
-        let kept = (0..self.nodes() as Node).filter(|node| components.is_cyclic(*node));
-        let kept: Vec<Node> = kept.collect();
-        meter.reserve::<Node>(kept.len() + self.nodes())?;
+        let retained = (0..self.nodes() as Node).filter(|node| components.is_cyclic(*node));
+        let retained: Vec<Node> = retained.collect();
+        meter.reserve::<Node>(retained.len() + self.nodes())?;
         let mut renamed = vec![OUTSIDE; self.nodes()];
-        for (at, node) in kept.iter().enumerate() {
+        for (at, node) in retained.iter().enumerate() {
             renamed[*node as usize] = at as Node;
         }
-        let transactions = kept.partition_point(|node| self.is_transaction(*node));
+        let transactions = retained.partition_point(|node| self.is_transaction(*node));
         let mut part = Builder::new(transactions);
-        part.nodes = kept.len() as u32;
-        for (at, node) in kept.iter().enumerate() {
+        part.nodes = retained.len() as u32;
+        for (at, node) in retained.iter().enumerate() {
             for (target, kind) in self.out(*node) {
                 if components.together(*target, *node) {
                     part.edge(at as Node, renamed[*target as usize], *kind);
@@ -255,7 +255,7 @@ impl Graph {
             }
         }
         meter.release::<Node>(self.nodes());
-        Ok((part.build(meter)?, kept))
+        Ok((part.build(meter)?, retained))
     }
 }
 

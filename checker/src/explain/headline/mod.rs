@@ -13,7 +13,7 @@ mod reads;
 mod tests;
 
 use super::compose::hints;
-use super::{Explanation, faults, words};
+use super::{Explanation, faults, wording};
 use crate::history::{Operation, elements};
 use crate::{Checker, History, Validity, Verdict};
 use serde_json::{Value as Json, json};
@@ -168,7 +168,7 @@ fn not_linearizable(culprit: &Operation<'_>) -> Violation {
         description: format!(
             "process {} {}{} at {}, which no order of the operations allows",
             culprit.invocation.process,
-            words::action(culprit),
+            wording::action(culprit),
             key.map_or(String::new(), |key| format!(" (key {key})")),
             completed(culprit, 2)
         ),
@@ -269,7 +269,7 @@ fn completed(operation: &Operation<'_>, decimals: usize) -> String {
 
 fn time(nanoseconds: u64, decimals: usize) -> String {
     if nanoseconds < SECOND {
-        words::timestamp(nanoseconds)
+        wording::timestamp(nanoseconds)
     } else {
         format!("{:.decimals$} s", nanoseconds as f64 / 1e9)
     }

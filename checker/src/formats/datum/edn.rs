@@ -37,9 +37,9 @@ impl Scanner<'_, '_> {
                 }
                 [b'#', b'_', ..] => {
                     self.at += 2;
-                    let kept = self.tape.tokens.len();
+                    let retained = self.tape.tokens.len();
                     self.datum(depth + 1)?;
-                    self.tape.tokens.truncate(kept);
+                    self.tape.tokens.truncate(retained);
                 }
                 [byte, ..] if *byte == b',' || byte.is_ascii_whitespace() => self.at += 1,
                 rest => return Ok(rest.first().copied()),

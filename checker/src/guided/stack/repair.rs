@@ -198,16 +198,16 @@ impl Repair {
         let until = changed.map(|pop| pop.deadline).max()?;
         sweep.rewind(from.min(self.stale_from));
         let start = sweep.time;
-        let mut is_kept = true;
-        while is_kept && sweep.time < self.horizon {
+        let mut is_retained = true;
+        while is_retained && sweep.time < self.horizon {
             sweep.step();
             // Reject a change that has no lasting effect, since it would only make later changes harder.
             let last = sweep.checkpoints.len() - 1;
             let has_no_effect = last * CHECKPOINT_INTERVAL > until as usize
                 && self.hashes[last] == sweep.checkpoints[last].hash;
-            is_kept = !has_no_effect && sweep.cost() <= max_cost;
+            is_retained = !has_no_effect && sweep.cost() <= max_cost;
         }
-        if is_kept {
+        if is_retained {
             self.hashes
                 .truncate(from as usize / CHECKPOINT_INTERVAL + 1);
             self.replaced.clear();
@@ -219,7 +219,7 @@ impl Repair {
             self.stale_from = from;
         }
         effort.spend((sweep.time - start) as usize / CHECKPOINT_INTERVAL, 0)?;
-        Some(is_kept)
+        Some(is_retained)
     }
 
     /// Makes the sweep's choices the current ones.

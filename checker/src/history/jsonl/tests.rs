@@ -552,9 +552,9 @@ fn a_misspelled_field_is_an_error() {
         let error = read(line).unwrap_err();
         assert_eq!(error, format!("h.jsonl:1:1: {expected}"));
     }
-    let answer = r#"{"process":1,"type":"invoke","f":"read"}
+    let input = r#"{"process":1,"type":"invoke","f":"read"}
 {"process":1,"type":"ok","f":"read","result":9}"#;
-    let error = read(answer).unwrap_err();
+    let error = read(input).unwrap_err();
     assert!(
         error.starts_with(
             r#"h.jsonl:2:1: field "value" is missing; found the unknown field "result""#

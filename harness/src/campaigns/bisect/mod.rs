@@ -41,6 +41,7 @@ pub struct Bisection {
     pub spec: Option<PathBuf>,
     /// Only violations of these checks count. If empty, any violation counts.
     pub checks: BTreeSet<String>,
+    /// The directory of the bisection.
     pub folder: PathBuf,
     /// No new run starts after this much time.
     pub time: Option<Duration>,
@@ -72,7 +73,7 @@ impl Bisection {
     /// Runs the bisection, resuming from the trials in its directory. Returns all conclusive runs.
     pub async fn run(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
         fs::create_dir_all(&self.folder).usage_at(&self.folder)?;
-        let _hold = super::lock(&self.folder)?;
+        let _lock = super::lock(&self.folder)?;
         remove_dir(&self.clone_dir())?;
         let trials = self.search(belief, progress).await;
         remove_dir(&self.clone_dir())?;

@@ -4,7 +4,7 @@
 //! `b` of the comparison. `rounds.json` holds the configuration, and `rounds.jsonl` has a line for each completed
 //! round. An interrupted comparison resumes from these files.
 
-use super::{alike, subject};
+use super::{alignment, subject};
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedSpec};
@@ -128,7 +128,7 @@ impl Pair {
             if self.a.spec.nemesis == self.b.spec.nemesis
                 && self.a.spec.schedule == self.b.spec.schedule
             {
-                spec.schedule = alike::faults(&spec, seed)?;
+                spec.schedule = alignment::faults(&spec, seed)?;
             }
             let progress = session.progress();
             progress.note(&format!(
@@ -137,18 +137,18 @@ impl Pair {
                 spec.name,
                 variant.flags
             ));
-            let judged = session.run(spec, seed, variant.binary.clone(), dir).await?;
+            let checked = session.run(spec, seed, variant.binary.clone(), dir).await?;
             progress.note(&format!(
                 "{}: {}",
-                judged.results.valid, judged.results.reason
+                checked.results.valid, checked.results.reason
             ));
-            if judged.results.valid != Validity::Invalid {
-                remove_data(judged.folder.path())?;
+            if checked.results.valid != Validity::Invalid {
+                remove_data(checked.folder.path())?;
             }
             if session.interrupt().happened() {
                 return Ok(None);
             }
-            *run = judged.folder.path().strip_prefix(dir)?.to_owned();
+            *run = checked.folder.path().strip_prefix(dir)?.to_owned();
         }
         Ok(Some(Round {
             runs,

@@ -34,6 +34,7 @@ pub enum Origin {
 #[derive(Clone, Debug, PartialEq)]
 pub struct CellInterval {
     pub cell: Cell,
+    /// The interval of the run that belongs to the cell.
     pub stretch: RunInterval,
     /// The settings and fields that the sweep varies.
     pub varied: Vec<String>,
@@ -47,7 +48,7 @@ pub struct Origins {
 
 enum Record {
     Sweep(Box<Sweep>),
-    Night(Vec<suite::Run>),
+    SuiteRun(Vec<suite::Run>),
     None,
 }
 
@@ -59,7 +60,7 @@ impl Origins {
             return Ok(match self.record(above)? {
                 Record::None => continue,
                 Record::Sweep(sweep) => in_sweep(sweep, below),
-                Record::Night(runs) => {
+                Record::SuiteRun(runs) => {
                     match runs.iter().find(|created| Path::new(&created.run) == below) {
                         Some(created) if created.because != RunReason::Planned => {
                             Origin::Aside("repeated a seed that had failed before")
@@ -76,7 +77,7 @@ impl Origins {
         if !self.read.contains_key(dir) {
             let record = match Contents::detect(dir) {
                 Contents::Sweep => Store::read(dir).map(|sweep| Record::Sweep(sweep.into())),
-                Contents::Night => SuiteRunDir::at(dir).lines().map(Record::Night),
+                Contents::Night => SuiteRunDir::at(dir).lines().map(Record::SuiteRun),
                 _ => Ok(Record::None),
             };
             self.read

@@ -6,7 +6,7 @@
 
 use super::origin::{CellInterval, Origin, Origins};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::judge::{measure_interval, read_history};
+use crate::run::evaluation::{measure_interval, read_history};
 use crate::run_store::{self, Contents};
 use crate::spec::stored::{self, StoredSpec};
 use itertools::Itertools;

@@ -2,7 +2,7 @@
 
 use super::outcome;
 use super::scenario::Scenario;
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use checker::history::faults::{FaultRecord, Step};
 use itertools::Itertools;
 use results::explore::Finding;
@@ -62,9 +62,9 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
 }
 
 /// Returns how often a run has injected the last fault of a scenario.
-pub(super) fn repetitions(scenario: &Scenario, judged: &CheckedRun) -> u32 {
+pub(super) fn repetitions(scenario: &Scenario, checked: &CheckedRun) -> u32 {
     let steps = scenario.steps.len() as u32;
-    let effective = judged
+    let effective = checked
         .recorded
         .faults
         .iter()

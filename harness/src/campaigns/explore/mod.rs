@@ -25,7 +25,7 @@ use super::ConsecutiveErrors;
 use super::part::Part;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::{Span, Spec};
@@ -273,21 +273,21 @@ impl<'a> Search<'a> {
         let (began, progress) = (Instant::now(), self.session.progress());
         progress.phase("explore", &format!("round {}", before.rounds.len() + 1));
         let run = self.run_once(spec.clone(), seed, Some(self.explorer.clone()));
-        let mut judged = tokio::select! {
-            judged = run => judged?,
+        let mut checked = tokio::select! {
+            checked = run => checked?,
             never = self.show_progress(before) => never,
         };
-        outcome::excuse_outage(&mut judged.results, crate::run::machine::load_per_cpu());
+        outcome::excuse_outage(&mut checked.results, crate::run::machine::load_per_cpu());
         let log = self.explorer.take_round();
         let load = Duration::from_nanos(
-            judged
+            checked
                 .results
                 .marks
                 .load_end
-                .saturating_sub(judged.results.marks.load_start),
+                .saturating_sub(checked.results.marks.load_start),
         );
         let overhead = began.elapsed().saturating_sub(load);
-        if judged.results.valid != Validity::Invalid {
+        if checked.results.valid != Validity::Invalid {
             self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
         }
 
@@ -299,10 +299,10 @@ impl<'a> Search<'a> {
         if last_sites != Some(&sites) {
             self.append(sites)?;
         }
-        let suspects = outcome::suspects(&judged, &log);
-        let mut round = outcome::round(&judged, &log, suspects.last().copied());
+        let suspects = outcome::suspects(&checked, &log);
+        let mut round = outcome::round(&checked, &log, suspects.last().copied());
         (round.run, round.seconds) = (
-            self.relative(judged.folder.path()),
+            self.relative(checked.folder.path()),
             began.elapsed().as_secs_f64(),
         );
         round.settings = spec.system_settings();
@@ -319,11 +319,11 @@ impl<'a> Search<'a> {
         }
         if !is_invalid {
             self.append(Entry::Round(round))?;
-            remove_data(judged.folder.path())?;
+            remove_data(checked.folder.path())?;
             return self.reduce_findings(false).await;
         }
         let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
-        self.note_violation(round, &judged, spec, episodes.collect())?;
+        self.note_violation(round, &checked, spec, episodes.collect())?;
         self.reduce_findings(false).await
     }
 

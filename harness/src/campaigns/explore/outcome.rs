@@ -1,6 +1,6 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use checker::Validity;
 use nemesis::explore::{Explorer, RoundLog};
 use results::Results;
@@ -73,8 +73,8 @@ pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
 }
 
 /// Returns the positions of the episodes that may have caused the violation, the most likely last.
-pub(super) fn suspects(judged: &CheckedRun, log: &RoundLog) -> Vec<usize> {
-    let results = &judged.results;
+pub(super) fn suspects(checked: &CheckedRun, log: &RoundLog) -> Vec<usize> {
+    let results = &checked.results;
     if results.valid != Validity::Invalid {
         return Vec::new();
     }
@@ -94,8 +94,8 @@ pub(super) fn suspects(judged: &CheckedRun, log: &RoundLog) -> Vec<usize> {
 }
 
 /// Returns the record of a round, given the index of the episode that its violation is attributed to.
-pub(super) fn round(judged: &CheckedRun, log: &RoundLog, culprit: Option<usize>) -> Round {
-    let results = &judged.results;
+pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>) -> Round {
+    let results = &checked.results;
     // Gates check that a planned run did what it planned. An exploration ignores them, and does not count a fault
     // without effect.
     let undecided = results

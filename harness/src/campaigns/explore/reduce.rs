@@ -8,7 +8,7 @@ use super::scenario::{Scenario, Variant};
 use super::triage::Violation;
 use super::{Search, finding, outcome};
 use crate::exit::{At as _, Result};
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
 use results::explore::{Attempt, Finding};
@@ -143,8 +143,8 @@ impl Reduction<'_> {
                 repetitions.max(3 * self.repetitions_needed),
             );
             let seed = workloads::seed::derive(violation.seed, &change) % 1_000_000_000;
-            let judged = match search.run_once(spec, seed, None).await {
-                Ok(judged) => judged,
+            let checked = match search.run_once(spec, seed, None).await {
+                Ok(checked) => checked,
                 Err(failure) => {
                     session
                         .progress()
@@ -152,20 +152,20 @@ impl Reduction<'_> {
                     continue;
                 }
             };
-            let mut symptoms = outcome::symptoms(&judged.results).into_iter();
+            let mut symptoms = outcome::symptoms(&checked.results).into_iter();
             let has_failed = symptoms.any(|(symptom, _)| violation.symptoms.contains(&symptom));
-            let repetitions = finding::repetitions(&scenario, &judged);
+            let repetitions = finding::repetitions(&scenario, &checked);
             let mut attempt = Attempt::default();
-            (attempt.change, attempt.run) = (change, search.relative(judged.folder.path()));
+            (attempt.change, attempt.run) = (change, search.relative(checked.folder.path()));
             (attempt.failed, attempt.repetitions) = (has_failed, repetitions);
             // A run that was cut short has not shown that its variant passes.
             self.attempts
                 .extend((has_failed || !session.interrupt().happened()).then_some(attempt));
             if has_failed {
                 self.repetitions_needed = repetitions.min(CONFIRMATION.1);
-                return Ok(Some((scenario, judged)));
+                return Ok(Some((scenario, checked)));
             }
-            remove_data(judged.folder.path())?;
+            remove_data(checked.folder.path())?;
         }
         Ok(None)
     }

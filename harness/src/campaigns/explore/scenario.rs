@@ -253,8 +253,8 @@ impl Scenario {
                         pass.unwrap_or_default()
                     )
                 }
-                (None, Some(heir)) if fault.kind == Kind::Transfer => {
-                    format!("leadership transfer to `{heir}`")
+                (None, Some(successor)) if fault.kind == Kind::Transfer => {
+                    format!("leadership transfer to `{successor}`")
                 }
                 _ => format!(
                     "{} of `{}` for {:.1} s",

@@ -7,7 +7,7 @@
 use super::scenario::Scenario;
 use super::{Search, finding, outcome, reduce};
 use crate::exit::Result;
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
 use nemesis::explore::Episode;
@@ -59,7 +59,7 @@ impl Search<'_> {
     pub(super) fn note_violation(
         &mut self,
         round: Round,
-        judged: &CheckedRun,
+        checked: &CheckedRun,
         spec: Spec,
         suspects: Vec<Episode>,
     ) -> Result<()> {
@@ -67,9 +67,9 @@ impl Search<'_> {
             &suspects[suspects.len().saturating_sub(1)..],
             spec.filesystem(),
         );
-        let mut finding = finding::describe(&scenario, judged, false);
+        let mut finding = finding::describe(&scenario, checked, false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
-        finding.spec = self.keep_spec(&scenario, &spec, judged)?;
+        finding.spec = self.keep_spec(&scenario, &spec, checked)?;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
         let before_culprit = scenario
             .steps
@@ -81,7 +81,7 @@ impl Search<'_> {
             finding,
             round: spec,
             seed: round.seed,
-            symptoms: outcome::symptoms(&judged.results)
+            symptoms: outcome::symptoms(&checked.results)
                 .into_iter()
                 .map(|(symptom, _)| symptom)
                 .collect(),
@@ -106,7 +106,7 @@ impl Search<'_> {
         self.unreduced
             .extend(self.header.reduces.then_some(violation));
         if is_known {
-            remove_data(judged.folder.path())?;
+            remove_data(checked.folder.path())?;
         }
         Ok(())
     }

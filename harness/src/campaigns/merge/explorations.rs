@@ -25,14 +25,14 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
     let finished = std::mem::take(&mut all.finished);
     let store = Store::create(&path, &spec, &all)?;
     for (directory, entries) in directories.iter().zip(lines) {
-        let mut kept = BTreeMap::new();
+        let mut retained = BTreeMap::new();
         for mut entry in entries {
             relocate(&mut entry, |run| {
                 // `gc` may have removed it.
-                if !kept.contains_key(run) && directory.join(run).exists() {
-                    kept.insert(run.to_owned(), copy_run(directory, &path, run)?);
+                if !retained.contains_key(run) && directory.join(run).exists() {
+                    retained.insert(run.to_owned(), copy_run(directory, &path, run)?);
                 }
-                Ok(kept.get(run).map_or(run, String::as_str).to_owned())
+                Ok(retained.get(run).map_or(run, String::as_str).to_owned())
             })?;
             store.append(&entry)?;
         }

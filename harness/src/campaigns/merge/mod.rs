@@ -25,7 +25,7 @@ pub enum Kind {
 /// Like [`Kind`], but includes explorations. Adding a variant to `Kind` would be a breaking change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PartKind {
-    Night,
+    SuiteRun,
     Sweep,
     Exploration,
 }
@@ -33,7 +33,7 @@ pub(crate) enum PartKind {
 /// Returns the newest suite run or sweep in or below each of these directories. All must be of the same kind.
 pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
     match newest_parts(named)? {
-        (PartKind::Night, parts) => Ok((Kind::Suite, parts)),
+        (PartKind::SuiteRun, parts) => Ok((Kind::Suite, parts)),
         (PartKind::Sweep, parts) => Ok((Kind::Sweep, parts)),
         (PartKind::Exploration, parts) => {
             Err("this is an exploration, not a suite run or a sweep").usage_at(&parts[0])
@@ -50,7 +50,7 @@ pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)
             let (path, contents) = below?;
             let is_nested = parts.last().is_some_and(|(last, _)| path.starts_with(last));
             let kind = match contents {
-                Contents::Night => PartKind::Night,
+                Contents::Night => PartKind::SuiteRun,
                 Contents::Sweep => PartKind::Sweep,
                 _ if explore::Store::exists_at(&path) && !is_nested => PartKind::Exploration,
                 _ => continue,
@@ -130,11 +130,11 @@ mod tests {
             fs::create_dir_all(in_root(part).join("runs/a")).unwrap();
             fs::write(in_root(part).join("runs/a/seed"), part).unwrap();
         }
-        let kept =
+        let retained =
             ["one", "two"].map(|part| copy_run(&in_root(part), &in_root("all"), "runs/a").unwrap());
-        assert_eq!(kept, ["runs/a", "runs/a.2"]);
+        assert_eq!(retained, ["runs/a", "runs/a.2"]);
         let read = |path: PathBuf| fs::read_to_string(path.join("seed")).unwrap();
         assert_eq!(read(in_root("one/runs/a")), "one");
-        assert_eq!(read(in_root("all").join(&kept[1])), "two");
+        assert_eq!(read(in_root("all").join(&retained[1])), "two");
     }
 }

@@ -53,13 +53,13 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     for ((part, _), dir) in parts.iter().zip(dirs) {
         let from = Store::at(dir);
         // One run may have measured several cells.
-        let mut kept: BTreeMap<String, String> = BTreeMap::new();
+        let mut retained: BTreeMap<String, String> = BTreeMap::new();
         let mut keep_once = |run: &str| -> Result<String> {
-            if let Some(known) = kept.get(run) {
+            if let Some(known) = retained.get(run) {
                 return Ok(known.clone());
             }
             let name = copy_run(dir, &path, run)?;
-            kept.insert(run.to_owned(), name.clone());
+            retained.insert(run.to_owned(), name.clone());
             Ok(name)
         };
         for mut calibrated in from.calibrated()? {

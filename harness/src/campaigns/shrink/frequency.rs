@@ -33,9 +33,9 @@ fn frequency(failures: &[bool]) -> Option<f64> {
 /// Returns whether a candidate counts as failing. `frequency` is the failure rate of `from`, the spec that it was
 /// derived from.
 fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) -> Option<bool> {
-    let (kept, all) = (candidate.schedule.len(), from.schedule.len());
-    let (min, share) = if kept < all {
-        (1, kept as f64 / all as f64)
+    let (retained, all) = (candidate.schedule.len(), from.schedule.len());
+    let (min, share) = if retained < all {
+        (1, retained as f64 / all as f64)
     } else {
         (2, 1.0)
     };

@@ -112,14 +112,14 @@ impl Search {
 
     async fn attempt(&self, session: &Session, candidate: Spec) -> Result<Attempt> {
         let seed = candidate.seed.unwrap_or_default();
-        let judged = session
+        let checked = session
             .run(candidate.clone(), seed, self.binary.clone(), &self.runs)
             .await;
-        let (ended, because, run) = match judged {
-            Ok(judged) => {
-                let (ended, because) = self.classify(&judged.results);
-                remove_data(judged.folder.path())?;
-                (ended, because, Some(judged.folder.path().to_owned()))
+        let (ended, because, run) = match checked {
+            Ok(checked) => {
+                let (ended, because) = self.classify(&checked.results);
+                remove_data(checked.folder.path())?;
+                (ended, because, Some(checked.folder.path().to_owned()))
             }
             // The candidate is malformed, for example because a fault refers to one that was removed.
             Err(failure @ Failure::Usage(_)) if candidate != self.base => {

@@ -236,7 +236,7 @@ mod tests {
         let mut log = Vec::new();
         loop {
             let spent = 16 * made.len() as u64;
-            let standing = SchedulerState {
+            let state = SchedulerState {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -244,7 +244,7 @@ mod tests {
                 history: &made,
                 left: left.map(|left| Duration::from_secs(left.saturating_sub(spent))),
             };
-            let Some(next) = standing.next() else {
+            let Some(next) = state.next() else {
                 return log;
             };
             let name = suite.tests[next.test].name();
@@ -323,7 +323,7 @@ mod tests {
             history.push(run("b", 9, RunReason::Planned, RunOutcome::Valid));
         }
         history.push(run("c", 5, RunReason::Planned, RunOutcome::Valid));
-        let standing = SchedulerState {
+        let state = SchedulerState {
             suite: &suite,
             plan: &plan,
             made: &[],
@@ -331,7 +331,7 @@ mod tests {
             history: &history,
             left: Some(Duration::from_secs(100)),
         };
-        let next = standing.next().unwrap();
+        let next = state.next().unwrap();
         assert_eq!((next.test, next.seed), (2, 6));
     }
 
@@ -342,7 +342,7 @@ mod tests {
         let first = suite.tests[0].derived(1, 0);
         let made = [run("a", first, RunReason::Planned, RunOutcome::Broken)];
         let next = |earlier| {
-            let standing = SchedulerState {
+            let state = SchedulerState {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -350,7 +350,7 @@ mod tests {
                 history: &made,
                 left: None,
             };
-            standing.next().unwrap().test
+            state.next().unwrap().test
         };
         assert_eq!([next(0), next(1)], [1, 0]);
     }

@@ -55,7 +55,7 @@ pub async fn explore(
             Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
         }
     };
-    let _hold = lock(store.path())?;
+    let _lock = lock(store.path())?;
     let directory = store.path();
     let wanted = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
     let is_done = |summary: &Summary| wanted(summary).is_some();

@@ -21,7 +21,7 @@ impl Health {
 
     /// Describes the machine's problems, or returns an empty string. Call this after the run, while its data is still
     /// in `dir`.
-    pub fn trouble(&self, dir: &Path) -> String {
+    pub fn problems(&self, dir: &Path) -> String {
         let disk = nix::sys::statvfs::statvfs(dir)
             .ok()
             .filter(|disk| disk.blocks() > 0);
@@ -51,7 +51,7 @@ mod tests {
     fn a_clock_jump_in_either_direction_is_reported() {
         let (now, hour) = (SystemTime::now(), Duration::from_secs(3_600));
         for then in [now - hour, now + hour] {
-            let problem = Health(Instant::now(), then).trouble(Path::new("."));
+            let problem = Health(Instant::now(), then).problems(Path::new("."));
             assert!(problem.contains("clock jumped"), "{problem}");
         }
     }

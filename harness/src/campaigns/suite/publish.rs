@@ -3,14 +3,14 @@
 //! They are written at the start and after each run, so that a crash never leaves the previous suite run's reports in
 //! place.
 
-use crate::campaigns::shrink::kept;
+use crate::campaigns::shrink::storage;
 use crate::exit::{At as _, Failure, Result};
-use results::folder::replace;
 use results::report::Document;
 use results::report::document::code;
+use results::run_dir::replace;
 use results::suite::store::{self, INDEX, SuiteRunDir};
 use results::suite::trend::{self, Trend};
-use results::suite::{self, Links, Run, Summary, junit, nights};
+use results::suite::{self, Links, Run, Summary, junit, overview};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -90,7 +90,7 @@ pub fn write_reports(
 /// Adds the results of shrinking and the comparison with earlier suite runs.
 pub(super) fn complete(suite_run: &SuiteRunDir, summary: &mut Summary, history: &[Run]) {
     for violation in &mut summary.violations {
-        violation.smallest = kept::smallest(&suite_run.path().join(&violation.run));
+        violation.smallest = storage::smallest(&suite_run.path().join(&violation.run));
     }
     suite_run.mark_removed(summary);
     summary.check_regressions(history);
@@ -119,7 +119,7 @@ pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
     let latest = dirs
         .iter()
         .rev()
-        .take(nights::RECENT_SUITE_RUNS)
+        .take(overview::RECENT_SUITE_RUNS)
         .map(|directory| {
             let suite_run = SuiteRunDir::at(directory);
             suite_run.summary().unwrap_or_else(|error| Summary {
@@ -134,7 +134,7 @@ pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
 /// Writes the index page of all suite runs.
 pub fn write_index(suite_dir: &Path) -> Result<()> {
     let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
-    let page = nights::document(&name, &latest_suite_runs(suite_dir)?, Links::Suite).html();
+    let page = overview::document(&name, &latest_suite_runs(suite_dir)?, Links::Suite).html();
     Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }
 
@@ -159,7 +159,7 @@ pub fn refresh_after_removal<'a>(runs: impl Iterator<Item = &'a Path>) -> Result
             write_pages(&suite_run, &summary, &trend::trends(&summary, &history))?;
         }
         // If a suite run is in progress, it rewrites the index after its next run.
-        if let Some(_hold) = results::hold::DirLock::take(suite_dir).harness_at(suite_dir)? {
+        if let Some(_lock) = results::dir_lock::DirLock::take(suite_dir).harness_at(suite_dir)? {
             write_index(suite_dir)?;
         }
     }

@@ -10,8 +10,8 @@ const MAX_DEPTH: usize = 3;
 
 /// Extracts the version number from a program's version output.
 pub fn number(version: &str) -> Option<&str> {
-    let words = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
-    words
+    let tokens = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
+    tokens
         .map(|word| word.trim_matches('.'))
         .find(|word| word.contains('.'))
 }

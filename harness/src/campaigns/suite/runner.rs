@@ -7,11 +7,11 @@ use super::{Copies, exploring, shrinking};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
-use crate::run::judge::CheckedRun;
+use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
-use results::suite::reds::NOT_FOUND;
+use results::suite::failures::NOT_FOUND;
 use results::suite::store::{Corpus, History, SuiteRunDir};
 use results::suite::summary::{Violation, outcome_of};
 use results::suite::{self, Blame, FailingSeed, Plan, Run, RunOutcome, RunReason, Summary};
@@ -27,6 +27,7 @@ pub use crate::compat::campaigns_suite_runner::*;
 pub struct Runner<'a> {
     pub suite: &'a Suite,
     pub plan: &'a Plan,
+    /// The directory of the suite run.
     pub night: &'a SuiteRunDir,
     pub history: History,
     pub corpus: Corpus,
@@ -109,7 +110,7 @@ impl Runner<'_> {
             } else {
                 Duration::ZERO
             };
-            let standing = SchedulerState {
+            let state = SchedulerState {
                 suite: self.suite,
                 plan: self.plan,
                 made: &completed,
@@ -117,7 +118,7 @@ impl Runner<'_> {
                 history: &self.history.runs,
                 left: left(self.budget).map(|left| left.saturating_sub(reserved)),
             };
-            let Some(next) = standing.next() else {
+            let Some(next) = state.next() else {
                 let Some(violation) = pending.first().filter(|_| !to_shrink.is_zero()) else {
                     break;
                 };
@@ -131,9 +132,7 @@ impl Runner<'_> {
                 continue;
             };
             let test = &self.suite.tests[next.test];
-            session
-                .progress()
-                .note(&self.announcement(&standing, &next));
+            session.progress().note(&self.announcement(&state, &next));
             let number = completed.len() as u32 + 1;
             let run = self.execute(session, test, &next, number).await?;
             session.progress().note(&describe_outcome(&run));
@@ -244,7 +243,7 @@ impl Runner<'_> {
                 .map(|run_with_checks| self.fill(&mut run, test, &run_with_checks))
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
-        run.trouble = health.trouble(self.night.path());
+        run.trouble = health.problems(self.night.path());
         let cause = match completed {
             Ok(cause) => cause,
             // A usage error aborts at once, unless that would hide the results of earlier runs.
@@ -290,24 +289,24 @@ impl Runner<'_> {
         missed.or_else(|| Blame::for_inconclusive(results))
     }
 
-    fn announcement(&self, standing: &SchedulerState<'_>, next: &choice::NextRun) -> String {
+    fn announcement(&self, state: &SchedulerState<'_>, next: &choice::NextRun) -> String {
         let is_rerun = next.because == RunReason::Rerun;
-        let alike = standing
+        let matching = state
             .made
             .iter()
             .filter(|run| (run.because == RunReason::Rerun) == is_rerun);
-        let (what, number) = (if is_rerun { "rerun" } else { "run" }, alike.count() + 1);
+        let (what, number) = (if is_rerun { "rerun" } else { "run" }, matching.count() + 1);
         let name = self.suite.tests[next.test].name();
         let why = match next.because {
             RunReason::Planned => "",
             RunReason::Corpus => ", a seed that failed before",
             RunReason::Rerun => ", to see how often it fails",
         };
-        let left = match (standing.left, next.because) {
+        let left = match (state.left, next.because) {
             (Some(left), _) => left,
             // Reruns are not part of the plan.
-            (None, RunReason::Rerun) => self.left(standing) + standing.takes(next.test),
-            (None, _) => self.left(standing),
+            (None, RunReason::Rerun) => self.left(state) + state.takes(next.test),
+            (None, _) => self.left(state),
         };
         format!(
             "{what} {number}: {name}, seed {}{why}; about {} left",
@@ -317,11 +316,11 @@ impl Runner<'_> {
     }
 
     /// Estimates the total duration of the remaining planned runs.
-    fn left(&self, standing: &SchedulerState<'_>) -> Duration {
-        let summary = Summary::new(self.plan, standing.made.to_vec(), true, Vec::new());
+    fn left(&self, state: &SchedulerState<'_>) -> Duration {
+        let summary = Summary::new(self.plan, state.made.to_vec(), true, Vec::new());
         let missing = summary.missing.iter();
-        let tests = missing.filter_map(|missing| standing.position(&missing.test));
-        tests.map(|test| standing.takes(test)).sum()
+        let tests = missing.filter_map(|missing| state.position(&missing.test));
+        tests.map(|test| state.takes(test)).sum()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Shrinks one violation of each test, within the suite run that found it.
 
 use crate::campaigns::shrink::attempts::Rule;
-use crate::campaigns::shrink::{Attempt, AttemptEnd, Search, SearchLimits, kept};
+use crate::campaigns::shrink::{Attempt, AttemptEnd, Search, SearchLimits, storage};
 use crate::exit::{At as _, Result};
 use crate::run::session::Session;
 use results::RunDir;
@@ -48,7 +48,7 @@ pub async fn shrink(
 ) -> Result<()> {
     let run = suite_run.path().join(&violation.run);
     let search = Search {
-        base: kept::base(&RunDir::open(&run)?, binary.clone())?.spec,
+        base: storage::base(&RunDir::open(&run)?, binary.clone())?.spec,
         checks: violation.checks.iter().cloned().collect(),
         limits: SearchLimits {
             rule: Rule::BY_FREQUENCY,
@@ -57,7 +57,7 @@ pub async fn shrink(
         binary,
         runs: suite_run.path().with_file_name(CANDIDATES),
     };
-    let mut attempts = kept::attempts(&run)?;
+    let mut attempts = storage::attempts(&run)?;
     if attempts.made() == 0 {
         attempts.append(&Attempt {
             spec: search.base.clone(),
@@ -68,7 +68,7 @@ pub async fn shrink(
     }
     let shrunk = search.run(session, &mut attempts).await;
     remove_candidates(suite_run.path())?;
-    kept::save(&run, &search, &shrunk?).map(drop)
+    storage::save(&run, &search, &shrunk?).map(drop)
 }
 
 /// Removes the candidate runs. They are not part of the suite, so only their outcomes are kept.

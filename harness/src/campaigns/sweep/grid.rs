@@ -1,7 +1,7 @@
 //! Expands a sweep's spec into cells: every combination of settings with every scenario, plus a control for each
 //! combination.
 
-use super::common::SharedSetup;
+use super::shared_setup::SharedSetup;
 use super::spec::{ScenarioSpec, SweepSpec};
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::{self, Axes};

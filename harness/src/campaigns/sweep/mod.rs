@@ -3,19 +3,19 @@
 //! Calibration runs come first, then the runs of all cells in random order. Cells share a deployment where they can
 //! ([`shared`]). A run counts once its line is in the sweep's directory, so an interrupted sweep resumes from there.
 
-pub mod common;
+pub mod executor;
 pub mod grid;
-pub mod maker;
 pub mod queue;
 pub mod schedule;
 pub mod shared;
+pub mod shared_setup;
 pub mod spec;
 
 use crate::exit::Result;
 use crate::run::session::Session;
 use crate::spec::Span;
+use executor::RunExecutor;
 use grid::{Grid, Point};
-use maker::RunExecutor;
 use queue::Task;
 use results::Program;
 use results::amounts::pluralize;
@@ -129,7 +129,7 @@ impl SweepEngine<'_> {
         let points = &self.grid.points;
         let mut tasks = queue::planned(points, done, self.seed);
         if tasks.is_empty() {
-            tasks = queue::makeup(points, done, self.seed);
+            tasks = queue::extra_runs(points, done, self.seed);
         }
         if let Some(precision) = self.spec.precision {
             tasks = queue::by_need(tasks, points, done, precision);
@@ -248,7 +248,7 @@ impl Planner<'_> {
 fn others(next: &PlannedRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
-        pieces => format!(", and {}", pluralize(pieces - 1, "other")),
+        segments => format!(", and {}", pluralize(segments - 1, "other")),
     }
 }
 

@@ -76,7 +76,7 @@ pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
 }
 
 /// Returns an extra run for each cell that has had its planned runs and still lacks recoveries.
-pub fn makeup(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
+pub fn extra_runs(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
     let lacking = points.iter().filter(|point| {
         let of = done
             .iter()
@@ -117,7 +117,7 @@ fn task(point: &Point, number: u32, seed: u64) -> Task {
         number,
         faults: match point.per_run {
             0 => 0,
-            most => left.clamp(1, most),
+            max => left.clamp(1, max),
         },
         seed: trials::seed(seed, number),
     }
@@ -184,10 +184,10 @@ mod tests {
         for task in planned(&points, &[], 42) {
             finished.push(done(&task, 4));
         }
-        let more = makeup(&points, &finished, 42);
+        let more = extra_runs(&points, &finished, 42);
         assert_eq!((more.len(), more[0].number), (1, 3));
         finished.push(done(&more[0], 0));
-        assert_eq!(makeup(&points, &finished, 42), []);
+        assert_eq!(extra_runs(&points, &finished, 42), []);
     }
 
     #[test]
@@ -219,7 +219,7 @@ mod tests {
             .iter()
             .map(|task| done(task, 5))
             .collect();
-        assert_eq!(makeup(&points, &finished, 42), []);
+        assert_eq!(extra_runs(&points, &finished, 42), []);
         assert_eq!(next(&points[0], &finished, 42).number, 3);
     }
 }

@@ -5,12 +5,12 @@
 //! control. The faults of its scenarios follow, each as soon as the store is steady again. A cell's part of the run is
 //! a [`RunInterval`], which is measured like a separate run.
 
-use super::common::SharedSetup;
 use super::grid::Point;
 use super::queue::Task;
 use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
+use super::shared_setup::SharedSetup;
 use super::spec::SweepSpec;
-use crate::run::judge::{CheckedRun, ledgers_of, measure_interval};
+use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval};
 use crate::spec::{Span, Spec};
 use nemesis::PlannedFault;
 use rand::RngExt;
@@ -29,6 +29,7 @@ const MIN_SPREAD_S: f64 = 0.5;
 
 /// A planned run, with a segment for each cell that it serves.
 pub struct PlannedRun<'a> {
+    /// The segments of the run, one for each cell.
     pub pieces: Vec<RunSegment<'a>>,
     pub spec: Spec,
     /// Expected duration of the load.
@@ -122,13 +123,13 @@ impl<'a> PlannedRun<'a> {
     }
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
-    pub fn repeats(&self, judged: &CheckedRun) -> Vec<Option<Repeat>> {
+    pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
         let of_segment = |segment: &RunSegment| {
             if self.is_own {
                 let scenario = segment.point.cell.scenario;
-                Some(repeat(scenario, &judged.recorded, &judged.results))
+                Some(repeat(scenario, &checked.recorded, &checked.results))
             } else {
-                segment.repeat(judged)
+                segment.repeat(checked)
             }
         };
         self.pieces.iter().map(of_segment).collect()
@@ -137,11 +138,11 @@ impl<'a> PlannedRun<'a> {
 
 impl RunSegment<'_> {
     /// Measures the segment as if it were a separate run.
-    fn repeat(&self, judged: &CheckedRun) -> Option<Repeat> {
+    fn repeat(&self, checked: &CheckedRun) -> Option<Repeat> {
         let CheckedRun {
             recorded, results, ..
-        } = judged;
-        let interval = self.stretch(results)?;
+        } = checked;
+        let interval = self.interval(results)?;
         let (mut part, measured) = measure_interval(&interval, recorded, results);
         if let Some(at_stake) = self.at_stake(&interval, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
@@ -153,7 +154,7 @@ impl RunSegment<'_> {
     }
 
     /// Returns its interval of the run, or `None` if its settings were not applied.
-    pub fn stretch(&self, results: &Results) -> Option<RunInterval> {
+    pub fn interval(&self, results: &Results) -> Option<RunInterval> {
         let nanos = |ms: f64| (ms * 1e6) as u64;
         let healed = |number: u32| {
             let fault = results.faults.iter().find(|fault| fault.id == number);
@@ -213,10 +214,10 @@ fn groups<'a>(
         };
         // Each power loss is a separate task, so that lost writes can be attributed to it.
         let single = |at: &usize| tasks[*at].0.cell.scenario == Scenario::PowerLoss;
-        let alike = (0..tasks.len()).filter(|at| tasks[*at].0.common.as_ref() == Some(own));
+        let matching = (0..tasks.len()).filter(|at| tasks[*at].0.common.as_ref() == Some(own));
         let mut members = Vec::new();
         let mut longer = length + sweep.warmup.0 + RECOVERY + STEADY;
-        for at in alike.filter(|at| single(at) || first_of(at)) {
+        for at in matching.filter(|at| single(at) || first_of(at)) {
             let (point, task) = tasks[at];
             let task_time = duration(sweep, point, &task, write_per_s);
             if groups.is_empty() && members.is_empty() || longer + task_time <= max {

@@ -6,7 +6,7 @@
 
 use super::mirror;
 use crate::run_store::CACHED_STATE;
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::fs::{self, File};
 use std::io::{self, Result};
 use std::path::{Path, PathBuf};
@@ -62,8 +62,8 @@ impl Cache<'_> {
     /// Links the cached state to `state`, which must not exist. Returns whether there was one.
     pub fn fetch(&self, key: &Key, state: &Path) -> Result<bool> {
         let entry = self.entry(key);
-        let hold = DirLock::take(&entry).ok().flatten();
-        if self.max_bytes == 0 || hold.is_none() || !key.matches(&entry) {
+        let lock = DirLock::take(&entry).ok().flatten();
+        if self.max_bytes == 0 || lock.is_none() || !key.matches(&entry) {
             return Ok(false);
         }
         mirror::link(&entry, state)?;
@@ -103,7 +103,7 @@ impl Cache<'_> {
 }
 
 fn remove(entry: &Path, staging: &Path) -> Result<()> {
-    let _hold = DirLock::take(entry)?.ok_or(io::ErrorKind::ResourceBusy)?;
+    let _lock = DirLock::take(entry)?.ok_or(io::ErrorKind::ResourceBusy)?;
     testbed::files::remove_dir(staging).map_err(io::Error::other)?;
     fs::rename(entry, staging)?;
     fs::remove_dir_all(staging)
@@ -164,8 +164,8 @@ mod tests {
         let manifest = File::open(cache.entry(&key("b")).join(CACHED_STATE)).unwrap();
         manifest.set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert!(store(&cache, "c"));
-        let kept = ["a", "b", "c"].map(|text| cache.entry(&key(text)).exists());
-        assert_eq!(kept, [true, false, true]);
+        let retained = ["a", "b", "c"].map(|text| cache.entry(&key(text)).exists());
+        assert_eq!(retained, [true, false, true]);
 
         cache.max_bytes = 999;
         assert!(!store(&cache, "d"));

@@ -49,6 +49,7 @@ pub struct Candidates {
 #[derive(Clone, Copy)]
 pub struct Speed {
     pub deploy_s: f64,
+    /// Maximum number of writes per second.
     pub most_per_s: f64,
 }
 

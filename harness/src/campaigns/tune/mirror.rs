@@ -122,20 +122,20 @@ mod tests {
     #[test]
     fn sync_undoes_every_change_to_the_copy() {
         let dir = tempfile::tempdir().unwrap();
-        let (kept, copy) = (dir.path().join("kept"), dir.path().join("copy"));
-        fs::create_dir_all(kept.join("data")).unwrap();
+        let (retained, copy) = (dir.path().join("kept"), dir.path().join("copy"));
+        fs::create_dir_all(retained.join("data")).unwrap();
         let long = Vec::from_iter((0..3 * CHUNK + 5).map(|at| (at / 1_000) as u8));
         let names = ["changed", "cut", "grown", "removed", "replaced"]
             .map(|name| Path::new("data").join(name));
         for name in &names {
-            fs::write(kept.join(name), &long).unwrap();
-            File::open(kept.join(name))
+            fs::write(retained.join(name), &long).unwrap();
+            File::open(retained.join(name))
                 .unwrap()
                 .set_modified(std::time::UNIX_EPOCH)
                 .unwrap();
         }
-        symlink("data/cut", kept.join("current")).unwrap();
-        sync(&kept, &copy).unwrap();
+        symlink("data/cut", retained.join("current")).unwrap();
+        sync(&retained, &copy).unwrap();
 
         let open = |at: usize| {
             File::options()
@@ -149,7 +149,7 @@ mod tests {
         fs::rename(copy.join(&names[3]), copy.join("data/new")).unwrap();
         fs::remove_file(copy.join(&names[4])).unwrap();
         fs::create_dir(copy.join(&names[4])).unwrap();
-        sync(&kept, &copy).unwrap();
+        sync(&retained, &copy).unwrap();
 
         for name in &names {
             assert!(fs::read(copy.join(name)).unwrap() == long, "{name:?}");

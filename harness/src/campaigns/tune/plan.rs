@@ -2,7 +2,7 @@
 //! recorded runs, so an interruption does not change it.
 
 use results::sweep::{Durability, Interval, Scenario};
-use results::tune::{Answer, Model, SettingRuns, Tuning};
+use results::tune::{Model, SettingRuns, Tuning, TuningResult};
 use std::time::Duration;
 
 #[doc(hidden)]
@@ -42,7 +42,7 @@ const MAX_MISSING_SHARE: f64 = 0.35;
 /// Minimum and maximum ratio of its interval to the recommended one.
 const CHEAPER_RATIO: (f64, f64) = (1.5, 10.0);
 /// A setting that was tried is kept if it is at least this share of what the model would now choose.
-const MIN_KEPT_SHARE: f64 = 0.6;
+const MIN_REUSE_SHARE: f64 = 0.6;
 /// Share of recoveries that should finish in time, slightly more than the target requires.
 const SHARE: f64 = 0.97;
 /// Share of the RTO that is aimed for, because the machine may be slower at another time.
@@ -55,7 +55,7 @@ pub fn next(tuning: &Tuning, overhead: Duration) -> Option<PlannedTrial> {
     let planner = Planner {
         tuning,
         left: tuning.left_s() - overhead.as_secs_f64(),
-        answer: Answer::new(tuning),
+        result: TuningResult::new(tuning),
     };
     planner.next()
 }
@@ -70,12 +70,12 @@ struct Planner<'a> {
     tuning: &'a Tuning,
     /// Seconds that remain for the load of a run.
     left: f64,
-    answer: Answer,
+    result: TuningResult,
 }
 
 impl Planner<'_> {
     fn next(&self) -> Option<PlannedTrial> {
-        let Some(model) = &self.answer.model else {
+        let Some(model) = &self.result.model else {
             return self.growing();
         };
         let Some(number) = self.candidate(model) else {
@@ -104,7 +104,7 @@ impl Planner<'_> {
             let mut steps = steps.iter().filter(|(at, min, _)| found(*at) < *min);
             steps.find_map(|(at, _, why)| self.attempt(model, *at, why))
         };
-        let lost = self.tuning.target.rpo_s.is_some() && self.answer.loss.is_none();
+        let lost = self.tuning.target.rpo_s.is_some() && self.result.loss.is_none();
         lacking(&first)
             .or_else(|| lost.then(|| self.power_loss(number)).flatten())
             .or_else(|| lacking(&then))
@@ -119,7 +119,7 @@ impl Planner<'_> {
             (min..=max).contains(&(one.number as f64))
                 && model.share_within(target, log) <= MAX_MISSING_SHARE
         };
-        if let Some(one) = self.answer.tried.iter().find(misses) {
+        if let Some(one) = self.result.tried.iter().find(misses) {
             return one.number;
         }
         let longest = model.longest_within(target, CHEAPER_SHARE);
@@ -130,7 +130,7 @@ impl Planner<'_> {
     }
 
     fn tried(&self, number: u64) -> Option<&SettingRuns> {
-        let mut tried = self.answer.tried.iter();
+        let mut tried = self.result.tried.iter();
         tried.find(|one| one.number == number)
     }
 
@@ -160,7 +160,7 @@ impl Planner<'_> {
         let target = self.tuning.target.rto_ms?;
         // Longer intervals do not fit into the time.
         let reached = self.max_interval(model, 5);
-        let tried = self.answer.tried.iter().rev();
+        let tried = self.result.tried.iter().rev();
         let mut tried = tried.filter(|one| one.number as f64 <= reached);
         // A fit through few points may be too uncertain to allow any log. Further runs will improve it.
         let longest = [target * RTO_SHARE, target]
@@ -170,10 +170,10 @@ impl Planner<'_> {
             .or_else(|| model.longest_within(target, FALLBACK_SHARE));
         let ideal = longest.and_then(|longest| model.setting_for(self.tuning, longest));
         let wanted = ideal.map(|ideal| (ideal as f64).min(reached));
-        match tried.find(|one| one.seems_to_meet() && !self.answer.contradicts(one)) {
+        match tried.find(|one| one.seems_to_meet() && !self.result.contradicts(one)) {
             Some(one) if one.waited.n >= MIN_RECOVERIES => Some(one.number),
             Some(one)
-                if wanted.is_none_or(|wanted| one.number as f64 >= wanted * MIN_KEPT_SHARE) =>
+                if wanted.is_none_or(|wanted| one.number as f64 >= wanted * MIN_REUSE_SHARE) =>
             {
                 Some(one.number)
             }
@@ -203,7 +203,7 @@ impl Planner<'_> {
     fn shortest(&self, model: &Model) -> Option<PlannedTrial> {
         let min = self.min_interval(model);
         let near = |one: &&SettingRuns| one.number <= min.saturating_mul(2);
-        match self.answer.tried.first().filter(near) {
+        match self.result.tried.first().filter(near) {
             Some(one) if one.waited.n >= MIN_RECOVERIES => None,
             Some(one) => self.attempt(
                 model,

@@ -7,7 +7,7 @@ use results::statistics::random::Random;
 use results::sweep::{Cell, Recovered, Repeat, Scenario, WaitTime};
 use results::trials::{self, Effect};
 use results::tune::{
-    self, Answer, ControlledExperiment, Design, Method, Outcome, Purpose, Trial, Tuning,
+    self, ControlledExperiment, Design, Method, Outcome, Purpose, Trial, Tuning, TuningResult,
 };
 use std::collections::BTreeSet;
 use systems::{IntervalSetting, Unit};
@@ -19,7 +19,7 @@ const PER_MIB: f64 = 20.0;
 
 fn tuning_with(seed: u64, rto_ms: f64) -> Tuning {
     let header = serde_json::json!({
-        "name": "planted", "seed": seed, "system": "planted", "started": "", "version": "", "resume": "shakedown tune FOLDER",
+        "name": "planted", "seed": seed, "system": "planted", "started": "", "version": "", "resume": "shakedown tune DIR",
         "machine": [], "setting": "every", "unit": "entries", "from": 1, "to": 1_000_000, "target": {"rto_ms": rto_ms},
         "after": "kill-all", "budget_s": 600.0, "aimed_per_s": 2_000.0, "write_bytes": 1_024,
         "design": {"settings": {"every": "1000", "idle": "1000"}, "prefill_bytes": 16 << 20},
@@ -35,7 +35,7 @@ fn play(tuning: Tuning) -> (Tuning, ControlledExperiment) {
     play_at(tuning, 4_000.0)
 }
 
-fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, ControlledExperiment) {
+fn play_at(mut tuning: Tuning, max_per_s: f64) -> (Tuning, ControlledExperiment) {
     let setting = |key| IntervalSetting {
         key,
         unit: Unit::Entries,
@@ -49,7 +49,7 @@ fn play_at(mut tuning: Tuning, most_per_s: f64) -> (Tuning, ControlledExperiment
     };
     let speed = Speed {
         deploy_s: 3.0,
-        most_per_s,
+        most_per_s: max_per_s,
     };
     let design = design::lay_out(&tuning, tuning.design.as_ref().unwrap(), &candidates, speed);
     let log = |variant: usize| {
@@ -209,19 +209,19 @@ fn a_setting_whose_log_was_short_by_luck_is_not_kept() {
 #[test]
 fn the_sentence_the_table_and_the_slider_show_the_same_estimate() {
     let (tuning, found) = play(tuning_with(3, 500.0));
-    let answer = Answer::explained(&tuning);
-    assert_eq!(answer.outcome, Outcome::Impossible);
+    let result = TuningResult::explained(&tuning);
+    assert_eq!(result.outcome, Outcome::Impossible);
     let min = found.variant(0).unwrap().p95_ms;
     assert!(
-        min > 500.0 && answer.choices[0].target_ms == min,
-        "{answer:?}"
+        min > 500.0 && result.choices[0].target_ms == min,
+        "{result:?}"
     );
     let (sentence, min) = (
-        tune::sentence(&tuning, &answer),
+        tune::sentence(&tuning, &result),
         results::amounts::duration(min),
     );
     assert!(sentence.starts_with("No setting meets"), "{sentence}");
-    let output = tune::text(&tuning, &answer);
+    let output = tune::text(&tuning, &result);
     assert!(
         output.contains(&format!("recovery takes {min}")),
         "{output}"
@@ -248,17 +248,17 @@ fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
         !matches!(found.outcome, Outcome::Indifferent) && found.chosen != Some(0),
         "{found:?}"
     );
-    assert!(!tune::sentence(&tuning, &Answer::new(&tuning)).starts_with("Keep"));
+    assert!(!tune::sentence(&tuning, &TuningResult::new(&tuning)).starts_with("Keep"));
 }
 
 #[test]
 fn the_result_is_independent_of_the_pilot_and_its_state_includes_a_checkpoint() {
-    for most_per_s in [700.0, 1_200.0, 1_300.0, 2_600.0, 50_000.0] {
-        let (tuning, found) = play_at(tuning_with(5, 5_000.0), most_per_s);
+    for max_per_s in [700.0, 1_200.0, 1_300.0, 2_600.0, 50_000.0] {
+        let (tuning, found) = play_at(tuning_with(5, 5_000.0), max_per_s);
         assert_eq!(
             (tuning.design.unwrap().writes, chosen(&found)),
             (50_000, "every=25000"),
-            "{most_per_s}"
+            "{max_per_s}"
         );
     }
     let (slow, _) = play_at(tuning_with(5, 5_000.0), 100.0);

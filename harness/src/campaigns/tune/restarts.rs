@@ -25,9 +25,9 @@ use super::page_cache::PageCache;
 use super::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
+use crate::run::maintenance::Maintenance;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedSpec;
-use crate::run::upkeep::Maintenance;
 use crate::run::{READY_TIMEOUT, background, servers};
 use crate::spec::Spec;
 use futures::future::{join_all, try_join_all};
@@ -208,7 +208,7 @@ impl Restarts {
         let start = Instant::now();
         let load = self.send(system, &writes, expected);
         let latencies = maintenance
-            .beside(|| nominal_time(&writes, design), load)
+            .run_during(|| nominal_time(&writes, design), load)
             .await?;
         let entries_per_s = latencies.len() as f64 / start.elapsed().as_secs_f64();
         sleep(REPLICATION_DELAY).await;
@@ -332,8 +332,8 @@ impl Restarts {
     /// Marks the kept files of a variant as complete.
     fn seal(&self, variant: usize) -> Result<()> {
         // Otherwise their writeback would slow down the next measurement.
-        let kept = self.path(variant, "kept");
-        PageCache::Cold.prepare(&kept).harness_at(&kept)?;
+        let saved = self.path(variant, "kept");
+        PageCache::Cold.prepare(&saved).harness_at(&saved)?;
         Ok(files::write(
             &self.path(variant, "nodes.txt"),
             self.node_list().as_bytes(),

@@ -4,7 +4,7 @@ use super::plan::{PlannedTrial, next};
 use checker::history::promises::Unit;
 use rand::RngExt;
 use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario, Target, WaitTime};
-use results::tune::{Answer, Outcome, SettingRuns, Trial, Tuning};
+use results::tune::{Outcome, SettingRuns, Trial, Tuning, TuningResult};
 use std::time::Duration;
 
 struct Store {
@@ -74,7 +74,7 @@ impl Store {
         }
     }
 
-    fn tune(&self, target_ms: f64, budget_s: f64, seed: u64) -> (Tuning, Answer) {
+    fn tune(&self, target_ms: f64, budget_s: f64, seed: u64) -> (Tuning, TuningResult) {
         let mut rng = workloads::seed::stream(seed, "tune");
         let mut tuning = Tuning {
             name: "made-up".into(),
@@ -82,7 +82,7 @@ impl Store {
             system: "made-up".into(),
             started: String::new(),
             version: String::new(),
-            resume: "shakedown tune FOLDER".into(),
+            resume: "shakedown tune DIR".into(),
             program: None,
             machine: Vec::new(),
             setting: "checkpoint.every".into(),
@@ -108,8 +108,8 @@ impl Store {
             tuning.trials.push(trial);
             assert!(number < 40, "the tuning does not terminate");
         }
-        let answer = Answer::new(&tuning);
-        (tuning, answer)
+        let result = TuningResult::new(&tuning);
+        (tuning, result)
     }
 
     /// Returns the share of recoveries that finish in time if faults hit all checkpoint ages uniformly.
@@ -138,7 +138,7 @@ const SLOW: Store = Store {
 };
 
 /// A machine on which a long log takes minutes to write.
-const CRAWLING: Store = Store {
+const VERY_SLOW: Store = Store {
     fixed_ms: 535.0,
     ms_per_entry: 1.0 / 90.0,
     write_per_s: 700.0,
@@ -147,17 +147,17 @@ const CRAWLING: Store = Store {
 
 #[test]
 fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
-    for (name, store) in [("quick", QUICK), ("slow", SLOW), ("crawling", CRAWLING)] {
+    for (name, store) in [("quick", QUICK), ("slow", SLOW), ("crawling", VERY_SLOW)] {
         let (mut met, mut missed) = (0, 0);
         for seed in 1..=15 {
-            let (tuning, answer) = store.tune(1_000.0, 600.0, seed);
+            let (tuning, result) = store.tune(1_000.0, 600.0, seed);
             assert!(tuning.left_s() >= 0.0, "{name}, seed {seed}: over the time");
             let share =
                 |one: Option<&SettingRuns>| one.map(|one| store.within(one.number, 1_000.0));
-            let (chosen, cheaper) = (share(answer.chosen()), share(answer.cheaper()));
+            let (chosen, cheaper) = (share(result.chosen()), share(result.cheaper()));
             met += u32::from(chosen.is_some_and(|share| share >= 0.9));
             missed += u32::from(cheaper.is_some_and(|share| share <= 0.5));
-            let tried = answer.tried.iter();
+            let tried = result.tried.iter();
             let tried: Vec<_> = tried
                 .map(|one| (one.number, one.within, one.waited.n))
                 .collect();
@@ -171,8 +171,8 @@ fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
 #[test]
 fn a_target_below_the_recovery_time_of_an_empty_log_is_impossible() {
     for seed in 1..=20 {
-        let (_, answer) = QUICK.tune(300.0, 600.0, seed);
-        assert_eq!(answer.outcome, Outcome::Impossible, "seed {seed}");
+        let (_, result) = QUICK.tune(300.0, 600.0, seed);
+        assert_eq!(result.outcome, Outcome::Impossible, "seed {seed}");
     }
 }
 
@@ -182,17 +182,17 @@ fn the_longest_tested_interval_is_chosen_if_the_log_has_no_effect() {
         ms_per_entry: 0.0,
         ..QUICK
     };
-    let (_, answer) = flat.tune(1_000.0, 600.0, 1);
-    assert_eq!(answer.outcome, Outcome::Found);
-    assert!(answer.chosen().unwrap().number >= 100_000);
+    let (_, result) = flat.tune(1_000.0, 600.0, 1);
+    assert_eq!(result.outcome, Outcome::Found);
+    assert!(result.chosen().unwrap().number >= 100_000);
 }
 
 #[test]
 fn two_minutes_are_enough_for_a_correct_recommendation() {
     for seed in 1..=10 {
-        let (tuning, answer) = QUICK.tune(1_000.0, 120.0, seed);
+        let (tuning, result) = QUICK.tune(1_000.0, 120.0, seed);
         assert!(tuning.left_s() >= 0.0, "seed {seed}: over the time");
-        let chosen = answer.chosen().expect("a setting");
+        let chosen = result.chosen().expect("a setting");
         assert!(QUICK.within(chosen.number, 1_000.0) >= 0.9, "seed {seed}");
     }
 }

@@ -244,18 +244,18 @@ impl Planner<'_> {
         if !self.found.matters && !costs_differ && !rows().any(|one| one.is_censored()) {
             return None;
         }
-        let kept = tried
+        let retained = tried
             .iter()
             .copied()
             .rfind(|at| tested(*at).is_some_and(|one| !one.is_too_rare()));
-        let from = kept.map_or(0, |at| at + 1);
+        let from = retained.map_or(0, |at| at + 1);
         let to = tried
             .iter()
             .copied()
             .find(|at| *at >= from)
             .unwrap_or(levels.len());
-        let between =
-            (from < to && (kept.is_some() || self.shorter_may_help(to))).then_some((from + to) / 2);
+        let between = (from < to && (retained.is_some() || self.shorter_may_help(to)))
+            .then_some((from + to) / 2);
         let has_room = self.design.method == Method::Restarts
             && tried.len() < SHOWN.0
             && self.left_s > SHOWN.1 * self.tuning.budget_s;
@@ -279,14 +279,14 @@ impl Planner<'_> {
     }
 
     fn seconds(&self, is_like: impl Fn(Purpose) -> bool) -> Option<f64> {
-        let alike = self
+        let matching = self
             .tuning
             .trials
             .iter()
             .rev()
             .filter(|trial| trial.purpose.is_some_and(&is_like));
         mean(&Vec::from_iter(
-            alike.take(SUFFICIENT_PAIRS).map(|trial| trial.seconds),
+            matching.take(SUFFICIENT_PAIRS).map(|trial| trial.seconds),
         ))
     }
 

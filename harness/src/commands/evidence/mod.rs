@@ -80,7 +80,7 @@ impl Case {
                 .map(|store| store.resolve_settings(&chosen))
                 .transpose()?
                 .unwrap_or(chosen),
-            history: crate::run::judge::read_history(&directory.history())?,
+            history: crate::run::evaluation::read_history(&directory.history())?,
             faults: directory.read_faults()?.items,
             directory: directory.path().canonicalize().usage_at(run)?,
             stored,

@@ -1,9 +1,9 @@
 //! Writes the archive's README: the violation as a sequence of steps, and how to reproduce it.
 
 use super::Case;
-use crate::campaigns::shrink::kept;
+use crate::campaigns::shrink::storage;
 use crate::exit::{At as _, Result};
-use checker::explain::{Explanation, words};
+use checker::explain::{Explanation, wording};
 use checker::history::Operation;
 use checker::history::faults::Step;
 use checker::{Phase, Validity};
@@ -14,8 +14,8 @@ use results::report::document::{Block, Document, Facts, Section, Text, code, lin
 use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use systems::described::by_hand::SentOperation;
 use systems::described::description::Settings;
+use systems::described::manual_commands::SentOperation;
 
 /// Number of requests to list before and after each request that proves the violation.
 const CONTEXT_REQUESTS: usize = 50;
@@ -57,7 +57,7 @@ fn request(case: &Case, operation: &Operation<'_>) -> String {
         "# {}: process {} to {node}{key}: {}; {end}",
         seconds(invoked_event.time),
         invoked_event.process,
-        words::label(operation)
+        wording::label(operation)
     );
     comment.replace(['\n', '\r'], " ")
         + &command
@@ -116,7 +116,7 @@ fn crashes(case: &Case) -> Vec<Block> {
             BufReader::new(std::fs::File::open(case.directory.join(log)).ok()?).split(b'\n');
         let lines = lines.map_while(|line| Some(String::from_utf8_lossy(&line.ok()?).into_owned()));
         let crash: Vec<String> = lines
-            .skip_while(|line| !systems::last_words::begins_crash(line))
+            .skip_while(|line| !systems::log_excerpt::begins_crash(line))
             .take(CRASH_LINES)
             .collect();
         (!crash.is_empty()).then(|| {
@@ -154,7 +154,7 @@ fn suite_failure_rate(case: &Case) -> Option<String> {
 }
 
 fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
-    let shrunk = kept::smallest(&case.directory).map(|smallest| {
+    let shrunk = storage::smallest(&case.directory).map(|smallest| {
         format!(
             "The smaller test run/shrink/smallest.yaml ({}) failed in {} of {} runs.",
             smallest.to, smallest.failed, smallest.runs
@@ -204,8 +204,8 @@ fn finding_command(case: &Case) -> Option<String> {
         .filter(|_| is_file)
         .map(|copy| format!("run/{}", copy.display()));
     let flag = copy.iter().flat_map(|copy| ["--system", copy]);
-    let words = ["shakedown", "test", "run/finding.yaml"].into_iter();
-    Some(text::shell::command(words.chain(flag)))
+    let args = ["shakedown", "test", "run/finding.yaml"].into_iter();
+    Some(text::shell::command(args.chain(flag)))
 }
 
 /// Returns the `README.md` that lists the findings of an exploration.

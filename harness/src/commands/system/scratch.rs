@@ -2,7 +2,7 @@
 //! `system try`.
 
 use crate::exit::Result;
-use results::hold::DirLock;
+use results::dir_lock::DirLock;
 use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -14,7 +14,7 @@ const MARKER_FILE: &str = ".removed-by-the-next-try";
 /// A temporary directory that is removed on drop.
 pub struct Scratch {
     directory: TempDir,
-    _hold: Option<DirLock>,
+    _lock: Option<DirLock>,
 }
 
 impl Scratch {
@@ -28,16 +28,16 @@ impl Scratch {
             let path = entry.path();
             if entry.file_name().to_string_lossy().starts_with(PREFIX)
                 && path.join(MARKER_FILE).exists()
-                && let Ok(Some(_hold)) = DirLock::take(&path)
+                && let Ok(Some(_lock)) = DirLock::take(&path)
             {
                 // The directory may belong to another user.
                 let _ = fs::remove_dir_all(&path);
             }
         }
         let directory = TempDir::with_prefix(PREFIX)?;
-        let _hold = DirLock::take(directory.path())?;
+        let _lock = DirLock::take(directory.path())?;
         fs::write(directory.path().join(MARKER_FILE), "")?;
-        Ok(Self { directory, _hold })
+        Ok(Self { directory, _lock })
     }
 
     pub fn path(&self) -> &Path {

@@ -93,11 +93,11 @@ pub fn run(args: &Try) -> Result<u8> {
             Err(code) => return Ok(ended.map(|()| code)?),
         };
         if tried.is_err() || !trial.report.passed {
-            let kept = format!(
+            let note = format!(
                 "logs and data are in {} until the next try",
                 directory.keep().display()
             );
-            trial.report.step("logs", &kept);
+            trial.report.step("logs", &note);
         }
         tried?;
         ended?;

@@ -91,7 +91,7 @@ pub fn new(
             "--after lag needs at least 3 nodes, so that a majority remains",
         ));
     }
-    let obstacle = if !can_restart(args, checked)? {
+    let why_unavailable = if !can_restart(args, checked)? {
         Some(
             "servers on this machine, a store that accepts text values, and --after kill-all or lag",
         )
@@ -110,9 +110,9 @@ pub fn new(
         None
     };
     let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
-    match (obstacle, required_by) {
-        (Some(obstacle), Some(flag)) => {
-            return Err(Failure::usage(format!("{flag} needs {obstacle}")));
+    match (why_unavailable, required_by) {
+        (Some(why_unavailable), Some(flag)) => {
+            return Err(Failure::usage(format!("{flag} needs {why_unavailable}")));
         }
         (Some(_), None) => return Ok(None),
         (None, None) if tunable.is_none() && flags.state.is_none() => return Ok(None),
@@ -144,13 +144,13 @@ pub fn check_environment(sizing: Option<&Sizing>, environment: &str) -> Result<(
     if !sizing.is_some_and(Sizing::is_throttled) {
         return Ok(());
     }
-    let obstacle = match environment {
+    let why_unavailable = match environment {
         "netns" => testbed::disk::unavailable(),
         other => Some(format!("the environment is {other}, not netns")),
     };
-    obstacle.map_or(Ok(()), |obstacle| {
+    why_unavailable.map_or(Ok(()), |why_unavailable| {
         Err(Failure::usage(format!(
-            "cannot limit the disks: {obstacle}. `shakedown doctor` shows what is missing"
+            "cannot limit the disks: {why_unavailable}. `shakedown doctor` shows what is missing"
         )))
     })
 }

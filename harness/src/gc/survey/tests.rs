@@ -42,10 +42,10 @@ fn a_locked_or_recently_modified_run_may_be_in_progress() {
     let held = run(root.path(), "a", 1, "valid");
     let cut = run(root.path(), "a", 2, "");
     run(root.path(), "a", 3, "valid");
-    let hold = DirLock::take(&held).unwrap();
+    let lock = DirLock::take(&held).unwrap();
     assert_eq!(claims(root.path(), &held), [Claim::GoingOn]);
     assert_eq!(claims(root.path(), &cut), [Claim::GoingOn]);
-    drop(hold);
+    drop(lock);
     assert_eq!(claims(root.path(), &held), []);
 }
 
@@ -86,7 +86,7 @@ fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() 
     let path = fs::canonicalize(left.path()).unwrap();
     assert_eq!(listed, [(path.as_path(), true)]);
     assert_eq!(found[0].claims, BTreeSet::new());
-    let _hold = DirLock::take(&path).unwrap();
+    let _lock = DirLock::take(&path).unwrap();
     assert_eq!(claims(root.path(), &path), [Claim::GoingOn]);
 }
 

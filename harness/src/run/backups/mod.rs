@@ -25,7 +25,7 @@ use results::lines::{Lines, read_lines};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use systems::backups::INTERVAL_SETTING;
-use systems::{Backups, System, last_words};
+use systems::{Backups, System, log_excerpt};
 use tokio::time::{Instant, sleep};
 
 /// The name of the check.
@@ -98,7 +98,7 @@ impl Prepared {
 }
 
 /// Takes backups until `load` completes. Fails if they cannot be recorded.
-pub(super) async fn beside<T>(
+pub(super) async fn run_during<T>(
     prepared: &Prepared,
     directory: &RunDir,
     clock: Clock,
@@ -125,7 +125,7 @@ async fn take_regularly(
     records: &Lines<Record>,
     clock: Clock,
     progress: &Progress,
-) -> results::folder::Error {
+) -> results::run_dir::Error {
     let mut has_failed = false;
     loop {
         let began = Instant::now();
@@ -145,7 +145,7 @@ async fn take_regularly(
             Err(error) => {
                 let (began, error) = (
                     clock.time_of(began.into_std()),
-                    last_words::one_line(&error.to_string()),
+                    log_excerpt::one_line(&error.to_string()),
                 );
                 if !std::mem::replace(&mut has_failed, true) {
                     progress.note(&format!("a backup failed and will be retried; {FILE} lists further failures: {error}"));

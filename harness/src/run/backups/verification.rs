@@ -5,10 +5,10 @@ use super::{Record, Taken, Verified};
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::run::judge::read_history;
+use crate::run::evaluation::read_history;
 use crate::run::prepare::Prepared;
 use checker::history::faults::{FaultRecord, Step};
-use checker::history::taken_back;
+use checker::history::rollback;
 use checker::{Op, Outcome, Ret, Validity};
 use futures::future::try_join_all;
 use nemesis::{Clock, Context, ProcessJournal};
@@ -17,7 +17,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::backups::{Backup, BackupPolicy, RestoreError};
-use systems::last_words::one_line;
+use systems::log_excerpt::one_line;
 use tokio::time::{Instant, sleep};
 
 const READERS: usize = 8;
@@ -46,7 +46,7 @@ pub async fn verify(
         .map_err(|error| Failure::harness(error.to_string()))?;
     let (writes, faults) = (Writes::new(&operations), directory.read_faults()?.items);
     // Writes that are missing from before a restore may have been lost by that backup, not by the cluster.
-    let restored_at = taken_back::spans(&faults, &[])
+    let restored_at = rollback::spans(&faults, &[])
         .iter()
         .map(|lost| lost.end)
         .max();
@@ -80,7 +80,7 @@ pub async fn verify(
         "backups",
         &format!("restoring {} to compare with the history", chosen.len()),
     );
-    let mut kept = Vec::new();
+    let mut retained = Vec::new();
     for (done, (taken, backup)) in chosen.iter().enumerate() {
         progress.show(format!(
             "backup {} ({} of {})",
@@ -96,11 +96,11 @@ pub async fn verify(
         let is_invalid = verified.valid == Validity::Invalid;
         output.append(&Record::Verified(verified))?;
         if is_invalid {
-            kept.extend(backup.bases.iter().chain([&backup.number]));
+            retained.extend(backup.bases.iter().chain([&backup.number]));
             break;
         }
     }
-    if let Err(error) = backups.remove_except(&kept).await {
+    if let Err(error) = backups.remove_except(&retained).await {
         tracing::warn!(%error, "cannot remove the backups");
     }
     Ok(output.sync()?)
@@ -134,7 +134,7 @@ impl Verifier<'_> {
             keys: 0,
             loss: None,
         };
-        let mut earlier_losses = taken_back::spans(&self.faults, &[]);
+        let mut earlier_losses = rollback::spans(&self.faults, &[]);
         earlier_losses.retain(|lost| lost.end <= taken.began);
         let writes = self.writes.after_losses(&earlier_losses);
         let mut reads = writes.reads();

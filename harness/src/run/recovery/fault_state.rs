@@ -93,7 +93,9 @@ impl FaultState {
                 self.end(record.fault, fault.heal_began.unwrap_or(record.time));
             }
             FailedHeal::StaysInForce if !is_undone => {}
-            FailedHeal::OverAtFailure | FailedHeal::StaysInForce => self.end(record.fault, record.time),
+            FailedHeal::OverAtFailure | FailedHeal::StaysInForce => {
+                self.end(record.fault, record.time)
+            }
         }
     }
 
@@ -121,8 +123,7 @@ impl FaultState {
 
     /// Returns whether a fault may make the status of this node stale: its threads wait for the disk or the CPU.
     pub fn stalls(&self, node: &str) -> bool {
-        self.hitting(node)
-            .any(|fault| fault.consequences.stalls)
+        self.hitting(node).any(|fault| fault.consequences.stalls)
     }
 
     /// Returns whether a fault makes this node forget its term legitimately.

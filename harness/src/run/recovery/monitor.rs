@@ -31,7 +31,7 @@ const TIME_WAIT: u64 = 60 * SECOND;
 #[derive(Clone, Copy)]
 pub struct Settings {
     /// Maximum time from a server's start to its first response, as the store declares it.
-    pub answers_within: u64,
+    pub startup_timeout: u64,
     /// Whether the faults have a schedule or an explorer, whose times a routine comparison must not shift.
     pub is_scheduled: bool,
     /// Interval between measurements. An exploration waits for every one, so it has them more often.
@@ -184,7 +184,7 @@ impl<'a> Monitor<'a> {
     /// Returns how long a server may make no progress.
     fn stall_timeout(&self) -> u64 {
         let backoff = self.control.faults.lock().last_duration.min(MAX_BACKOFF);
-        (2 * self.settings.answers_within).max(10 * SECOND) + backoff
+        (2 * self.settings.startup_timeout).max(10 * SECOND) + backoff
     }
 
     /// Returns how long the end of the run waits for servers that are advancing.
@@ -199,8 +199,8 @@ impl<'a> Monitor<'a> {
         let is_excused = waiting.all(is_exempt) || faults.in_force().is_some();
         drop(faults);
         match (is_finishing, is_excused) {
-            (true, _) => self.settings.answers_within.min(5 * SECOND),
-            (false, true) => self.settings.answers_within,
+            (true, _) => self.settings.startup_timeout.min(5 * SECOND),
+            (false, true) => self.settings.startup_timeout,
             (false, false) => 3 * self.stall_timeout(),
         }
     }
@@ -281,7 +281,7 @@ impl<'a> Monitor<'a> {
 
     /// Restarts servers that stopped working at a disk fault without exiting, as their operator would.
     fn restart_halted(&mut self) -> Result<()> {
-        let timeout = POSTPONE_AFTER.max(self.settings.answers_within / 3);
+        let timeout = POSTPONE_AFTER.max(self.settings.startup_timeout / 3);
         for server in &mut self.servers {
             if server.may_have_halted && server.stuck_for >= timeout {
                 server.may_have_halted = false;

@@ -15,12 +15,12 @@ use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
-use systems::last_words::{self, Severity};
+use systems::log_excerpt::{self, Severity};
 use testbed::{Node, NodeId, Process};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The cluster counts as committing, and a server as serving, for this long after the last sign of it.
-const RECENTLY: u64 = 5 * SECOND;
+const ACTIVITY_WINDOW: u64 = 5 * SECOND;
 /// Interval at which the resources of a server that shows no other progress are measured.
 const USAGE_INTERVAL: u64 = 2 * SECOND;
 /// Growth of the data directory or of resident memory that counts as an arriving snapshot. Only growth beyond the highest
@@ -317,10 +317,10 @@ impl Server {
             return Some(false);
         }
         let logged = node
-            .read(&log, Some(before.log_bytes), last_words::BYTES)
+            .read(&log, Some(before.log_bytes), log_excerpt::BYTES)
             .await
             .ok()?;
-        let is_error = |line: &str| last_words::severity(line) >= Severity::Error;
+        let is_error = |line: &str| log_excerpt::severity(line) >= Severity::Error;
         self.usage.has_logged_error =
             before.has_logged_error || String::from_utf8_lossy(&logged).lines().any(is_error);
         let grow = |max: &mut u64, before: u64, min_growth: u64| {
@@ -348,7 +348,7 @@ impl Server {
 }
 
 fn is_recent(ctx: &Context, time: Option<u64>) -> bool {
-    time.is_some_and(|time| time + RECENTLY >= ctx.clock.now())
+    time.is_some_and(|time| time + ACTIVITY_WINDOW >= ctx.clock.now())
 }
 
 fn timeout(ctx: &Context) -> Duration {

@@ -106,7 +106,7 @@ impl RecoveryMonitor {
         violated: watch::Sender<bool>,
     ) -> Result<Self> {
         let control = Arc::new(Control::default());
-        let answers_within = crate::run::servers::startup_timeout(ctx.system.as_ref());
+        let startup_timeout = crate::run::servers::startup_timeout(ctx.system.as_ref());
         let reporter = Reporter {
             events: events::create(directory)?,
             clock: ctx.clock,
@@ -119,16 +119,16 @@ impl RecoveryMonitor {
         let comparison = compares.then(|| {
             LiveComparison::new(ctx.clone(), written.clone(), prepared.explorer.is_some())
         });
-        let may_take_back = prepared
+        let may_roll_back = prepared
             .plan
             .faults
             .iter()
             .any(|fault| fault.traits().takes_back);
         let ledgers =
-            (spec.fail_fast && !may_take_back && !prepared.plan.paces_itself()).then_some(written);
+            (spec.fail_fast && !may_roll_back && !prepared.plan.paces_itself()).then_some(written);
         let probes = prepared.probes;
         let settings = Settings {
-            answers_within: answers_within.as_nanos() as u64,
+            startup_timeout: startup_timeout.as_nanos() as u64,
             is_scheduled: !spec.schedule.is_empty() || prepared.explorer.is_some(),
             tick: if prepared.explorer.is_some() {
                 TICK / 4
@@ -141,7 +141,7 @@ impl RecoveryMonitor {
         task.spawn(async move {
             let observer = Observer::new(ctx.clone(), recent.clone(), probes).await;
             let checks_status = !observer.has_several_logs;
-            let mut invariants = Invariants::new(settings.answers_within);
+            let mut invariants = Invariants::new(settings.startup_timeout);
             let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, ledgers, settings);
             tokio::select! {
                 watched = monitor.run() => watched?,

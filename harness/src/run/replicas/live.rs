@@ -266,8 +266,8 @@ impl Suspect {
             }
             let [first, other_first, last, other_last] =
                 [first, other_first, last, other_last].map(Held::elements);
-            let has_kept_order = last.starts_with(first) && other_last.starts_with(other_first);
-            has_kept_order
+            let is_ordered = last.starts_with(first) && other_last.starts_with(other_first);
+            is_ordered
                 && !other_last.starts_with(first)
                 && (has_barrier || rejoin_after_differing(first, other_last))
         };

@@ -9,7 +9,7 @@ mod verdict;
 mod written;
 
 pub use live::{Comparison, LiveComparison};
-pub use verdict::{final_finding, judge};
+pub use verdict::{check, final_finding};
 pub use written::{Object, WriteTracker, Written};
 
 use super::prepare::Prepared;
@@ -181,7 +181,7 @@ pub async fn compare(
         ..difference
     };
     copies.differences = open.into_iter().map(with_last_good).collect();
-    results::folder::replace(&directory.path().join(FILE), &serde_json::to_vec(&copies)?)?;
+    results::run_dir::replace(&directory.path().join(FILE), &serde_json::to_vec(&copies)?)?;
     Ok(None)
 }
 

@@ -17,7 +17,7 @@ const MAX_SHOWN: usize = 5;
 const SHOWN_BYTES: usize = 24;
 
 /// Returns the verdict of all comparisons, or `None` if replicas were not compared.
-pub fn judge(directory: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
+pub fn check(directory: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
     let at_end = read(directory).map(|copies| {
         copies.map_or_else(
             |error| Verdict::unknown(format!("{FILE}: {error}")),

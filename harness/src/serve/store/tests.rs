@@ -86,14 +86,14 @@ fn only_files_that_runs_write_have_valid_names() {
 #[test]
 fn a_link_that_leads_outside_is_not_followed() {
     let (tmp, store) = store();
-    let run = store.folder(&id()).unwrap();
+    let run = store.directory(&id()).unwrap();
     symlink(tmp.path().join("secret.json"), run.join("results.json")).unwrap();
     symlink(tmp.path().join("outside"), tmp.path().join("runs/test/out")).unwrap();
     symlink("/", tmp.path().join("runs/everything")).unwrap();
     let results = Name::parse("results.json").unwrap();
     assert!(store.open(&id(), &results).is_err());
-    assert_eq!(store.folder(&Id::parse("test/out").unwrap()), None);
-    assert_eq!(store.folder(&Id::parse("everything/etc").unwrap()), None);
+    assert_eq!(store.directory(&Id::parse("test/out").unwrap()), None);
+    assert_eq!(store.directory(&Id::parse("everything/etc").unwrap()), None);
     let out = (
         Id::parse("test/out").unwrap(),
         Name::parse("spec.yaml").unwrap(),
@@ -107,14 +107,14 @@ fn a_link_within_the_store_is_followed() {
     let (tmp, store) = store();
     symlink("test/20261123T000000Z-1", tmp.path().join("runs/latest")).unwrap();
     let latest = Id::parse("latest").unwrap();
-    assert_eq!(store.folder(&latest), store.folder(&id()));
+    assert_eq!(store.directory(&latest), store.directory(&id()));
     assert_eq!(store.find().unwrap().runs, [id()], "and not a second run");
 }
 
 #[test]
 fn only_regular_files_are_opened() {
     let (_place, store) = store();
-    let run = store.folder(&id()).unwrap();
+    let run = store.directory(&id()).unwrap();
     fs::create_dir(run.join("report.html")).unwrap();
     nix::unistd::mkfifo(&run.join("shakedown.log"), nix::sys::stat::Mode::S_IRWXU).unwrap();
     for name in ["report.html", "shakedown.log", "junit.xml"] {

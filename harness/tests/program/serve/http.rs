@@ -1,7 +1,7 @@
 //! Tests the server's HTTP responses, including the requests that it must reject.
 
 use super::site::{Site, contents};
-use crate::kept::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP};
+use crate::fixtures::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP};
 use std::fs;
 use std::os::unix::fs::symlink;
 
@@ -65,11 +65,11 @@ fn runs_are_listed_shown_and_compared() {
         !comparison.body.contains(absolute),
         "paths of the machine are not shown"
     );
-    let lonely = site.get(&format!("/compare?base={a}"));
+    let without_other = site.get(&format!("/compare?base={a}"));
     assert!(
-        lonely.status == 400 && lonely.body.contains("selected as new"),
+        without_other.status == 400 && without_other.body.contains("selected as new"),
         "{}",
-        lonely.body
+        without_other.body
     );
     let stranger = site.get(&format!("/compare?base={a}&new=..%2F..%2Fetc"));
     assert_eq!(stranger.status, 404);
@@ -263,7 +263,7 @@ fn the_server_does_not_modify_the_runs_directory() {
 #[test]
 fn runs_of_an_earlier_version_are_shown_and_compared() {
     let site = Site::new();
-    kept::copy_to(&site.runs());
+    fixtures::copy_to(&site.runs());
     for run in [RUN, OTHER_RUN] {
         let page = site.get(&format!("/run/{run}"));
         assert!(page.status == 200 && page.body.contains("VALID"), "{run}");
@@ -293,7 +293,7 @@ fn runs_of_an_earlier_version_are_shown_and_compared() {
 fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     let site = Site::new();
     assert!(site.get("/nights").body.contains("None yet"));
-    kept::copy_second_to(&site.runs());
+    fixtures::copy_second_to(&site.runs());
     let suite_run = "suites/small/20261222T134047Z";
     let missed = format!("{suite_run}/kills/20261222T134052Z-347347280");
     let passed = "calm/20261222T134047Z-699549094";

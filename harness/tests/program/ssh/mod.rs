@@ -4,7 +4,7 @@
 //! Each test has two functions. The outer one creates the lab and re-executes this test program inside it, to run the
 //! inner one, which is marked `#[ignore]`.
 
-mod apart;
+mod connectivity;
 mod lab;
 mod stores;
 

@@ -2,10 +2,10 @@
 
 use super::lab::{self, in_lab, lab};
 use super::{SHAKEDOWN, output_text, shakedown, shakedown_of};
+use crate::container_images;
 use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
 use crate::faults::can_inject;
-use crate::images;
 use crate::systems::store;
 use crate::tools::has;
 
@@ -164,11 +164,11 @@ fn described_stores() {
     assert!(output.status.success(), "{}", output_text(&output));
     is_clean();
 
-    let Some(sandbox) = images::with_etcd() else {
+    let Some(sandbox) = container_images::with_etcd() else {
         return;
     };
     let hosts = lab().join("hosts.yaml");
-    images::test_etcd(
+    container_images::test_etcd(
         &sandbox,
         &["--env", "ssh", "--hosts", hosts.to_str().unwrap()],
     );

@@ -39,7 +39,7 @@ pub(super) async fn by_indexes(
             && began.elapsed() >= hold
             && has_passed(ahead, held)
             // Check all servers, since any of them may be the leader when the follower returns.
-            && view.answers().all(|(node, peer)| node == follower || has_passed(peer, held))
+            && view.responses().all(|(node, peer)| node == follower || has_passed(peer, held))
         {
             return Ok((held.clone(), ahead.first_index));
         }

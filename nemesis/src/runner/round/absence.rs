@@ -72,32 +72,35 @@ impl Round<'_, '_> {
 
     /// Waits until the others should have discarded the entries that the absent node needs. Returns their highest index.
     async fn await_compaction(&self, injection: &Injection) -> Result<u64> {
-        let (ctx, began, absent) = (self.run.ctx, Instant::now(), &injection.aim.nodes[0]);
+        let (ctx, began, absent) = (self.run.ctx, Instant::now(), &injection.target.nodes[0]);
         let query = || View::without(ctx, std::slice::from_ref(absent));
         let needed = highest_index(&query().await) + ENTRIES_IN_FLIGHT;
         self.run.write_filler(injection).await;
         let monitor = ctx.system.monitor();
-        let entries_kept = monitor.and_then(|monitor| monitor.entries_kept());
+        let retained_entries = monitor.and_then(|monitor| monitor.entries_kept());
         let absence = self.explorer.state().scenarios.absence;
         loop {
             let view = query().await;
             let (index, elapsed) = (highest_index(&view), began.elapsed());
-            let first_indexes =
-                Option::<Vec<u64>>::from_iter(view.answers().map(|(_, status)| status.first_index));
-            let is_compacted = match (first_indexes, entries_kept) {
+            let first_indexes = Option::<Vec<u64>>::from_iter(
+                view.responses().map(|(_, status)| status.first_index),
+            );
+            let is_compacted = match (first_indexes, retained_entries) {
                 (Some(first), _) => first.iter().all(|first| *first > needed),
-                (None, Some(kept)) if index > 0 => index > needed + kept && elapsed >= absence,
+                (None, Some(retained)) if index > 0 => {
+                    index > needed + retained && elapsed >= absence
+                }
                 (None, _) => elapsed >= absence,
             };
             // At this rate it would take too long. The follower then catches up from the log.
             let share =
-                (index.saturating_sub(needed) as f64) / entries_kept.unwrap_or(0).max(1) as f64;
-            let is_hopeless = entries_kept.is_some()
+                (index.saturating_sub(needed) as f64) / retained_entries.unwrap_or(0).max(1) as f64;
+            let should_give_up = retained_entries.is_some()
                 && index > 0
                 && elapsed >= RATE_SAMPLE
                 && MAX_ABSENCE.mul_f64(share) < elapsed;
             if is_compacted
-                || is_hopeless
+                || should_give_up
                 || elapsed >= MAX_ABSENCE
                 || self
                     .run

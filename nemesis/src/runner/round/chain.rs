@@ -122,16 +122,18 @@ impl Round<'_, '_> {
         };
         let inject = async {
             let began = Instant::now();
-            let aimed = async {
+            let targeted = async {
                 let Some(reached) = self.watch(window, &choice?, &trap, is_healed).await? else {
                     return Ok(None);
                 };
                 let mut fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
                 fault.details.set_when_skip(trap.skips);
-                let target = self.aim_at(&fault, &reached, view, &mut trap).await?;
+                let target = self
+                    .select_target_at(&fault, &reached, view, &mut trap)
+                    .await?;
                 Ok::<_, Error>(Some((reached, fault, target)))
             };
-            match aimed.await {
+            match targeted.await {
                 Ok(Some((reached, fault, target))) => {
                     // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
                     let fault =
@@ -172,7 +174,7 @@ impl Round<'_, '_> {
         fault
     }
 
-    async fn aim_at(
+    async fn select_target_at(
         &self,
         fault: &PlannedFault,
         reached: &Reached,

@@ -155,13 +155,13 @@ pub(super) fn rows(
                 .or_else(|| compared.refusal(alpha))
         })
         .collect();
-    let judged: Vec<Measure> = all
+    let comparable: Vec<Measure> = all
         .iter()
         .zip(&refusals)
         .filter(|(_, refusal)| refusal.is_none())
         .map(|(compared, _)| compared.measure())
         .collect();
-    let mut p = family::corrected(&judged, (base.len(), new.len()), design, SEED).into_iter();
+    let mut p = family::corrected(&comparable, (base.len(), new.len()), design, SEED).into_iter();
     all.iter()
         .zip(refusals)
         .map(|(compared, refusal)| match refusal {

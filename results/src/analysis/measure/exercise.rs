@@ -83,11 +83,11 @@ fn has_conflict(recorded: &Recorded) -> bool {
             Phase::Invoke => {
                 let (key, writes) = (event.op.key(), !event.op.is_read_only());
                 let meets = |other: &(Option<&Key>, bool)| {
-                    let alike = match (key, other.0) {
+                    let is_same = match (key, other.0) {
                         (Some(own), Some(others)) => own == others,
                         _ => true,
                     };
-                    alike && (writes || other.1)
+                    is_same && (writes || other.1)
                 };
                 if open.values().any(meets) {
                     return true;

@@ -221,7 +221,7 @@ pub(super) fn summaries(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec<Fa
             healed_ms: life.healed.map(ms),
             proof: life.proof.clone(),
             healed_proof: life.healed_proof.clone(),
-            snapshots_installed: returns::images(recorded, lives, life),
+            snapshots_installed: returns::snapshots(recorded, lives, life),
             returns: returns::returns(recorded, lives, life),
             together: life.together.clone(),
             rto,

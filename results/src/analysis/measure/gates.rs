@@ -182,7 +182,7 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate 
             pluralize(n, "lag fault")
         ),
     };
-    let plain = lags.filter(|life| returns::images(recorded, lives, life) == 0);
+    let plain = lags.filter(|life| returns::snapshots(recorded, lives, life) == 0);
     let plain = plain.map(|life| {
         let what = if life.proof.contains_key("missed_bytes") {
             "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or add the \

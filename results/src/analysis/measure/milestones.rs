@@ -17,6 +17,7 @@ pub enum MilestoneKind {
     Detected,
     Elected,
     FirstOkNew,
+    /// The first successful request on a persistent connection.
     FirstOkKept,
     FirstWrite,
     ThroughputBack,

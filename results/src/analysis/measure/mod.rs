@@ -42,7 +42,7 @@ pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
 use crate::records::recorded::{Marks, Method, Recorded, Run};
-use crate::records::stretch::RunInterval;
+use crate::records::run_interval::RunInterval;
 use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

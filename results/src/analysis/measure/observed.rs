@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveryStep {
     FirstSuccess,
-    FirstSuccessKept,
+    FirstSuccessPersistent,
     FirstSuccessNew,
     FirstWrite,
     Detect,
@@ -44,7 +44,7 @@ impl Observed<'_> {
         let served = |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
         match step {
             RecoveryStep::FirstSuccess => served(rto.first_success_ms, "first_success"),
-            RecoveryStep::FirstSuccessKept => {
+            RecoveryStep::FirstSuccessPersistent => {
                 served(rto.first_success_kept_ms, "first_success_kept")
             }
             RecoveryStep::FirstSuccessNew => served(rto.first_success_new_ms, "first_success_new"),

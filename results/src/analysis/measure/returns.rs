@@ -77,27 +77,27 @@ fn catch_up(
     node: &str,
 ) -> CatchUp {
     let window = Window::new(recorded, lives, fault, node);
-    let images = window.images();
+    let snapshots = window.snapshots();
     let delta = |sample: &Sample| sample.snapshots_installed_delta;
-    let deltas = growth(window.before, window.after.iter().copied(), delta).min(images);
+    let deltas = growth(window.before, window.after.iter().copied(), delta).min(snapshots);
     let (mut bytes, mut full_bytes, mut base) = (0, 0, None);
     for sample in window.installs() {
         bytes += sample.snapshot_last_bytes;
         full_bytes += sample.snapshot_last_full_bytes;
         base = Some(sample.snapshot_last_base).filter(|base| *base > 0);
     }
-    if bytes == 0 && images > 0 {
+    if bytes == 0 && snapshots > 0 {
         let received = |sample: &Sample| sample.snapshot_bytes_received;
         bytes = growth(window.before, window.after.iter().copied(), received);
     }
     CatchUp {
         node: node.to_owned(),
-        by: match (images, deltas) {
+        by: match (snapshots, deltas) {
             (0, _) => CatchUpMethod::Log,
-            (images, deltas) if images == deltas => CatchUpMethod::Delta,
+            (snapshots, deltas) if snapshots == deltas => CatchUpMethod::Delta,
             _ => CatchUpMethod::Full,
         },
-        images,
+        images: snapshots,
         deltas,
         base,
         bytes,
@@ -107,8 +107,12 @@ fn catch_up(
 }
 
 /// Returns the number of snapshots that the targets received because of this fault.
-pub(crate) fn images(recorded: &Recorded, lives: &[FaultLifecycle], fault: &FaultLifecycle) -> u64 {
-    let of = |node: &String| Window::new(recorded, lives, fault, node).images();
+pub(crate) fn snapshots(
+    recorded: &Recorded,
+    lives: &[FaultLifecycle],
+    fault: &FaultLifecycle,
+) -> u64 {
+    let of = |node: &String| Window::new(recorded, lives, fault, node).snapshots();
     fault.targets.iter().map(of).sum()
 }
 
@@ -154,7 +158,7 @@ impl<'a> Window<'a> {
         }
     }
 
-    fn images(&self) -> u64 {
+    fn snapshots(&self) -> u64 {
         self.sampled_snapshots().max(self.proven)
     }
 

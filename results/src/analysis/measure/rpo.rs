@@ -40,7 +40,7 @@ pub(super) fn rpo(recorded: &Recorded) -> Rpo {
 
 impl Rpo {
     /// Returns the reason why the RPO was not measured.
-    pub(crate) fn obstacle(&self) -> &'static str {
+    pub(crate) fn why_unmeasured(&self) -> &'static str {
         if self.ledgers.is_empty() {
             "no ledger workload ran"
         } else {
@@ -60,7 +60,7 @@ impl Rpo {
     pub fn sentence(&self) -> String {
         let count = crate::amounts::count;
         if !self.measured {
-            return format!("not measured: {}", self.obstacle());
+            return format!("not measured: {}", self.why_unmeasured());
         }
         let mut sentence = format!(
             "{} of {} acknowledged writes lost",

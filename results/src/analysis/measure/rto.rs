@@ -30,6 +30,7 @@ pub struct Rto {
     pub measured_from: Option<u32>,
     /// First success on any connection: the minimum of the next two fields.
     pub first_success_ms: Option<f64>,
+    /// Time until the first successful request on a persistent connection.
     pub first_success_kept_ms: Option<f64>,
     pub first_success_new_ms: Option<f64>,
     pub first_write_ms: Option<f64>,
@@ -129,6 +130,7 @@ pub struct RtoReport {
 pub struct KindRto {
     pub effective: u64,
     pub first_success: Distribution,
+    /// Times until the first successful request on a persistent connection.
     pub first_success_kept: Distribution,
     pub first_success_new: Distribution,
     pub first_write: Distribution,
@@ -277,7 +279,7 @@ fn distributions(observed: &Observed<'_>, faults: &[(&FaultSummary, &Rto)]) -> K
     KindRto {
         effective: faults.len() as u64,
         first_success: over(RecoveryStep::FirstSuccess),
-        first_success_kept: over(RecoveryStep::FirstSuccessKept),
+        first_success_kept: over(RecoveryStep::FirstSuccessPersistent),
         first_success_new: over(RecoveryStep::FirstSuccessNew),
         first_write: over(RecoveryStep::FirstWrite),
         detect: over(RecoveryStep::Detect),

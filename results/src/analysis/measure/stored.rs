@@ -1,8 +1,8 @@
 //! Reads and writes the results in a run directory.
 
 use super::Results;
-use crate::records::folder::{Error, Result, RunDir, io_error, write_document};
 use crate::records::recorded::Recorded;
+use crate::records::run_dir::{Error, Result, RunDir, io_error, write_document};
 use checker::History;
 use std::fs;
 

@@ -51,12 +51,13 @@ pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
 /// Returns the Theil-Sen slope (Theil 1950, Sen 1968), which is robust to outliers: the median slope over all pairs of
 /// points whose x values differ by more than 20 %. Returns `None` if there is no such pair.
 pub fn median_slope(points: &[(f64, f64)]) -> Option<f64> {
-    const APART: f64 = 0.2;
+    const MIN_RELATIVE_DISTANCE: f64 = 0.2;
     let mut slopes = Vec::new();
     for (at, (x, y)) in points.iter().enumerate() {
         let others = points[at + 1..].iter();
-        let apart =
-            others.filter(|(other, _)| (other - x).abs() > APART * x.abs().max(other.abs()));
+        let apart = others.filter(|(other, _)| {
+            (other - x).abs() > MIN_RELATIVE_DISTANCE * x.abs().max(other.abs())
+        });
         slopes.extend(apart.map(|(other, height)| (height - y) / (other - x)));
     }
     median(&slopes)

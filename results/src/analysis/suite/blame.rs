@@ -3,7 +3,7 @@
 //! The suite runner determines the cause from the run's checks and gates, and records the result. The wording of a reason
 //! matters only for old records, which have nothing else.
 
-use super::reds::NOT_FOUND;
+use super::failures::NOT_FOUND;
 use super::summary::{Outcome, outcome_of};
 use crate::analysis::measure::{Results, deciding_check};
 use crate::records::suite::{Blame, Run, RunOutcome};

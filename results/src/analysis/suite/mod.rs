@@ -1,16 +1,19 @@
 //! Analysis of suite runs. The public API and the stored files call a suite run a "night".
 //!
 //! [`expect`] parses thresholds such as `rto.steady_p95: "< 5s"`, and [`summary`] derives the verdict of a suite run.
-//! [`reds`] explains each failure, and `blame` attributes it to the store, the test or the machine. [`trend`] finds change
-//! points over all suite runs, and [`regression`] compares the latest ones with their predecessors.
+//! [`failures`] explains each failure, and `blame` attributes it to the store, the test or the machine. [`trend`] finds
+//! change points over all suite runs, and [`regression`] compares the latest ones with their predecessors.
 
 mod blame;
 pub mod expect;
+pub mod failures;
 mod readings;
-pub mod reds;
 pub mod regression;
 pub mod summary;
 pub mod trend;
 
 pub use expect::Expectations;
 pub use summary::{Outcome, Summary};
+
+#[doc(hidden)]
+pub use crate::compat::analysis_suite::*;

@@ -97,10 +97,10 @@ pub(super) fn keep(
     exactly: &mut BTreeMap<String, f64>,
     at_least: &mut BTreeMap<String, f64>,
 ) {
-    let kept = if reading.is_exact() {
+    let values = if reading.is_exact() {
         exactly
     } else {
         at_least
     };
-    kept.insert(metric.to_owned(), reading.known());
+    values.insert(metric.to_owned(), reading.known());
 }

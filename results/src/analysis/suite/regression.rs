@@ -50,6 +50,7 @@ pub struct RegressionStatus {
     pub since: Option<String>,
     /// The median of the baseline. `nights` is the number of suite runs in it.
     pub usual: Option<f64>,
+    /// Number of suite runs.
     pub nights: usize,
     /// Approximately the smallest regression that three suite runs detect with 90 % probability. 0.2 means 20 %.
     pub finds: Option<f64>,

@@ -7,8 +7,8 @@ use crate::amounts::pluralize;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
-use crate::records::folder::{Result, read_document, write_document};
 use crate::records::recorded::Program;
+use crate::records::run_dir::{Result, read_document, write_document};
 use crate::records::suite::{
     Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, SuiteRunDir, Test,
 };
@@ -25,6 +25,7 @@ pub use crate::compat::analysis_suite_summary::*;
 #[serde(default)]
 pub struct Summary {
     pub name: String,
+    /// Name of the suite run's directory.
     pub night: String,
     pub seed: u64,
     pub started: String,

@@ -75,12 +75,12 @@ impl<'a> BackupCell<'a> {
         let runs = sweep
             .repeats_of(cell.number)
             .filter(|run| run.acknowledged > 0 && !run.recoveries.is_empty());
-        let alike = sweep
+        let matching = sweep
             .cells
             .iter()
             .filter(|other| other.settings == cell.settings);
         let costs = Vec::from_iter(
-            alike
+            matching
                 .flat_map(|other| sweep.repeats_of(other.number))
                 .map(|run| &run.cost),
         );

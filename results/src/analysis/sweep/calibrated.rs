@@ -7,7 +7,7 @@
 //! a long log.
 
 use crate::analysis::statistics::{line, median};
-use crate::records::folder::Result;
+use crate::records::run_dir::Result;
 use crate::records::sweep::{
     Calibration, CalibrationRun, Measured, Recovered, Scenario, Store, Sweep, WaitTime,
 };
@@ -252,9 +252,9 @@ mod tests {
 
     #[test]
     fn logs_of_the_same_length_yield_no_rate() {
-        let alike =
+        let matching =
             Calibration::from_runs(&[killed(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
-        assert_eq!((alike.replay_per_s, alike.restart_ms), (None, None));
+        assert_eq!((matching.replay_per_s, matching.restart_ms), (None, None));
         let short =
             Calibration::from_runs(&[killed(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
         assert_eq!(short.replay_per_s, None);

@@ -74,7 +74,7 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
             let without = controls.iter().find(|(other, other_name)| {
                 other.interval == Some(Interval::Never) && other_name == name
             });
-            let kept = without.and_then(|(without, _)| {
+            let relative_throughput = without.and_then(|(without, _)| {
                 let (with, without) = (rates(cell), rates(without));
                 let ratio = |a: &[f64], b: &[f64]| Some(mean(a)? / mean(b).filter(|m| *m > 0.0)?);
                 let interval = bootstrap::interval_of_two((&with, &without), 0.95, SEED, ratio);
@@ -91,7 +91,7 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 name: name.clone(),
                 runs: run_costs(sweep, cell).count() as u64,
                 entries_per_s: Spread::from_samples(&rates(cell)),
-                kept,
+                kept: relative_throughput,
                 p50_ms: Spread::from_samples(&of(|cost| cost.p50_ms)),
                 p99_ms: Spread::from_samples(&of(|cost| cost.p99_ms)),
                 bytes_per_entry,
@@ -126,8 +126,8 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     {
         return (ratio(&own), false);
     }
-    let alike = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
-    let all = Vec::from_iter(alike.flat_map(|cell| run_costs(sweep, cell)));
+    let matching = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
+    let all = Vec::from_iter(matching.flat_map(|cell| run_costs(sweep, cell)));
     if checkpoints(&all) > 0.0 {
         (ratio(&all), true)
     } else {

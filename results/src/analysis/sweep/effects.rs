@@ -31,12 +31,12 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
         others.remove(name).map(|_| others)
     };
     let (scenario, held) = (cell.scenario, others(cell)?);
-    let is_alike =
+    let is_matching =
         |other: &&Cell| other.scenario == scenario && others(other).as_ref() == Some(&held);
     let base = sweep
         .cells
         .iter()
-        .find(is_alike)
+        .find(is_matching)
         .filter(|base| base.number != cell.number)?;
     let (measure, resolution) = if scenario.takes_service() {
         (Measure::Service, sweep.probe_ms)

@@ -92,18 +92,18 @@ struct Estimate {
 
 /// Returns `None` if checkpoints run back to back, or the interval cannot be converted to a time.
 fn estimate(cost: &Costs) -> Option<Estimate> {
-    let kept = cost.kept?;
+    let relative_throughput = cost.kept?;
     let seconds = match cost.interval? {
         Interval::Entries(entries) => entries as f64 / cost.entries_per_s?.mean,
         Interval::Seconds(seconds) => seconds,
         Interval::Bytes(_) | Interval::Never => return None,
     };
     let (period, writing) = (seconds * 1e3, cost.checkpoint_ms?);
-    let lost = |kept: f64| (1.0 - kept) * period;
+    let lost = |relative_throughput: f64| (1.0 - relative_throughput) * period;
     (period >= writing).then_some(Estimate {
-        mean: lost(kept.mean),
-        low: lost(kept.high?),
-        high: lost(kept.low?),
+        mean: lost(relative_throughput.mean),
+        low: lost(relative_throughput.high?),
+        high: lost(relative_throughput.low?),
         writing,
     })
 }
@@ -268,7 +268,7 @@ mod tests {
         );
     }
 
-    fn control(interval: Interval, kept: [f64; 3]) -> Costs {
+    fn control(interval: Interval, relative_throughput: [f64; 3]) -> Costs {
         let spread = |mean, low, high| Spread {
             mean,
             low: Some(low),
@@ -280,7 +280,11 @@ mod tests {
             name: "checkpoint.mode=full".into(),
             runs: 3,
             entries_per_s: Some(spread(1_000.0, 990.0, 1_010.0)),
-            kept: Some(spread(kept[0], kept[1], kept[2])),
+            kept: Some(spread(
+                relative_throughput[0],
+                relative_throughput[1],
+                relative_throughput[2],
+            )),
             p50_ms: None,
             p99_ms: None,
             bytes_per_entry: None,
@@ -323,7 +327,12 @@ mod tests {
             checkpoint_ms: Measured::from_values(&[4_000.0]),
             ..Calibration::default()
         };
-        let of = |kept| overheads(&[control(Interval::Seconds(10.0), kept)], &calibration);
+        let of = |relative_throughput| {
+            overheads(
+                &[control(Interval::Seconds(10.0), relative_throughput)],
+                &calibration,
+            )
+        };
         let within_noise = of([1.0, 0.98, 1.02]);
         assert!((within_noise[0].ms - 200.0).abs() < 1e-6 && within_noise[0].at_most);
         // The overhead is capped at the time to write a checkpoint.

@@ -100,7 +100,7 @@ pub fn recommend(
 ) -> Recommendation {
     let rates = costs.iter().filter_map(|cost| cost.entries_per_s);
     let best = rates.reduce(|a, b| if b.mean > a.mean { b } else { a });
-    let mut judged: Vec<CheckedCandidate> = costs
+    let mut checked: Vec<CheckedCandidate> = costs
         .iter()
         .filter_map(|cost| {
             let control = sweep.cell(cost.cell)?;
@@ -110,7 +110,7 @@ pub fn recommend(
             ))
         })
         .collect();
-    judged.sort_by(|a, b| {
+    checked.sort_by(|a, b| {
         let key = |one: &CheckedCandidate| {
             let known = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
             (known(one.lost_share), known(one.bytes_per_entry))
@@ -125,13 +125,13 @@ pub fn recommend(
             .and_then(Cell::backup_interval_s)
             .unwrap_or(0.0)
     };
-    judged.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
-    let chosen = Ranking::new(&judged)
+    checked.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
+    let chosen = Ranking::new(&checked)
         .position()
         .filter(|_| target.is_given());
     Recommendation {
         target,
-        judged,
+        judged: checked,
         chosen,
     }
 }
@@ -139,8 +139,8 @@ pub fn recommend(
 /// Returns the lost share of the best throughput in whole steps, or 0 if the confidence intervals overlap. This keeps
 /// noise from ordering settings of equal cost.
 fn lost_share((rate, best): (Spread, Spread)) -> f64 {
-    let apart = rate.high.zip(best.low).is_none_or(|(high, low)| high < low);
-    if apart {
+    let is_distinct = rate.high.zip(best.low).is_none_or(|(high, low)| high < low);
+    if is_distinct {
         ((1.0 - rate.mean / best.mean) / STEP).floor() * STEP
     } else {
         0.0
@@ -157,12 +157,12 @@ fn check_candidate(
 ) -> CheckedCandidate {
     let cells = || sweep.cells.iter().filter(|cell| cell.belongs_to(control));
     let mut slowest: Option<Slowest> = None;
-    let mut least_n = None;
+    let mut min_n = None;
     let mut unseen = Vec::new();
     for cell in cells().filter(|cell| cell.scenario != Scenario::Control) {
         let measure = cell.scenario.measure();
         let summary = Summary::new(&sweep.waited(cell.number, measure));
-        least_n = Some(least_n.unwrap_or(u64::MAX).min(summary.n));
+        min_n = Some(min_n.unwrap_or(u64::MAX).min(summary.n));
         if summary.n == 0 {
             unseen.push(cell.scenario);
         }
@@ -189,7 +189,7 @@ fn check_candidate(
     };
     let is_own =
         |loss: &Loss| loss.scenario.may_lose() && cells().any(|cell| cell.number == loss.cell);
-    let is_alike =
+    let is_matching =
         |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
     let backups = BackupCell::all(sweep)
         .into_iter()
@@ -198,22 +198,22 @@ fn check_candidate(
         .filter_map(|one| one.worst_rpo_s())
         .chain(worst(&is_own))
         .reduce(f64::max);
-    let lost_s = lost_own.or_else(|| worst(&is_alike));
-    let mut judged = CheckedCandidate {
+    let lost_s = lost_own.or_else(|| worst(&is_matching));
+    let mut checked = CheckedCandidate {
         cell: control.number,
         settings: crate::amounts::assigned(&control.settings, " "),
         lost_share,
         bytes_per_entry: cost.bytes_per_entry,
         slowest,
-        least_n: least_n.unwrap_or_default(),
+        least_n: min_n.unwrap_or_default(),
         unseen,
         durability: control.durability,
         lost_s,
         lost_elsewhere: lost_own.is_none() && lost_s.is_some(),
         misses: Vec::new(),
     };
-    judged.misses = misses(&judged, target);
-    judged
+    checked.misses = misses(&checked, target);
+    checked
 }
 
 fn misses(one: &CheckedCandidate, target: Target) -> Vec<String> {

@@ -189,8 +189,8 @@ fn age(recorded: &Recorded, node: &str, t0_ms: f64) -> (Option<u64>, Option<f64>
         .iter()
         .rposition(|sample| sample.checkpoint_index != last.checkpoint_index);
     // The checkpoint appeared between these two samples. One from before the run has an unknown age.
-    let came = earlier.map(|at| before[at + 1].time);
-    let ms = came.map(|came| (t0.saturating_sub(came) / 1_000) as f64 / 1e3);
+    let arrived = earlier.map(|at| before[at + 1].time);
+    let ms = arrived.map(|arrived| (t0.saturating_sub(arrived) / 1_000) as f64 / 1e3);
     (entries, ms)
 }
 

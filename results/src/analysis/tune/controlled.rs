@@ -1,8 +1,8 @@
 //! Compares the variants of a design: which factors change recovery time, and which variant to recommend.
 
-use super::answer::Outcome;
 use super::model::SHARE;
 use super::tested::{Miss, VariantResult};
+use super::tuning_result::Outcome;
 use crate::analysis::recommendation::Ranking;
 use crate::analysis::trials::Effect;
 use crate::records::sweep::Durability;

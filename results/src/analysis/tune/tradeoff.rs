@@ -1,9 +1,9 @@
 //! The findings of a tuning with a [`Sizing`]: recovery against cost for each setting, and the answer for the user's state size.
 
-use super::answer::{Answer, Outcome};
 use super::controlled::{ControlledExperiment, NEARLY_FULL};
 use super::prediction::{Dimension, Prediction};
 use super::tested::{Miss, VariantResult};
+use super::tuning_result::{Outcome, TuningResult};
 use crate::analysis::statistics::{mean, median};
 use crate::analysis::sweep::Spread;
 use crate::records::sweep::Durability;
@@ -16,8 +16,9 @@ const MIN_EXTRAPOLATED_SHARE: f64 = 0.02;
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Tradeoff {
+    /// The result of the tuning.
     #[serde(skip)]
-    pub answer: Answer,
+    pub answer: TuningResult,
     /// One for each measured level of the tuned setting, from the shortest interval to the longest.
     pub points: Vec<TradeoffPoint>,
     pub prediction: Prediction,
@@ -53,7 +54,7 @@ impl Tradeoff {
     pub fn new(tuning: &Tuning, sizing: &Sizing) -> Self {
         let Some(design) = &tuning.design else {
             return Self {
-                answer: Answer::explained(tuning),
+                answer: TuningResult::explained(tuning),
                 ..Self::default()
             };
         };
@@ -108,10 +109,10 @@ impl Tradeoff {
             .map(|(level, one)| TradeoffPoint::new(tuning, design, sizing, level.interval, one))
             .collect();
         Self {
-            answer: Answer {
+            answer: TuningResult {
                 // Its extrapolations are untested.
                 beyond: None,
-                ..Answer::from_controlled(tuning, design, found)
+                ..TuningResult::from_controlled(tuning, design, found)
             },
             points,
             prediction,

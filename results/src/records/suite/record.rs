@@ -61,6 +61,7 @@ pub struct Test {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Run {
+    /// Name of the suite run's directory.
     pub night: String,
     /// Position within the suite run, starting at 1.
     pub number: u32,

@@ -3,9 +3,9 @@
 
 use super::record::{FailingSeed, Plan, Run, RunOutcome, RunReason};
 use crate::records::campaign::{Campaign, Header};
-use crate::records::folder::{Result, create_new, io_error, read_document};
-use crate::records::hold::DirLock;
+use crate::records::dir_lock::DirLock;
 use crate::records::lines::{Lines, read_lines};
+use crate::records::run_dir::{Result, create_new, io_error, read_document};
 use itertools::Itertools;
 use serde::Deserialize;
 use std::fs;
@@ -25,7 +25,7 @@ pub const CORPUS: &str = "corpus.jsonl";
 /// The directory of a suite, with all its suite runs. It is locked against other processes while this value exists.
 pub struct SuiteDir {
     path: PathBuf,
-    _hold: DirLock,
+    _lock: DirLock,
 }
 
 /// The directory of one suite run.
@@ -36,8 +36,8 @@ impl SuiteDir {
     pub fn open(runs: &Path, suite: &str) -> Result<Option<Self>> {
         let path = Self::path_of(runs, suite);
         fs::create_dir_all(&path).map_err(io_error("create", &path))?;
-        let hold = DirLock::take(&path).map_err(io_error("lock", &path))?;
-        Ok(hold.map(|hold| Self { path, _hold: hold }))
+        let lock = DirLock::take(&path).map_err(io_error("lock", &path))?;
+        Ok(lock.map(|lock| Self { path, _lock: lock }))
     }
 
     pub fn path_of(runs: &Path, suite: &str) -> PathBuf {
@@ -55,8 +55,8 @@ impl SuiteDir {
 
     /// Returns the newest suite run if it did not finish.
     pub fn unfinished(&self) -> Result<Option<(SuiteRunDir, Plan)>> {
-        let mut nights = suite_runs(&self.path)?;
-        let Some(path) = nights.pop() else {
+        let mut paths = suite_runs(&self.path)?;
+        let Some(path) = paths.pop() else {
             return Ok(None);
         };
         let suite_run = SuiteRunDir::at(&path);
@@ -73,9 +73,9 @@ impl SuiteDir {
         let path = self.path.join(HISTORY);
         let mut runs: Vec<Run> = read_lines(&path)?.items;
         let lines = Lines::open(path)?;
-        let mut nights = suite_runs(&self.path)?;
+        let mut paths = suite_runs(&self.path)?;
         // Only the newest suite run can have crashed since the last repair.
-        if let Some(newest) = nights.pop() {
+        if let Some(newest) = paths.pop() {
             for run in SuiteRunDir::at(&newest).lines()? {
                 let known = |other: &Run| (&other.night, other.number) == (&run.night, run.number);
                 if !runs.iter().any(known) {
@@ -195,8 +195,8 @@ pub fn suite_runs(suite_dir: &Path) -> Result<Vec<PathBuf>> {
     }
     for entry in fs::read_dir(suite_dir).map_err(io_error("read", suite_dir))? {
         let entry = entry.map_err(io_error("read", suite_dir))?;
-        let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
-        if is_folder && SuiteRunDir::exists_at(&entry.path()) {
+        let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        if is_dir && SuiteRunDir::exists_at(&entry.path()) {
             found.push(entry.path());
         }
     }

@@ -6,7 +6,7 @@
 use super::Measure;
 use crate::records::reading::Reading;
 use crate::records::recorded::Program;
-use crate::records::stretch::RunInterval;
+use crate::records::run_interval::RunInterval;
 use checker::Validity;
 pub use checker::history::promises::{Durability, Interval};
 use serde::{Deserialize, Serialize};
@@ -260,7 +260,9 @@ pub struct Calibration {
 pub struct Measured {
     pub n: u64,
     pub mean: f64,
+    /// The minimum.
     pub least: f64,
+    /// The maximum.
     pub most: f64,
 }
 

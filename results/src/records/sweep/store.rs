@@ -3,8 +3,8 @@
 
 use super::record::{Repeat, Scenario, Sweep};
 use crate::records::campaign::{Campaign, Header};
-use crate::records::folder::Result;
 use crate::records::lines::{Lines, read_lines};
+use crate::records::run_dir::Result;
 use serde::{Deserialize, Serialize};
 
 pub type Store = Campaign<Sweep>;

@@ -4,7 +4,7 @@
 //! gives every variant the same number of writes and restarts it from the page cache.
 
 use crate::records::campaign::{Campaign, Header};
-use crate::records::folder::Result;
+use crate::records::run_dir::Result;
 use crate::records::sweep::WaitTime;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use super::record::{Trial, Tuning};
 use crate::records::campaign::{Campaign, Header};
-use crate::records::folder::Result;
+use crate::records::run_dir::Result;
 use std::path::Path;
 
 pub type Store = Campaign<Tuning>;

@@ -428,7 +428,7 @@ fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_equal_interleaved_sides_rarely_differ_and_no_interval_excluding_zero_is_called_noise() {
     let mut random = Random::new(33);
-    let (mut alarms, mut doubts) = (0, 0);
+    let (mut alarms, mut inconclusive) = (0, 0);
     for _ in 0..100 {
         let comparison = interleaved(&mut random, 1.0);
         alarms += u32::from(!comparison.sentence.starts_with("No difference"));
@@ -440,11 +440,11 @@ fn slow_equal_interleaved_sides_rarely_differ_and_no_interval_excluding_zero_is_
                 .find(|line| line.split_whitespace().next() == Some(&row.metric))
                 .unwrap();
             assert!(!line.contains("within noise"), "{line}");
-            doubts += 1;
+            inconclusive += 1;
         }
     }
     assert!(
-        alarms <= 5 && doubts > 20,
-        "{alarms} alarms, {doubts} intervals without zero"
+        alarms <= 5 && inconclusive > 20,
+        "{alarms} alarms, {inconclusive} intervals without zero"
     );
 }

@@ -1,6 +1,6 @@
 //! Renders documents as Markdown, for a merge request, a wiki or a CI job summary.
 
-use super::spans::{Look, Span, Text, strong};
+use super::spans::{Span, SpanStyle, Text, strong};
 use super::table::titles;
 use super::{Block, Card, Document, Facts, Folded, Table};
 use std::fmt::Write;
@@ -75,7 +75,7 @@ fn render_block(block: &Block) -> String {
                 .map(|(term, meaning)| line(&(strong(term) + ": " + meaning.clone()))),
         ),
         Block::Verbatim(text) => verbatim(text),
-        Block::Drawn(_, said) => list(said.iter().map(|line| escaped(line))),
+        Block::Drawn(_, description) => list(description.iter().map(|line| escaped(line))),
         Block::Folded(Folded {
             summary, blocks, ..
         }) => {
@@ -206,16 +206,19 @@ fn block_start(line: &str) -> String {
 }
 
 fn is_bold(span: &Span) -> bool {
-    matches!(span.look, Look::Strong | Look::Bad | Look::Badge(_))
+    matches!(
+        span.style,
+        SpanStyle::Strong | SpanStyle::Bad | SpanStyle::Badge(_)
+    )
 }
 
 /// Renders text for the inside of an HTML block, where Markdown is not interpreted.
 fn html(text: &Text) -> String {
     let spans = text.0.iter().map(|span| {
         let plain = xml(&span.text);
-        match span.look {
-            Look::Code => format!("<code>{plain}</code>"),
-            Look::Below => format!(", {plain}"),
+        match span.style {
+            SpanStyle::Code => format!("<code>{plain}</code>"),
+            SpanStyle::Below => format!(", {plain}"),
             _ if is_bold(span) => format!("<strong>{plain}</strong>"),
             _ => plain,
         }
@@ -236,15 +239,15 @@ fn inline(text: &Text, is_in_table: bool) -> String {
         .peekable();
     while let Some(span) = spans.next() {
         let plain = escaped(&span.text);
-        let styled = match span.look {
+        let styled = match span.style {
             // Two code spans that touch would be read as one.
-            Look::Code if line.ends_with('`') => format!("<code>{plain}</code>"),
+            SpanStyle::Code if line.ends_with('`') => format!("<code>{plain}</code>"),
             // A pipe would end the table cell, even inside a code span.
-            Look::Code if is_in_table => {
+            SpanStyle::Code if is_in_table => {
                 format!("`{}`", markdown_code(&span.text).replace('|', "\\|"))
             }
-            Look::Code => format!("`{}`", markdown_code(&span.text)),
-            Look::Below if !line.is_empty() => format!(", {plain}"),
+            SpanStyle::Code => format!("`{}`", markdown_code(&span.text)),
+            SpanStyle::Below if !line.is_empty() => format!(", {plain}"),
             _ if is_bold(span) => bold(&line, &plain, spans.peek().copied()),
             _ => plain,
         };

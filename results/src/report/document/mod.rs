@@ -11,7 +11,9 @@ mod table;
 mod terminal;
 
 pub(crate) use page::{badge, figure, page};
-pub use spans::{Look, Text, Tone, bad, badged, below, cited, code, good, link, report_of, strong};
+pub use spans::{
+    SpanStyle, Text, Tone, bad, badged, below, cited, code, good, link, report_of, strong,
+};
 pub use table::{Rows, Table};
 
 use crate::report::plots::Plot;
@@ -67,6 +69,7 @@ pub struct Section {
 
 #[derive(Clone, Debug)]
 pub enum Block {
+    /// A paragraph.
     Says(Text),
     /// An explanation of how to read the following block.
     Explains(Text),
@@ -102,6 +105,7 @@ pub struct Card {
     pub name: String,
     /// A sentence that explains the name.
     pub meaning: Option<&'static str>,
+    /// The card's text.
     pub said: Text,
     pub blocks: Vec<Block>,
 }

@@ -1,7 +1,7 @@
 //! Renders documents as self-contained HTML pages that work offline, in light and dark mode, in print and on phones.
 //! Recorded text is always escaped.
 
-use super::spans::{Look, Span, Text, Tone};
+use super::spans::{Span, SpanStyle, Text, Tone};
 use super::table::{Column, Row};
 use super::{Block, Card, Document, Facts, Folded, KeyMetric, Section, Table};
 use crate::report::plots::Plot;
@@ -86,7 +86,7 @@ impl Render for Block {
                 Block::Table(table) => (table),
                 Block::Terms(terms) => dl.words { @for (term, meaning) in terms { dt { (term) } dd { (meaning) } } },
                 Block::Verbatim(text) => pre { (text) },
-                Block::Picture(picture, shared) => (framed(picture, *shared)),
+                Block::Picture(plot, shared) => (framed(plot, *shared)),
                 Block::Drawn(markup, _) => (markup),
                 Block::Folded(Folded { id, summary, blocks }) => details id=[id.as_ref()] {
                     summary { (summary) }
@@ -176,15 +176,15 @@ impl Render for Text {
 impl Render for Span {
     fn render(&self) -> Markup {
         let hint = self.hint.as_ref();
-        html! { @match self.look {
-            Look::Plain if hint.is_none() => (self.text),
-            Look::Plain => span title=[hint] { (self.text) },
-            Look::Code => code title=[hint] { (self.text) },
-            Look::Strong => strong title=[hint] { (self.text) },
-            Look::Good => span.text-valid title=[hint] { (self.text) },
-            Look::Bad => span.text-invalid title=[hint] { (self.text) },
-            Look::Below => div.note { (self.text) },
-            Look::Badge(tone) => (mark(tone, &self.text)),
+        html! { @match self.style {
+            SpanStyle::Plain if hint.is_none() => (self.text),
+            SpanStyle::Plain => span title=[hint] { (self.text) },
+            SpanStyle::Code => code title=[hint] { (self.text) },
+            SpanStyle::Strong => strong title=[hint] { (self.text) },
+            SpanStyle::Good => span.text-valid title=[hint] { (self.text) },
+            SpanStyle::Bad => span.text-invalid title=[hint] { (self.text) },
+            SpanStyle::Below => div.note { (self.text) },
+            SpanStyle::Badge(tone) => (mark(tone, &self.text)),
         } }
     }
 }

@@ -10,7 +10,7 @@ pub struct Text(pub(super) Vec<Span>);
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Span {
     pub text: String,
-    pub look: Look,
+    pub style: SpanStyle,
     /// An anchor in the document, such as `#recovery`, or a file below its directory.
     pub link: Option<String>,
     /// Tooltip text.
@@ -18,7 +18,7 @@ pub(super) struct Span {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum SpanStyle {
     Plain,
     Code,
     Strong,
@@ -63,37 +63,37 @@ impl Text {
     }
 }
 
-fn span(text: impl ToString, look: Look) -> Text {
+fn span(text: impl ToString, style: SpanStyle) -> Text {
     Text(vec![Span {
         text: text.to_string(),
-        look,
+        style,
         link: None,
         hint: None,
     }])
 }
 
 pub fn code(text: impl ToString) -> Text {
-    span(text, Look::Code)
+    span(text, SpanStyle::Code)
 }
 
 pub fn strong(text: impl ToString) -> Text {
-    span(text, Look::Strong)
+    span(text, SpanStyle::Strong)
 }
 
 pub fn good(text: impl ToString) -> Text {
-    span(text, Look::Good)
+    span(text, SpanStyle::Good)
 }
 
 pub fn bad(text: impl ToString) -> Text {
-    span(text, Look::Bad)
+    span(text, SpanStyle::Bad)
 }
 
 pub fn below(text: impl ToString) -> Text {
-    span(text, Look::Below)
+    span(text, SpanStyle::Below)
 }
 
 pub fn badged(tone: Tone, word: impl ToString) -> Text {
-    span(word, Look::Badge(tone))
+    span(word, SpanStyle::Badge(tone))
 }
 
 /// Returns a link to an anchor or to a file below the document's directory. Any other target yields plain text.
@@ -101,7 +101,7 @@ pub fn link(text: impl ToString, target: impl Into<String>) -> Text {
     let target = target.into();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./#".contains(c);
     let is_below = !target.starts_with('/') && !target.contains("..") && target.chars().all(plain);
-    let mut linked = span(text, Look::Plain);
+    let mut linked = span(text, SpanStyle::Plain);
     linked.0[0].link = Some(target).filter(|_| is_below);
     linked
 }
@@ -182,7 +182,7 @@ macro_rules! plain {
     ($($type:ty)*) => {$(
         impl From<$type> for Text {
             fn from(text: $type) -> Self {
-                span(text, Look::Plain)
+                span(text, SpanStyle::Plain)
             }
         }
     )*};

@@ -1,7 +1,7 @@
 //! Renders documents as plain text for a terminal or a log. Only the verdict is colored, and only if the caller
 //! requests it.
 
-use super::spans::{Look, Text, Tone};
+use super::spans::{SpanStyle, Text, Tone};
 use super::table::titles;
 use super::{Block, Card, Document, Facts, Section, Table};
 use itertools::Itertools;
@@ -91,7 +91,7 @@ fn render_block(block: &Block) -> String {
             .map(|item| format!("  {}\n", plain(item)))
             .collect(),
         Block::Table(table) => table.terminal(),
-        Block::Drawn(_, said) => said
+        Block::Drawn(_, description) => description
             .iter()
             .map(|line| format!("  {}\n", inline(line)))
             .collect(),
@@ -154,7 +154,7 @@ pub(super) fn plain(text: &Text) -> String {
     let mut line = String::new();
     for span in &text.0 {
         let file = span.link.as_deref().filter(|link| !link.starts_with('#'));
-        if span.look == Look::Below && !line.is_empty() {
+        if span.style == SpanStyle::Below && !line.is_empty() {
             line += ", ";
         }
         line += &inline(file.unwrap_or(&span.text));

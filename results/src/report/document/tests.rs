@@ -109,16 +109,20 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
         "[store] ", "a", " b", "(c)", " ", "_d_", "e_f", "~~g~~", "*", "- h", "1. i", "---",
         "    j", " # k", "<l>&amp;", "m!", "n|o",
     ];
-    let looks: [fn(&'static str) -> Text; 4] =
+    let styles: [fn(&'static str) -> Text; 4] =
         [Text::from, strong, code, |text| link(text, "a.html")];
-    let spans = Vec::from_iter(words.iter().flat_map(|word| looks.map(|look| look(word))));
+    let spans = Vec::from_iter(
+        words
+            .iter()
+            .flat_map(|word| styles.map(|style| style(word))),
+    );
     for (first, second) in itertools::iproduct!(&spans, &spans) {
         let text = first.clone() + second.clone();
         let visible = |only_bold: bool| {
             let spans = text
                 .0
                 .iter()
-                .filter(|span| !only_bold || span.look == Look::Strong);
+                .filter(|span| !only_bold || span.style == SpanStyle::Strong);
             String::from_iter(spans.map(|span| span.text.replace(' ', "")))
         };
         let section = Section::new("a", "")
@@ -129,13 +133,13 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
             sections: vec![section],
             ..Document::default()
         };
-        let (markdown, meant) = (document.markdown(), (visible(false), visible(true)));
+        let (markdown, expected) = (document.markdown(), (visible(false), visible(true)));
         let (all, bold) = parsed(&markdown);
         // A blank column may be omitted.
-        if !meant.0.is_empty() {
+        if !expected.0.is_empty() {
             assert_eq!(
                 (all, bold),
-                (meant.0.repeat(3), meant.1.repeat(3)),
+                (expected.0.repeat(3), expected.1.repeat(3)),
                 "{markdown}"
             );
         }

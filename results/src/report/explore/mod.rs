@@ -85,8 +85,8 @@ struct Commands<'a> {
 
 impl<'a> Commands<'a> {
     fn new(summary: &Summary, directory: &'a Path) -> Self {
-        let words = shell::split(&summary.exploration.resume).unwrap_or_default();
-        let flags = words.into_iter().skip(3).collect();
+        let args = shell::split(&summary.exploration.resume).unwrap_or_default();
+        let flags = args.into_iter().skip(3).collect();
         Self { directory, flags }
     }
 
@@ -94,8 +94,8 @@ impl<'a> Commands<'a> {
         let path = self.directory.join(file);
         let path = path.components().as_path().to_string_lossy();
         let flags = self.flags.iter().filter(|_| command != "evidence");
-        let words = ["shakedown", command, &path].into_iter();
-        shell::command(words.chain(flags.map(String::as_str)))
+        let args = ["shakedown", command, &path].into_iter();
+        shell::command(args.chain(flags.map(String::as_str)))
     }
 
     fn for_finding(&self, finding: &Finding) -> [(&'static str, String); 2] {

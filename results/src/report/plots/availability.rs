@@ -33,7 +33,7 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
         ("not served", Color::Red),
     ];
     let height = rows.len() as i32 * ROW;
-    time.picture("availability", title, height, &key, |canvas| {
+    time.time_plot("availability", title, height, &key, |canvas| {
         let (left, right) = (canvas.frame.left, canvas.frame.right);
         for (row, node) in rows.iter().enumerate() {
             let y = canvas.frame.top + row as i32 * ROW;

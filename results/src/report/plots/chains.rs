@@ -20,7 +20,7 @@ pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> O
         "Files in each server's chain of checkpoints over time; a row is {longest} files high"
     );
     let height = nodes.len() as i32 * ROW;
-    Some(time.picture("chains", title, height, &[], |canvas| {
+    Some(time.time_plot("chains", title, height, &[], |canvas| {
         let (left, right) = (canvas.frame.left, canvas.frame.right);
         for (row, node) in nodes.iter().enumerate() {
             let floor = canvas.frame.top + (row as i32 + 1) * ROW;

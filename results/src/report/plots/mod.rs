@@ -17,8 +17,8 @@ mod timeline;
 
 use crate::amounts::rate;
 use crate::analysis::measure::Results;
-use crate::records::folder::{Result, RunDir, io_error, replace};
 use crate::records::recorded::Recorded;
+use crate::records::run_dir::{Result, RunDir, io_error, replace};
 use std::fs;
 
 pub use super::draw::{Plot, STYLE};

@@ -14,7 +14,7 @@ pub(super) fn latency(series: &Series, time: &Timeline) -> Plot {
         ("p99", Color::Red),
         ("max", Color::Muted),
     ];
-    time.picture("latency", title, 196, &key, |canvas| {
+    time.time_plot("latency", title, 196, &key, |canvas| {
         let curves = [(&series.max, 1), (&series.p99, 2), (&series.p50, 2)];
         let known = || {
             curves
@@ -41,7 +41,7 @@ pub(super) fn throughput(series: &Series, time: &Timeline) -> Plot {
         ("fail", Color::Pink),
         ("unknown", Color::Red),
     ];
-    time.picture("throughput", title, 156, &key, |canvas| {
+    time.time_plot("throughput", title, 156, &key, |canvas| {
         let curves = [&series.ok, &series.fail, &series.unknown];
         let highest = curves
             .iter()

@@ -70,7 +70,7 @@ impl<'a> Times<'a> {
     }
 
     fn longest(&self) -> f64 {
-        let kept = [
+        let persistent = [
             self.rto.first_success_kept_ms,
             self.rto.first_success_new_ms,
         ];
@@ -82,7 +82,7 @@ impl<'a> Times<'a> {
             self.elected(),
         ]
         .into_iter()
-        .chain(kept)
+        .chain(persistent)
         .flatten()
         .fold(0.0, f64::max)
     }

@@ -98,16 +98,16 @@ impl Timeline {
     pub fn merge_bins<T: Copy + PartialEq>(&self, bins: &[T]) -> Vec<((i32, i32), T)> {
         let x = |bin: usize| self.x(self.from + bin as u64 * self.bin());
         let mut from = 0;
-        let alike = bins.chunk_by(|a, b| a == b).map(|alike| {
+        let identical = bins.chunk_by(|a, b| a == b).map(|identical| {
             let begin = from;
-            from += alike.len();
-            ((x(begin), x(from)), alike[0])
+            from += identical.len();
+            ((x(begin), x(from)), identical[0])
         });
-        alike.collect()
+        identical.collect()
     }
 
     /// Draws a time plot with its legend, the fault bands and the time axis.
-    pub fn picture(
+    pub fn time_plot(
         &self,
         name: &str,
         title: impl Into<String>,

@@ -68,7 +68,7 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
         }
     };
     // The report starts with the headline of one check, which is not repeated.
-    let said = if verdict.first_line() == results.reason {
+    let reason = if verdict.first_line() == results.reason {
         verdict.reason.as_str()
     } else {
         blocks.splice(..0, verdict.second_line().map(Block::from));
@@ -79,7 +79,7 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
         name: name.to_owned(),
         // The description states what holds in a valid run, so it would contradict any other verdict.
         meaning: meanings::check(name).filter(|_| verdict.valid == Validity::Valid),
-        said: said.into(),
+        said: reason.into(),
         blocks,
     }
 }
@@ -162,8 +162,8 @@ fn rows(value: &Value) -> Option<Vec<(&String, &Map<String, Value>)>> {
         .map(|(name, row)| Some((name, row.as_object()?)))
         .collect::<Option<_>>()?;
     let plain = |value: &Value| !value.is_object() && !value.is_array();
-    let alike = rows.iter().all(|(_, row)| row.values().all(plain));
-    (alike && !rows.is_empty()).then_some(rows)
+    let is_same = rows.iter().all(|(_, row)| row.values().all(plain));
+    (is_same && !rows.is_empty()).then_some(rows)
 }
 
 /// Formats a named value. A name that ends in `_at` denotes a time in nanoseconds, as in `faults.jsonl`.

@@ -44,8 +44,12 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
 impl CatchUp {
     /// Describes the catch-up in one sentence, for the details of its fault.
     pub(crate) fn sentence(&self) -> String {
-        let Self { node, images, .. } = self;
-        let images = match images {
+        let Self {
+            node,
+            images: snapshots,
+            ..
+        } = self;
+        let snapshots = match snapshots {
             1 => "1 snapshot".to_owned(),
             n => format!("{n} snapshots"),
         };
@@ -62,14 +66,14 @@ impl CatchUp {
         match (self.by, self.base) {
             (CatchUpMethod::Log, _) => format!("{node} caught up from the log alone."),
             (CatchUpMethod::Delta, Some(base)) => format!(
-                "{node} caught up with the changes since index {}: {images}{bytes}.",
+                "{node} caught up with the changes since index {}: {snapshots}{bytes}.",
                 count(base)
             ),
             (CatchUpMethod::Delta, None) => {
-                format!("{node} caught up with only the changes: {images}{bytes}.")
+                format!("{node} caught up with only the changes: {snapshots}{bytes}.")
             }
             (CatchUpMethod::Full, _) => {
-                format!("{node} caught up with the full state: {images}{bytes}.")
+                format!("{node} caught up with the full state: {snapshots}{bytes}.")
             }
         }
     }

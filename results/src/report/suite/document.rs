@@ -9,7 +9,7 @@ use crate::report::document::{
     texts,
 };
 use crate::report::plots;
-use crate::suite::reds::TestFailure;
+use crate::suite::failures::TestFailure;
 use crate::suite::summary::{Outcome, Summary, TestSummary};
 use crate::suite::trend::Trend;
 use crate::suite::{RunOutcome, RunReason};

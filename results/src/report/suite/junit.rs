@@ -5,7 +5,7 @@
 //! unfinished suite run gets an additional test case with an error.
 
 use crate::report::junit::{Case, Document, Problem, Severity};
-use crate::suite::reds::TestFailure;
+use crate::suite::failures::TestFailure;
 use crate::suite::summary::{TestSummary, outcome_of};
 use crate::suite::{Outcome, RunReason, Summary};
 use itertools::Itertools;
@@ -101,7 +101,7 @@ mod tests {
     use crate::analysis::suite::summary::tests::{plan, run};
     use crate::suite::{Run, RunOutcome, ThresholdResult};
 
-    fn night() -> Summary {
+    fn suite_run() -> Summary {
         let missed = ThresholdResult {
             metric: "rto.steady_p95".into(),
             expected: "< 5s".into(),
@@ -140,7 +140,7 @@ mod tests {
 
     #[test]
     fn violations_and_missed_thresholds_fail_and_unknown_is_an_error() {
-        let xml = render(&night());
+        let xml = render(&suite_run());
         assert!(
             xml.contains("tests=\"6\" failures=\"2\" errors=\"3\" skipped=\"1\" time=\"62.500\""),
             "{xml}"

@@ -31,7 +31,7 @@ impl Links<'_> {
         }
     }
 
-    pub(super) fn night(self, suite_run: &Summary, text: Text) -> Text {
+    pub(super) fn suite_run(self, suite_run: &Summary, text: Text) -> Text {
         let address = match self {
             Links::Night | Links::Nowhere => return text,
             Links::Suite => format!("./{}/report.html", suite_run.night),

@@ -4,13 +4,16 @@ pub mod annotations;
 mod document;
 pub mod junit;
 mod links;
-pub mod nights;
+pub mod overview;
 mod plan;
 
 use crate::suite::Summary;
 pub use document::document;
 pub(crate) use document::{linked, verdict};
 pub use links::Links;
+
+#[doc(hidden)]
+pub use crate::compat::report_suite::*;
 
 /// Renders a suite run as an HTML page.
 pub mod page {

@@ -123,7 +123,7 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
             ..Summary::new(&plan(&[("a", &[1])]), runs, false, Vec::new())
         }
     });
-    let text = super::nights::document("s", &suite_runs, super::Links::Nowhere).terminal(false);
+    let text = super::overview::document("s", &suite_runs, super::Links::Nowhere).terminal(false);
     for expected_text in [
         "UNKNOWN: Latest suite run has not finished",
         "[store] invalid because",

@@ -1,6 +1,6 @@
 //! The sections of a sweep over the interval between backups.
 
-use super::words;
+use super::wording;
 use crate::amounts::{assigned, count, duration, optional};
 use crate::analysis::statistics::mean;
 use crate::analysis::sweep::backups::{BACKUP_INTERVAL, BackupCell};
@@ -43,7 +43,7 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
         })
         .group("RTO")
         .number("mean", |cell| optional(cell.rto_summary().mean_ms))
-        .number("max", |cell| words::quantile(cell.rto_summary().max))
+        .number("max", |cell| wording::quantile(cell.rto_summary().max))
         .number("restore", |cell| optional(cell.phases_ms[1]))
         .number("start", |cell| optional(cell.phases_ms[2]))
         .number("catch-up", |cell| optional(cell.phases_ms[3]))
@@ -95,13 +95,17 @@ fn cost(sweep: &Sweep, cells: &[BackupCell], findings: &Findings) -> Section {
     let rows = Rows::new(cells)
         .text("settings", |cell| code(settings(cell)))
         .group("one backup")
-        .number("size", |cell| words::bytes(cell.backup_bytes))
+        .number("size", |cell| wording::bytes(cell.backup_bytes))
         .number("time", |cell| optional(cell.backup_ms))
         .group("")
-        .number("per hour", |cell| words::bytes(cell.bytes_per_hour()))
+        .number("per hour", |cell| wording::bytes(cell.bytes_per_hour()))
         .group("latency")
-        .number("p50", |cell| words::spread(control(cell)?.p50_ms, duration))
-        .number("p99", |cell| words::spread(control(cell)?.p99_ms, duration));
+        .number("p50", |cell| {
+            wording::spread(control(cell)?.p50_ms, duration)
+        })
+        .number("p99", |cell| {
+            wording::spread(control(cell)?.p99_ms, duration)
+        });
     Section::new("cost", "Cost").push(rows).explain(
         "Sizes and times are means over all backups, at the size that the state had in these runs. Latencies are from runs without \
          faults, with 95 % intervals.",

@@ -1,13 +1,13 @@
 //! The report of a sweep, which starts with the recommendation.
 
-use super::words::{self, percent};
+use super::wording::{self, percent};
 use crate::amounts::{assigned, count, duration, optional, rate};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
     good, heading, report_of, texts,
 };
 use crate::report::effects;
-use crate::report::plots::sweep::{Mark, costs, durations, interval_words, phases};
+use crate::report::plots::sweep::{Mark, costs, durations, format_interval, phases};
 use crate::sweep::{
     Chart, CheckedCandidate, CurveCell, Findings, Interval, Measure, Optimum, STEP, Sweep, Verdict,
 };
@@ -47,7 +47,7 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
     Document {
         title: format!("Sweep {}", sweep.name),
         heading: format!("Recovery and cost by {subject}").into(),
-        said: texts(words::answer(findings)),
+        said: texts(wording::recommendation_sentences(findings)),
         facts,
         commands: vec![("resume with", sweep.resume.clone())],
         sections,
@@ -93,7 +93,7 @@ fn recommendation(findings: &Findings) -> Section {
                 "".into()
             }
         })
-        .text("settings", |(_, one)| code(words::named(one)))
+        .text("settings", |(_, one)| code(wording::named(one)))
         .number("throughput lost", |(_, one): &One| {
             one.lost_share.map(|lost| match lost {
                 0.0 => "none seen".to_owned(),
@@ -101,12 +101,12 @@ fn recommendation(findings: &Findings) -> Section {
             })
         })
         .number("bytes per entry", |(_, one)| {
-            words::bytes(one.bytes_per_entry)
+            wording::bytes(one.bytes_per_entry)
         })
         .group("slowest recovery")
         .number("p95", |(_, one)| {
             one.slowest
-                .map(|slowest| words::quantile(Some(slowest.p95)))
+                .map(|slowest| wording::quantile(Some(slowest.p95)))
         })
         .wide(true)
         .number("p95 upper bound", |(_, one)| {
@@ -159,9 +159,9 @@ fn recoveries(findings: &Findings) -> Section {
         .push(
             rows.number("n", |one| one.summary.n)
                 .number("unfinished", |one| one.summary.censored)
-                .number("mean (95 %)", |one| words::mean(&one.summary))
-                .number("p50", |one| words::quantile(one.summary.p50))
-                .number("p95", |one| words::quantile(one.summary.p95)),
+                .number("mean (95 %)", |one| wording::mean(&one.summary))
+                .number("p50", |one| wording::quantile(one.summary.p50))
+                .number("p95", |one| wording::quantile(one.summary.p95)),
         )
 }
 
@@ -186,7 +186,7 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
     let rows = Rows::new(curve_cells)
         .text("settings", |(name, _): &(&String, &CurveCell)| code(name))
         .number("interval", |(_, curve_cell)| {
-            interval_words(curve_cell.interval)
+            format_interval(curve_cell.interval)
         })
         .wide(true)
         .number("cell", |(_, curve_cell)| curve_cell.cell)
@@ -194,7 +194,7 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
         .number("n", |(_, curve_cell)| curve_cell.summary.n)
         .number("unfinished", |(_, curve_cell)| curve_cell.summary.censored)
         .number("mean (95 %)", |(_, curve_cell)| {
-            words::mean(&curve_cell.summary)
+            wording::mean(&curve_cell.summary)
         })
         .number("predicted", |(_, curve_cell)| {
             optional(curve_cell.predicted_ms)
@@ -205,23 +205,23 @@ fn recovery(findings: &Findings, chart: &Chart) -> Vec<(bool, Block)> {
         })
         .wide(false)
         .number("p50", |(_, curve_cell)| {
-            words::quantile(curve_cell.summary.p50)
+            wording::quantile(curve_cell.summary.p50)
         })
         .number("p95", |(_, curve_cell)| {
-            words::quantile(curve_cell.summary.p95)
+            wording::quantile(curve_cell.summary.p95)
         })
         .wide(true)
         .number("p95 upper bound", |(_, curve_cell)| {
             optional(curve_cell.summary.p95.and_then(|p95| p95.high_ms))
         })
         .number("max", |(_, curve_cell)| {
-            words::quantile(curve_cell.summary.max)
+            wording::quantile(curve_cell.summary.max)
         });
     std::iter::once((true, heading(title)))
         .chain(plots)
         .chain([
             (true, rows.into()),
-            (true, Text::from(words::fit(&chart.fit)).into()),
+            (true, Text::from(wording::fit(&chart.fit)).into()),
         ])
         .collect()
 }
@@ -244,7 +244,7 @@ fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
             at: optimum.replay_entries?,
             name: format!(
                 "{bound}T* for a failure every {}",
-                words::long(optimum.failures_s)
+                wording::long(optimum.failures_s)
             ),
         })
     });
@@ -260,8 +260,8 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
     let rows = Rows::new(&findings.losses)
         .text("scenario", |loss| loss.scenario.name())
         .text("settings", |loss| settings(sweep, loss.cell))
-        .text("may lose", |loss| words::allowed(loss))
-        .text("lost", |loss| words::lost(loss))
+        .text("may lose", |loss| wording::allowed(loss))
+        .text("lost", |loss| wording::lost(loss))
         .number("worst run", |loss| duration(loss.worst_seconds * 1e3))
         .number("at least", |loss| duration(loss.least_seconds * 1e3))
         .number("bound", |loss| {
@@ -269,9 +269,9 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
                 .map_or("none".to_owned(), |s| duration(s * 1e3))
         })
         .text("verdict", |loss| match loss.verdict {
-            Verdict::Beyond => bad(words::verdict(loss)),
-            Verdict::Nothing | Verdict::Within => good(words::verdict(loss)),
-            _ => words::verdict(loss).into(),
+            Verdict::Beyond => bad(wording::verdict(loss)),
+            Verdict::Nothing | Verdict::Within => good(wording::verdict(loss)),
+            _ => wording::verdict(loss).into(),
         });
     section.push(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
     from the last surviving write to the last acknowledged one. The ledger's writes are some time apart, so \"at least\" \
@@ -284,21 +284,23 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
         .text("settings", |cost| settings(sweep, cost.cell))
         .number("runs", |cost| cost.runs)
         .number("entries (95 %)", |cost| {
-            words::spread(cost.entries_per_s, rate)
+            wording::spread(cost.entries_per_s, rate)
         })
         .number("relative to no checkpoints", |cost| {
-            words::spread(cost.kept, percent)
+            wording::spread(cost.kept, percent)
         })
         .wide(true)
-        .number("p50", |cost| words::spread(cost.p50_ms, duration))
+        .number("p50", |cost| wording::spread(cost.p50_ms, duration))
         .wide(false)
-        .number("p99", |cost| words::spread(cost.p99_ms, duration))
+        .number("p99", |cost| wording::spread(cost.p99_ms, duration))
         .wide(true)
         .number("checkpoints", |cost| {
             cost.checkpoints.map(|n| format!("{n:.0}"))
         })
         .wide(false)
-        .number("bytes per entry", |cost| words::bytes(cost.bytes_per_entry))
+        .number("bytes per entry", |cost| {
+            wording::bytes(cost.bytes_per_entry)
+        })
         .wide(true)
         .number("write amplification", |cost| {
             cost.write_amplification.map(|n| format!("{n:.2}"))
@@ -306,8 +308,8 @@ fn cost(sweep: &Sweep, findings: &Findings) -> Section {
         .number("longest pause", |cost| optional(cost.longest_pause_ms))
         .number("checkpoint time", |cost| optional(cost.checkpoint_ms))
         .wide(false)
-        .number("disk", |cost| words::bytes(cost.disk_bytes))
-        .number("memory", |cost| words::bytes(cost.resident_bytes));
+        .number("disk", |cost| wording::bytes(cost.disk_bytes))
+        .number("memory", |cost| wording::bytes(cost.resident_bytes));
     let plots = costs(&findings.costs).into_iter();
     Section::new("cost", "Cost")
         .explain("Costs are measured in runs with the same load and no faults.")
@@ -328,15 +330,15 @@ fn optimum(findings: &Findings) -> Vec<Block> {
         T* = sqrt(2 C M r/w). C is the overhead of a checkpoint (Vaidya 1997): the working time that it costs, estimated from the \
         throughput of the controls, and not the time to write it. Here C is {}. T* minimizes the average lost time and does not \
         bound the recovery time.",
-        words::overheads(findings)
+        wording::overheads(findings)
     );
-    let time = |one: &&Optimum, seconds: f64| words::interval(seconds, one.at_most);
+    let time = |one: &&Optimum, seconds: f64| wording::interval(seconds, one.at_most);
     let rows = Rows::new(&findings.optima)
         .text("settings", |one| match one.settings.as_str() {
             "" => "all".into(),
             settings => code(settings),
         })
-        .text("a failure every", |one| words::long(one.failures_s))
+        .text("a failure every", |one| wording::long(one.failures_s))
         .number("Young", |one| time(one, one.young_s))
         .number("Daly", |one| time(one, one.daly_s))
         .number("exact", |one| time(one, one.exact_s))
@@ -350,7 +352,7 @@ fn optimum(findings: &Findings) -> Vec<Block> {
 }
 
 fn method(sweep: &Sweep, findings: &Findings) -> Section {
-    let rows = Rows::new(words::calibration(findings))
+    let rows = Rows::new(wording::calibration(findings))
         .text("parameter", |(name, ..)| *name)
         .number("mean (min to max)", |(_, text, _)| text.clone())
         .number("n", |(.., n)| *n);

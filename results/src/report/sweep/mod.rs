@@ -2,7 +2,7 @@
 
 mod backups;
 mod document;
-pub(crate) mod words;
+pub(crate) mod wording;
 
 use crate::sweep::{Findings, Sweep};
 pub use document::document;

@@ -207,14 +207,14 @@ fn all_formats_state_the_recommendation_and_html_is_escaped() {
     if let Some(path) = std::env::var_os("SHAKEDOWN_SWEEP_PAGE") {
         std::fs::write(path, &page).unwrap();
     }
-    let answer = "Cheapest setting that meets RTO 850 ms and RPO 0: checkpoint.every=10000 checkpoint.mode=levels.";
+    let conclusion = "Cheapest setting that meets RTO 850 ms and RPO 0: checkpoint.every=10000 checkpoint.mode=levels.";
     assert!(
-        page.contains(answer) && page.contains("&lt;b&gt;night"),
+        page.contains(conclusion) && page.contains("&lt;b&gt;night"),
         "{page}"
     );
     assert!(!page.contains("<b>night") && !page.contains("http://") && !page.contains("<script"));
     for has_remark in [text(&sweep, &findings), markdown(&sweep, &findings)] {
-        assert!(has_remark.contains(answer), "{has_remark}");
+        assert!(has_remark.contains(conclusion), "{has_remark}");
     }
 }
 

@@ -1,16 +1,16 @@
 //! The report of a tuning with a design: the recommendation, the measurements of each variant, and their shared conditions.
 
 use super::tradeoff::TradeoffReport;
-use super::words::{SizedFindings, fault_name};
+use super::wording::{SizedFindings, fault_name};
 use crate::amounts::{count, duration, optional, size};
 use crate::report::document::{Facts, Rows, Section, Text, Tone, bad, badged, code};
 use crate::report::effects::{self, value};
 use crate::report::recommendation::{self, Wording};
-use crate::report::sweep::words;
+use crate::report::sweep::wording;
 use crate::trials::Finding;
 use crate::tune::{
-    Answer, BASELINE, ControlledExperiment, Design, Factor, Method, Miss, Outcome, Purpose,
-    STATE_SIZE, Tuning, VariantResult,
+    BASELINE, ControlledExperiment, Design, Factor, Method, Miss, Outcome, Purpose, STATE_SIZE,
+    Tuning, TuningResult, VariantResult,
 };
 use checker::Validity;
 use itertools::Itertools;
@@ -30,7 +30,7 @@ pub(super) fn targets(tuning: &Tuning) -> String {
         tuning
             .target
             .is_given()
-            .then(|| words::target(tuning.target)),
+            .then(|| wording::target(tuning.target)),
         limits
             .memory_bytes
             .map(|bytes| format!("memory {}", size(bytes))),
@@ -71,13 +71,13 @@ impl Wording<VariantResult> for DesignReport<'_> {
 impl<'a> DesignReport<'a> {
     pub fn new(
         tuning: &'a Tuning,
-        answer: &'a Answer,
+        result: &'a TuningResult,
         sized: Option<SizedFindings<'a>>,
     ) -> Option<Self> {
         Some(Self {
             tuning,
             design: tuning.design.as_ref()?,
-            found: answer.controlled.as_ref()?,
+            found: result.controlled.as_ref()?,
             sized,
         })
     }

@@ -1,30 +1,30 @@
 //! The report of a tuning. Without a sizing, the page has a slider for trying other targets.
 
 use super::controlled::{DesignReport, targets};
-use super::picture::{Scale, entry, plot};
-use super::words::{SizedFindings, fault_name, rate, sentences};
+use super::plot::{Scale, entry, plot};
+use super::wording::{SizedFindings, fault_name, rate, sentences};
 use crate::amounts::{duration, optional, size};
 use crate::records::tune::Trial;
 use crate::report::document::{
     Block, Document, Facts, Rows, Section, Tone, badged, code, footer, report_of, texts,
 };
-use crate::report::sweep::words;
-use crate::tune::{Answer, Extrapolation, Outcome, Tuning};
+use crate::report::sweep::wording;
+use crate::tune::{Extrapolation, Outcome, Tuning, TuningResult};
 use maud::{Markup, PreEscaped, html};
 
 const SCRIPT: &str = include_str!("slider.js");
 
-pub fn document(tuning: &Tuning, answer: &Answer) -> Document {
-    build(tuning, answer, None)
+pub fn document(tuning: &Tuning, result: &TuningResult) -> Document {
+    build(tuning, result, None)
 }
 
 pub(super) fn build(
     tuning: &Tuning,
-    answer: &Answer,
+    result: &TuningResult,
     sized: Option<SizedFindings<'_>>,
 ) -> Document {
-    let verdict = match answer.outcome {
-        _ if !answer.violations.is_empty() => (Tone::Bad, "violation"),
+    let verdict = match result.outcome {
+        _ if !result.violations.is_empty() => (Tone::Bad, "violation"),
         Outcome::Found => (Tone::Good, "found"),
         Outcome::Indifferent => (Tone::Good, "indifferent"),
         Outcome::Impossible => (Tone::Bad, "no setting"),
@@ -34,13 +34,13 @@ pub(super) fn build(
         .with("seed", tuning.seed)
         .with_any("program", tuning.program.as_ref())
         .with_all(&tuning.machine);
-    let report = DesignReport::new(tuning, answer, sized);
+    let report = DesignReport::new(tuning, result, sized);
     let mut sections = report
         .as_ref()
-        .map_or_else(|| vec![tried(answer)], DesignReport::results);
-    sections.extend(sized.is_none().then(|| curve(tuning, answer)));
+        .map_or_else(|| vec![tried(result)], DesignReport::results);
+    sections.extend(sized.is_none().then(|| curve(tuning, result)));
     sections.extend(report.as_ref().map(DesignReport::conditions));
-    sections.extend(answer.beyond.as_ref().map(further));
+    sections.extend(result.beyond.as_ref().map(further));
     sections.push(runs(tuning));
     let method = report.as_ref().map_or(
         "The first run had no checkpoints, so that its log kept growing. Later runs tested the resulting setting and one with a \
@@ -64,7 +64,7 @@ pub(super) fn build(
             targets(tuning)
         )
         .into(),
-        said: texts(sentences(tuning, answer, sized)),
+        said: texts(sentences(tuning, result, sized)),
         commands,
         sections,
         footer: footer(
@@ -76,7 +76,7 @@ pub(super) fn build(
     }
 }
 
-fn curve(tuning: &Tuning, answer: &Answer) -> Section {
+fn curve(tuning: &Tuning, result: &TuningResult) -> Section {
     let section = Section::new(
         "curve",
         format!(
@@ -84,23 +84,23 @@ fn curve(tuning: &Tuning, answer: &Answer) -> Section {
             fault_name(tuning.after)
         ),
     );
-    let Some(scale) = Scale::new(tuning, answer) else {
+    let Some(scale) = Scale::new(tuning, result) else {
         return section;
     };
     section
         .push_detail(Block::Drawn(
-            PreEscaped(plot(tuning, answer, &scale).within(400, 1.6)),
+            PreEscaped(plot(tuning, result, &scale).within(400, 1.6)),
             Vec::new(),
         ))
         .explain("Each point is a recovery. The line is the 95th percentile.")
-        .push_detail(Block::Drawn(slider(tuning, answer, &scale), Vec::new()))
+        .push_detail(Block::Drawn(slider(tuning, result, &scale), Vec::new()))
 }
 
 /// Renders the slider, which is hidden until the script runs.
-fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
-    let entries: Vec<_> = answer.choices.iter().map(|one| entry(scale, one)).collect();
+fn slider(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Markup {
+    let entries: Vec<_> = result.choices.iter().map(|one| entry(scale, one)).collect();
     let target = tuning.target.rto_ms.unwrap_or_default();
-    let within = answer.choices.iter().filter(|one| one.target_ms <= target);
+    let within = result.choices.iter().filter(|one| one.target_ms <= target);
     let at = within.count().saturating_sub(1);
     html! {
         @if !entries.is_empty() {
@@ -109,7 +109,7 @@ fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
                 input #target type="range" min="0" max=(entries.len() - 1) value=(at)
                     data-choices=(serde_json::Value::from(entries).to_string());
                 p #choice.value.small {}
-                @if answer.controlled.is_none() {
+                @if result.controlled.is_none() {
                     p.note { "This is a prediction. Run " code { "shakedown tune" } " with that target to test it." }
                 }
             }
@@ -117,14 +117,14 @@ fn slider(tuning: &Tuning, answer: &Answer, scale: &Scale) -> Markup {
     }
 }
 
-fn tried(answer: &Answer) -> Section {
+fn tried(result: &TuningResult) -> Section {
     let section = Section::new("tried", "Settings that were tried");
-    if answer.tried.is_empty() {
+    if result.tried.is_empty() {
         return section.push_detail("None.");
     }
-    let rows = Rows::new(answer.tried.iter().enumerate())
+    let rows = Rows::new(result.tried.iter().enumerate())
         .text("", |(at, _)| {
-            if answer.chosen == Some(*at) {
+            if result.chosen == Some(*at) {
                 badged(Tone::Good, "recommended")
             } else {
                 "".into()
@@ -133,11 +133,13 @@ fn tried(answer: &Answer) -> Section {
         .text("setting", |(_, one)| code(&one.assignment))
         .number("recoveries", |(_, one)| one.waited.n)
         .number("in time", |(_, one)| one.within)
-        .number("median", |(_, one)| words::quantile(one.waited.p50))
-        .number("p95", |(_, one)| words::quantile(one.waited.p95))
+        .number("median", |(_, one)| wording::quantile(one.waited.p50))
+        .number("p95", |(_, one)| wording::quantile(one.waited.p95))
         .number("p95, computed", |(_, one)| optional(one.likely_ms))
         .number("checkpoints/h", |(_, one)| one.per_hour.map(rate))
-        .number("bytes/entry", |(_, one)| words::bytes(one.bytes_per_entry))
+        .number("bytes/entry", |(_, one)| {
+            wording::bytes(one.bytes_per_entry)
+        })
         .meaning("Checkpoint bytes written by all servers per log entry");
     section.push(rows)
 }
@@ -158,12 +160,12 @@ fn further(beyond: &Extrapolation) -> Section {
         .number("load time", |one| duration(one.load_ms))
         .number("recovery", |one| duration(one.recovery_ms));
     let failures = Rows::new(&beyond.failures)
-        .text("a failure every", |one| words::long(one.apart_s))
+        .text("a failure every", |one| wording::long(one.apart_s))
         .number("downtime per year", |one| {
             duration(one.away_in_a_year_s * 1e3)
         })
         .number("optimum interval, at most", |one| {
-            words::long(one.optimum_s)
+            wording::long(one.optimum_s)
         });
     Section::new("beyond", "Larger states: extrapolated and untested")
         .explain(format!("These values are extrapolated from the measured speeds, for the recommended setting and faults at random times. {speed}"))

@@ -3,24 +3,24 @@
 mod controlled;
 mod curve;
 mod document;
-mod picture;
+mod plot;
 mod tradeoff;
-mod words;
+mod wording;
 
-use crate::tune::{Answer, Tuning};
+use crate::tune::{Tuning, TuningResult};
 pub use document::document;
 
 /// Returns the first sentence of the report.
-pub fn sentence(tuning: &Tuning, answer: &Answer) -> String {
-    words::sentences(tuning, answer, None).swap_remove(0)
+pub fn sentence(tuning: &Tuning, result: &TuningResult) -> String {
+    wording::sentences(tuning, result, None).swap_remove(0)
 }
 
-pub fn page(tuning: &Tuning, answer: &Answer) -> String {
-    document(tuning, answer).html()
+pub fn page(tuning: &Tuning, result: &TuningResult) -> String {
+    document(tuning, result).html()
 }
 
-pub fn text(tuning: &Tuning, answer: &Answer) -> String {
-    document(tuning, answer).terminal(false)
+pub fn text(tuning: &Tuning, result: &TuningResult) -> String {
+    document(tuning, result).terminal(false)
 }
 
 #[cfg(test)]

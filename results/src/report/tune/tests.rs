@@ -49,7 +49,7 @@ fn tuning() -> Tuning {
         system: "made-up".into(),
         started: "today".into(),
         version: "1".into(),
-        resume: "shakedown tune FOLDER".into(),
+        resume: "shakedown tune DIR".into(),
         program: None,
         machine: Vec::new(),
         setting: "every".into(),
@@ -77,16 +77,16 @@ fn tuning() -> Tuning {
 
 #[test]
 fn the_model_is_fitted_and_the_longest_interval_that_meets_the_target_is_chosen() {
-    let answer = Answer::explained(&tuning());
-    let model = answer.model.expect("a line");
+    let result = TuningResult::explained(&tuning());
+    let model = result.model.expect("a line");
     assert!((model.expected_ms(0.0) - 500.0).abs() < 20.0, "{model:?}");
     assert!((model.line.slope * 1e3 - 10.0).abs() < 0.5, "{model:?}");
-    assert_eq!(answer.outcome, Outcome::Found);
-    assert_eq!(answer.chosen().unwrap().number, 40_000);
-    let cheaper = answer.cheaper().unwrap();
+    assert_eq!(result.outcome, Outcome::Found);
+    assert_eq!(result.chosen().unwrap().number, 40_000);
+    let cheaper = result.cheaper().unwrap();
     assert_eq!((cheaper.number, cheaper.within), (100_000, 2));
-    assert!(answer.unsure().is_empty());
-    assert!(answer.off.unwrap() < 0.05);
+    assert!(result.unconfirmed().is_empty());
+    assert!(result.off.unwrap() < 0.05);
 }
 
 #[test]
@@ -95,12 +95,12 @@ fn a_borderline_setting_is_distinguished_from_one_that_misses_the_target() {
     let ages = [5_000, 15_000, 25_000, 35_000, 45_000, 58_000];
     let mostly = trial(Some(60_000), Scenario::KillAll, &ages);
     tuning.trials.push(mostly);
-    let answer = Answer::explained(&tuning);
+    let result = TuningResult::explained(&tuning);
     let number = |one: Option<&SettingRuns>| one.map(|one| one.number);
-    assert_eq!(number(answer.chosen()), Some(40_000));
-    assert_eq!(number(answer.cheaper()), Some(100_000));
-    assert_eq!(number(answer.unsure().first()), Some(60_000));
-    let output = text(&tuning, &answer);
+    assert_eq!(number(result.chosen()), Some(40_000));
+    assert_eq!(number(result.cheaper()), Some(100_000));
+    assert_eq!(number(result.unconfirmed().first()), Some(60_000));
+    let output = text(&tuning, &result);
     assert!(
         output.contains("met it in 5 of 6, too few to be sure"),
         "{output}"
@@ -115,19 +115,19 @@ fn a_setting_is_not_chosen_if_a_shorter_interval_missed_the_target() {
     tuning
         .trials
         .push(trial(Some(38_000), Scenario::KillAll, &slow));
-    let answer = Answer::explained(&tuning);
-    let lucky = answer.tried.iter().find(|one| one.number == 40_000);
-    assert!(lucky.is_some_and(|one| one.seems_to_meet() && answer.contradicts(one)));
-    assert_eq!(answer.chosen(), None);
+    let result = TuningResult::explained(&tuning);
+    let lucky = result.tried.iter().find(|one| one.number == 40_000);
+    assert!(lucky.is_some_and(|one| one.seems_to_meet() && result.contradicts(one)));
+    assert_eq!(result.chosen(), None);
 }
 
 #[test]
 fn a_target_below_every_recovery_is_impossible() {
     let mut tuning = tuning();
     tuning.target.rto_ms = Some(400.0);
-    let answer = Answer::explained(&tuning);
-    assert_eq!(answer.outcome, Outcome::Impossible);
-    let output = text(&tuning, &answer);
+    let result = TuningResult::explained(&tuning);
+    assert_eq!(result.outcome, Outcome::Impossible);
+    let output = text(&tuning, &result);
     assert!(
         output.contains("No value of every meets RTO 400 ms"),
         "{output}"
@@ -138,20 +138,20 @@ fn a_target_below_every_recovery_is_impossible() {
 fn without_runs_nothing_is_claimed() {
     let mut tuning = tuning();
     tuning.trials.clear();
-    let answer = Answer::explained(&tuning);
-    assert_eq!(answer.outcome, Outcome::Unsure);
-    let output = text(&tuning, &answer);
+    let result = TuningResult::explained(&tuning);
+    assert_eq!(result.outcome, Outcome::Unsure);
+    let output = text(&tuning, &result);
     assert!(
-        output.contains("resume with: shakedown tune FOLDER"),
+        output.contains("resume with: shakedown tune DIR"),
         "{output}"
     );
 }
 
 #[test]
 fn a_longer_rto_allows_a_longer_interval() {
-    let answer = Answer::explained(&tuning());
-    assert!(answer.choices.len() > 20);
-    for pair in answer.choices.windows(2) {
+    let result = TuningResult::explained(&tuning());
+    assert!(result.choices.len() > 20);
+    for pair in result.choices.windows(2) {
         assert!(pair[0].target_ms <= pair[1].target_ms, "{pair:?}");
         assert!(pair[0].per_hour > pair[1].per_hour, "{pair:?}");
     }
@@ -170,7 +170,7 @@ fn the_rpo_bounds_the_interval_if_only_checkpoints_are_durable() {
 #[test]
 fn the_page_has_one_script_and_escapes_text() {
     let tuning = tuning();
-    let page = page(&tuning, &Answer::explained(&tuning));
+    let page = page(&tuning, &TuningResult::explained(&tuning));
     assert_eq!(page.matches("<script").count(), 1);
     assert!(page.contains("script-src 'sha256-") && !page.contains("<b>"));
     assert!(page.contains("type=\"range\""));
@@ -204,7 +204,7 @@ fn uncontrolled_runs_claim_no_cause_and_no_infinite_margin() {
     {
         recovery.service = Some(WaitTime::Ms(0.0));
     }
-    let output = text(&tuning, &Answer::explained(&tuning));
+    let output = text(&tuning, &TuningResult::explained(&tuning));
     assert!(
         output.contains("meets RTO") && output.contains("do not isolate the effect of the setting"),
         "{output}"

@@ -5,7 +5,7 @@ use super::curve;
 use crate::amounts::{count, duration, optional, size};
 use crate::analysis::tune::prediction::TOLERANCE;
 use crate::report::document::{Block, Document, Rows, Section, Text, bad, code, good};
-use crate::report::sweep::words::percent;
+use crate::report::sweep::wording::percent;
 use crate::sweep::{Scenario, Spread};
 use crate::tune::{Dimension, FitCheck, Sizing, Tradeoff, Tuning, VariantResult};
 use itertools::Itertools;
@@ -19,7 +19,7 @@ impl Tradeoff {
 
     /// Returns the first sentence of the report.
     pub fn sentence(&self, tuning: &Tuning, sizing: &Sizing) -> String {
-        super::words::sentences(tuning, &self.answer, Some((sizing, self))).swap_remove(0)
+        super::wording::sentences(tuning, &self.answer, Some((sizing, self))).swap_remove(0)
     }
 }
 

@@ -110,7 +110,7 @@ fn form(rows: &[Row], filter: &Filter) -> Markup {
     html! {
         form.filter method="get" action="/" role="search" {
             label { "Search" input #search type="search" name="q" value=(filter.search) placeholder="name, seed, fault ..."; }
-            (choice("verdict", "Verdict", State::WORDS.into_iter().chain([Row::MISSED]), &filter.verdict))
+            (choice("verdict", "Verdict", State::NAMES.into_iter().chain([Row::MISSED]), &filter.verdict))
             (choice("system", "System", different(|row| &row.system), &filter.system))
             (choice("name", "Name", different(|row| &row.name), &filter.name))
             button { "Show" }

@@ -29,7 +29,7 @@ pub struct LiveState {
 }
 
 /// Renders the page, both during the run and after it has ended.
-pub fn render(row: &Row, follow: &Follow, circumstances: &LiveState) -> String {
+pub fn render(row: &Row, follow: &Follow, live_state: &LiveState) -> String {
     let live = row.state == State::Live;
     let more = html! {
         @if live {
@@ -39,7 +39,7 @@ pub fn render(row: &Row, follow: &Follow, circumstances: &LiveState) -> String {
     };
     let content = html! {
         p.crumbs { a href="/" { "Runs" } " / " a href={ "/?name=" (encoded(&row.name)) } { (row.name) } " / " (row.id) }
-        (fragment(row, follow, circumstances))
+        (fragment(row, follow, live_state))
     };
     with_head(
         &format!("{} {}", row.state.word(), row.name),

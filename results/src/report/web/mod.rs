@@ -4,7 +4,7 @@
 //! - [`row`] summarizes a run, [`list`] shows many runs, and [`run`] shows one.
 //! - [`follow`] aggregates the records of a run in progress, and [`live`] shows them.
 //! - [`comparison`] and [`trend`] analyze several runs.
-//! - [`collections`] lists sweeps and suites, and [`nights`] shows suite runs.
+//! - [`collections`] lists sweeps and suites, and [`suite_runs`] shows suite runs.
 //!
 //! Every page works without scripts. Styles and scripts are separate files ([`asset`]), so that the content security
 //! policy can forbid all inline code.
@@ -14,9 +14,9 @@ pub mod comparison;
 pub mod follow;
 pub mod list;
 pub mod live;
-pub mod nights;
 pub mod row;
 pub mod run;
+pub mod suite_runs;
 pub mod trend;
 
 use maud::{Markup, html};
@@ -58,6 +58,7 @@ pub enum Section {
     Trend,
     Collections,
     Elsewhere,
+    /// The list of suite runs.
     Nights,
 }
 

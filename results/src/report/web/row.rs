@@ -12,6 +12,7 @@ use maud::{Markup, html};
 /// The state of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub enum State {
+    /// The run was checked, with this verdict.
     Judged(Validity),
     /// A process is still writing the run.
     Live,
@@ -69,7 +70,7 @@ impl State {
         }
     }
 
-    pub const WORDS: [&'static str; 6] = [
+    pub const NAMES: [&'static str; 6] = [
         "valid",
         "invalid",
         "unknown",

@@ -1,6 +1,6 @@
 //! Tests with corrupt or missing objects.
 
-use super::history::{Counter, NEVER, SOON, Watched, broken, count, time_of, to};
+use super::history::{Counter, EAGER_MERGE, NEVER, Watched, broken, count, time_of, to};
 use super::{latest, restore_replica};
 use crate::archive::restore::{ClusterSelector, RestoreTarget, accepting_loss, restore};
 use crate::archive::verify::VerifyReport;
@@ -57,7 +57,7 @@ fn a_log_gap_is_reported_and_an_earlier_state_is_restored_only_on_request() {
 #[test]
 fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
     let valid = MemoryObjects::default();
-    Counter::new(&valid, 100, SOON).count_to(35);
+    Counter::new(&valid, 100, EAGER_MERGE).count_to(35);
     for name in valid.names() {
         for (removes, damage_object) in [true, false].into_iter().zip(DAMAGES) {
             // The removal of the last chunk cannot be detected.
@@ -85,7 +85,7 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
 fn skipped_objects_are_reported_and_the_next_leader_continues() {
     for part in ["/checkpoint/", "/manifest/", "/log/"] {
         let objects = MemoryObjects::default();
-        let mut counter = Counter::new(&objects, 100, SOON);
+        let mut counter = Counter::new(&objects, 100, EAGER_MERGE);
         counter.count_to(25);
         let name = object(&objects, part);
         objects.damage(&name, 30);
@@ -109,8 +109,8 @@ fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped
         .flat_map(|damage_object| [(damage_object, false), (damage_object, true)])
     {
         let objects = MemoryObjects::default();
-        Counter::new(&objects, 1, SOON).count_to(25);
-        let mut other = Counter::new(&objects, 1, SOON);
+        Counter::new(&objects, 1, EAGER_MERGE).count_to(25);
+        let mut other = Counter::new(&objects, 1, EAGER_MERGE);
         other.claim.cluster = ClusterId(8);
         other.time_ms += u64::from(is_newest) * 100_000;
         other.count_to(5);
@@ -185,7 +185,7 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
 fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
     let mut objects = Watched::default();
     for (cluster, end) in [(7, 15), (8, 25)] {
-        let mut counter = Counter::new(&objects, 100, SOON);
+        let mut counter = Counter::new(&objects, 100, EAGER_MERGE);
         counter.claim.cluster = ClusterId(cluster);
         counter.count_to(end);
     }

@@ -21,14 +21,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-pub const SOON: MergeSettings = MergeSettings {
+pub const EAGER_MERGE: MergeSettings = MergeSettings {
     pieces: 4,
     per_folder: 3,
     at_once: 1,
 };
 pub const NEVER: MergeSettings = MergeSettings {
     pieces: usize::MAX,
-    ..SOON
+    ..EAGER_MERGE
 };
 
 /// A shard whose key `count` holds its index. Each entry is archived as its own chunk, one second after the last.
@@ -211,7 +211,7 @@ impl Objects for Watched {
 
 #[test]
 fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
-    for joining in [NEVER, SOON] {
+    for joining in [NEVER, EAGER_MERGE] {
         for (behind, term) in [(0, 1), (5, 2), (30, 2), (120, 2), (5, 1), (30, 1)] {
             let objects = MemoryObjects::default();
             let mut counter = Counter::new(&objects, 100, joining);
@@ -253,8 +253,8 @@ fn nothing_is_fetched_beyond_the_first_late_chunk() {
 #[test]
 fn a_restored_cluster_is_the_newest_regardless_of_its_clock() {
     let objects = MemoryObjects::default();
-    Counter::new(&objects, 1, SOON).count_to(50);
-    let mut restored = Counter::new(&objects, 1, SOON);
+    Counter::new(&objects, 1, EAGER_MERGE).count_to(50);
+    let mut restored = Counter::new(&objects, 1, EAGER_MERGE);
     (restored.claim.cluster, restored.claim.lineage) = (ClusterId(3), Lineage(2));
     restored.count_to(15);
     assert_eq!(
@@ -272,7 +272,7 @@ fn a_restored_cluster_is_the_newest_regardless_of_its_clock() {
 #[test]
 fn a_server_that_joined_under_an_earlier_version_archives_too() {
     let objects = MemoryObjects::default();
-    let mut counter = Counter::new(&objects, 1, SOON);
+    let mut counter = Counter::new(&objects, 1, EAGER_MERGE);
     counter.claim.lineage = Lineage(u64::MAX);
     counter.count_to(15);
     (counter.claim.lineage, counter.claim.term) = (Lineage(0), 2);
@@ -283,7 +283,7 @@ fn a_server_that_joined_under_an_earlier_version_archives_too() {
 #[test]
 fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
     let watched = Watched::default();
-    let mut counter = Counter::new(&watched, 40, SOON);
+    let mut counter = Counter::new(&watched, 40, EAGER_MERGE);
     counter.count_to(600);
     *watched.listed.lock() = 0;
     counter.count_to(601);
@@ -293,7 +293,7 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
         "{listed} names, for 40 checkpoints and 400 chunks"
     );
     let shard = Shard::new(ClusterId(7), 0);
-    assert!(watched.list(&shard.log()).unwrap().len() < 2 * SOON.pieces);
+    assert!(watched.list(&shard.log()).unwrap().len() < 2 * EAGER_MERGE.pieces);
     assert!(
         watched.folders(&shard.joined()).unwrap().len() < 40,
         "old directories are removed"
@@ -308,7 +308,7 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
 fn an_interrupted_merge_loses_nothing() {
     for changes in 3..20 {
         let objects = MemoryObjects::default();
-        let mut counter = Counter::new(&objects, 100, SOON);
+        let mut counter = Counter::new(&objects, 100, EAGER_MERGE);
         counter.count_to(20);
         objects.set_unreachable_after(changes);
         counter.count_to(21);
@@ -330,13 +330,21 @@ fn an_interrupted_merge_loses_nothing() {
 #[test]
 fn snapshots_are_found_within_joined_objects_and_can_be_named() {
     let objects = MemoryObjects::default();
-    Counter::shard(&objects, 0, SOON).count_to(65);
-    Counter::shard(&objects, 1, MergeSettings { pieces: 3, ..SOON }).count_to(35);
+    Counter::shard(&objects, 0, EAGER_MERGE).count_to(65);
+    Counter::shard(
+        &objects,
+        1,
+        MergeSettings {
+            pieces: 3,
+            ..EAGER_MERGE
+        },
+    )
+    .count_to(35);
     for second in 1..40 {
         let wanted = to(Point::Time(time_of(second) + 500));
         let (point, _) = named::save(&objects, &format!("at{second}"), &wanted, 0).unwrap();
         let direct = restore(&objects, &wanted, Arc::new(SimDisk::new())).unwrap();
-        let kept = restore(
+        let retained = restore(
             &point.archive(&objects),
             &point.restore_target(&objects).unwrap(),
             Arc::new(SimDisk::new()),
@@ -345,7 +353,7 @@ fn snapshots_are_found_within_joined_objects_and_can_be_named() {
             [direct.index, direct.other_shards[0].index],
             [second.min(34); 2]
         );
-        assert_eq!(kept.unwrap(), direct);
+        assert_eq!(retained.unwrap(), direct);
     }
     assert_eq!(broken(&objects), "");
 }
@@ -353,7 +361,7 @@ fn snapshots_are_found_within_joined_objects_and_can_be_named() {
 #[test]
 fn a_named_point_outlasts_retention_until_it_is_released() {
     let objects = MemoryObjects::default();
-    let mut counter = Counter::new(&objects, 1, SOON);
+    let mut counter = Counter::new(&objects, 1, EAGER_MERGE);
     counter.count_to(15);
     let keep = |name| named::save(&objects, name, &latest(), 0).map_err(|error| error.to_string());
     keep("v1.2").unwrap();

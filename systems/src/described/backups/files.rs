@@ -28,12 +28,12 @@ async fn recreate(node: &NodeContext, directory: PathBuf) -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// Deletes the backups up to number `last`, except those in `kept`.
-pub async fn remove_except(node: &NodeContext, last: u32, kept: &[u32]) -> Result<()> {
-    if kept.is_empty() {
+/// Deletes the backups up to number `last`, except those in `retained`.
+pub async fn remove_except(node: &NodeContext, last: u32, retained: &[u32]) -> Result<()> {
+    if retained.is_empty() {
         return Ok(node.node().remove_folder(&root(node)).await?);
     }
-    for number in (1..=last).filter(|number| !kept.contains(number)) {
+    for number in (1..=last).filter(|number| !retained.contains(number)) {
         node.node().remove_folder(&directory(node, number)).await?;
     }
     Ok(())

@@ -4,7 +4,7 @@
 //! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
 
 use super::Description;
-use crate::described::ask::Request;
+use crate::described::request::Request;
 use crate::described::{backups, members, nodes, snapshots, tuning};
 use crate::{Error, Result};
 use schemars::JsonSchema;

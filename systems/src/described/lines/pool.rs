@@ -63,8 +63,8 @@ impl ClientPool {
         installation: &Installation,
     ) -> Result<Self> {
         let names = StaticNames::new(description, settings);
-        let words = description.client_command();
-        let mut program = words.first().and_then(|word| word.fill(&names).ok());
+        let args = description.client_command();
+        let mut program = args.first().and_then(|word| word.fill(&names).ok());
         let container =
             installation.for_client(description, program.as_deref().unwrap_or_default())?;
         if let (Some(program), None) = (&mut program, &container) {

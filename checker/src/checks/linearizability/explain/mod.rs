@@ -14,14 +14,14 @@ pub(crate) mod possible;
 
 use self::involved::{Involved, involved};
 use self::possible::Possible;
-use super::search::{Answer, Limits, SearchResult, first_try};
+use super::search::{Limits, SearchOutcome, SearchResult, first_try};
 use super::{Linearizable, Object, any_succeeded, objects};
 use crate::explain::claims::bounds;
 use crate::explain::frontier::{Frontier, frontier};
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::explain::verify::{self, Refutation};
-use crate::explain::words::describe;
+use crate::explain::wording::describe;
 use crate::findings::{completions, ms};
 use crate::history::Operation;
 use crate::model::Model;
@@ -177,11 +177,14 @@ impl<M: Model> Linearizable<M> {
         budget: Budget,
     ) -> Validity {
         let objects = objects::<M>(operations, |op| (self.owns)(op));
-        let answers = self.check_objects(&objects, budget.deadline(Instant::now()), budget.memory);
-        let any = |wanted: fn(&Answer) -> bool| answers.iter().any(|found| wanted(&found.answer));
-        if any(|answer| *answer == Answer::NotLinearizable) {
+        let results = self.check_objects(&objects, budget.deadline(Instant::now()), budget.memory);
+        let any =
+            |wanted: fn(&SearchOutcome) -> bool| results.iter().any(|found| wanted(&found.outcome));
+        if any(|outcome| *outcome == SearchOutcome::NotLinearizable) {
             Validity::Invalid
-        } else if !any_succeeded(&objects) || any(|answer| matches!(answer, Answer::OutOf(_))) {
+        } else if !any_succeeded(&objects)
+            || any(|outcome| matches!(outcome, SearchOutcome::OutOf(_)))
+        {
             Validity::Unknown
         } else {
             Validity::Valid
@@ -199,14 +202,14 @@ impl<M: Model> Linearizable<M> {
         let completions = completions(&object.operations);
         let before = |end: usize| {
             self.check_object(&object.operations, end as u32, limits)
-                .answer
+                .outcome
         };
         // It is usually the operation at which the search got stuck.
         if let Some(&(end, at)) = completions
             .iter()
             .find(|(_, at)| Some(*at as u32) == suspect)
-            && let Answer::Linearizable(order) = before(end)
-            && before(end + 1) == Answer::NotLinearizable
+            && let SearchOutcome::Linearizable(order) = before(end)
+            && before(end + 1) == SearchOutcome::NotLinearizable
         {
             return Some((at, order));
         }
@@ -216,14 +219,14 @@ impl<M: Model> Linearizable<M> {
         while good < bad {
             let middle = good + (bad - good) / 2;
             match before(completions[middle].0 + 1) {
-                Answer::Linearizable(_) => good = middle + 1,
-                Answer::NotLinearizable => bad = middle,
-                Answer::OutOf(_) => return None,
+                SearchOutcome::Linearizable(_) => good = middle + 1,
+                SearchOutcome::NotLinearizable => bad = middle,
+                SearchOutcome::OutOf(_) => return None,
             }
         }
         let (end, at) = completions[bad];
         Some(match before(end) {
-            Answer::Linearizable(order) => (at, order),
+            SearchOutcome::Linearizable(order) => (at, order),
             _ => (at, Vec::new()),
         })
     }

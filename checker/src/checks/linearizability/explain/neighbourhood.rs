@@ -1,7 +1,7 @@
 //! Reduces a long non-linearizable history to a small part that is not linearizable either.
 
 use super::super::entries::NO_DEADLINE;
-use super::super::search::{Answer, Limits};
+use super::super::search::{Limits, SearchOutcome};
 use super::super::{Linearizable, Object};
 use crate::explain::traces::Traces;
 use crate::history::Operation;
@@ -27,7 +27,7 @@ impl<M: Model> Linearizable<M> {
     ) -> Option<Object<'a>> {
         let part = Self::part(object, &traces.open(contradiction, MAX_PART)?);
         let found = self.check_object(&part.operations, NO_DEADLINE, limits);
-        (found.answer == Answer::NotLinearizable).then_some(part)
+        (found.outcome == SearchOutcome::NotLinearizable).then_some(part)
     }
 
     /// Returns a small non-linearizable subset of an object's operations around the suspects in `near`, including the
@@ -58,7 +58,7 @@ impl<M: Model> Linearizable<M> {
                 let members = traces.open(&members, MAX_PART)?;
                 let part = Self::part(object, &members);
                 let found = self.check_object(&part.operations, NO_DEADLINE, limits);
-                (found.answer == Answer::NotLinearizable).then_some(members)
+                (found.outcome == SearchOutcome::NotLinearizable).then_some(members)
             })
         };
         Some(Self::part(object, &counterexample.or_else(around)?))

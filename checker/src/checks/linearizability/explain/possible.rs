@@ -4,7 +4,7 @@
 //! probe operation ([`Probed`]), which enumerates the states that the object may have been in.
 
 use super::super::entries::{Class, Entries};
-use super::super::search::{Answer, Limits, first_try, search};
+use super::super::search::{Limits, SearchOutcome, first_try, search};
 use super::super::{Linearizable, Object};
 use crate::history::Operation;
 use crate::history::jsonl::SINGLE_KEY;
@@ -125,18 +125,18 @@ impl<M: Model> Linearizable<M> {
                 break;
             }
             let (op, ret) = with_value(culprit.op(), &value);
-            let (probe, answer) = replaced(culprit, op, ret);
+            let (probe, outcome) = replaced(culprit, op, ret);
             let mut operations: Vec<Operation<'_>> = object.operations.to_vec();
             for operation in &mut operations {
                 if operation.invoked_at == culprit.invoked_at {
                     operation.invocation = &probe;
-                    operation.completion = Some(&answer);
+                    operation.completion = Some(&outcome);
                 }
             }
-            match self.check_object(&operations, end, limits).answer {
-                Answer::Linearizable(_) => possible.values.push(value),
-                Answer::NotLinearizable => {}
-                Answer::OutOf(_) => possible.more = true,
+            match self.check_object(&operations, end, limits).outcome {
+                SearchOutcome::Linearizable(_) => possible.values.push(value),
+                SearchOutcome::NotLinearizable => {}
+                SearchOutcome::OutOf(_) => possible.more = true,
             }
         }
         possible
@@ -206,13 +206,13 @@ impl<M: Model> Linearizable<M> {
         mut limits: Limits,
     ) -> (Vec<Placement<M>>, bool) {
         let key = culprit.op().key().cloned().unwrap_or(SINGLE_KEY);
-        let (probe, answer) = replaced(culprit, Op::Generate { key }, Ret::Value(Value::Nil));
+        let (probe, outcome) = replaced(culprit, Op::Generate { key }, Ret::Value(Value::Nil));
         let at = operations.partition_point(|other| other.invoked_at < culprit.invoked_at);
         // Replace the culprit with the probe. If the other operations need the culprit's effect, keep it as an
         // indeterminate operation next to the probe.
         let mut operations = operations.to_vec();
         operations[at].invocation = &probe;
-        operations[at].completion = Some(&answer);
+        operations[at].completion = Some(&outcome);
         let mut found = self.probe_placements(&operations, at, max_states, &mut limits);
         if found.0.is_empty() {
             let unknown = Operation {
@@ -252,10 +252,10 @@ impl<M: Model> Linearizable<M> {
             let prepared = Entries::prepare(operations, end, initial, true);
             let searched = search(&prepared, *left);
             left.configurations = left.configurations.saturating_sub(searched.configurations);
-            let order = match searched.answer {
-                Answer::Linearizable(order) => order,
-                Answer::NotLinearizable => return (found, true),
-                Answer::OutOf(_) => return (found, false),
+            let order = match searched.outcome {
+                SearchOutcome::Linearizable(order) => order,
+                SearchOutcome::NotLinearizable => return (found, true),
+                SearchOutcome::OutOf(_) => return (found, false),
             };
             let entries = order.iter().map(|at| &prepared.entries[*at as usize]);
             let steps =
@@ -372,10 +372,10 @@ fn replaced(operation: &Operation<'_>, op: Op, ret: Ret) -> (Event, Event) {
         op: op.clone(),
         ..invocation.clone()
     };
-    let answer = Event {
+    let outcome = Event {
         op,
         phase: Phase::Ok(ret),
         ..invocation
     };
-    (probe, answer)
+    (probe, outcome)
 }

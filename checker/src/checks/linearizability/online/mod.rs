@@ -40,7 +40,7 @@ pub struct OnlineLinearizable<M> {
     /// Number of completed operations after which a stream advances; normally [`SEGMENT_LEN`].
     segment_len: usize,
     /// Number of operations buffered in all streams.
-    held: usize,
+    buffered: usize,
     /// Number of buffered operations above which all streams advance.
     buffer_limit: usize,
     configurations: u64,
@@ -63,7 +63,7 @@ impl<M: Model> OnlineLinearizable<M> {
             checked: 0,
             succeeded: false,
             segment_len: SEGMENT_LEN,
-            held: 0,
+            buffered: 0,
             buffer_limit: MIN_BUFFERED,
             configurations: 0,
             spent: Duration::ZERO,
@@ -101,9 +101,9 @@ impl<M: Model> OnlineLinearizable<M> {
         if stream.completed() >= self.segment_len {
             self.advance_stream(slot, false);
         }
-        if self.held > self.buffer_limit {
+        if self.buffered > self.buffer_limit {
             self.advance_all(false);
-            self.buffer_limit = MIN_BUFFERED.max(2 * self.held);
+            self.buffer_limit = MIN_BUFFERED.max(2 * self.buffered);
         }
     }
 
@@ -114,7 +114,7 @@ impl<M: Model> OnlineLinearizable<M> {
 
     /// Returns the number of buffered operations, for monitoring memory use.
     pub fn buffered(&self) -> usize {
-        self.held
+        self.buffered
     }
 
     /// Returns the verdict for all events observed. Operations without a completion are treated as indeterminate.
@@ -165,9 +165,9 @@ impl<M: Model> OnlineLinearizable<M> {
         }
         self.checked += 1;
         let stream = &mut self.streams[slot].1;
-        let held = stream.held();
+        let buffered = stream.buffered();
         stream.invoke(BufferedOp::new(event, self.events));
-        self.held = self.held + stream.held() - held;
+        self.buffered = self.buffered + stream.buffered() - buffered;
     }
 
     fn not_a_history(&mut self, event: &Event, why: &str) {
@@ -190,14 +190,14 @@ impl<M: Model> OnlineLinearizable<M> {
     fn advance_stream(&mut self, slot: usize, last: bool) {
         let started = Instant::now();
         let (key, stream) = &mut self.streams[slot];
-        let before = stream.held();
-        let bytes = |held: usize| held * BufferedOp::BYTES;
+        let before = stream.buffered();
+        let bytes = |buffered: usize| buffered * BufferedOp::BYTES;
         let budget = Budget {
             time: self.budget.time.saturating_sub(self.spent),
-            memory: self.budget.memory.saturating_sub(bytes(self.held)),
+            memory: self.budget.memory.saturating_sub(bytes(self.buffered)),
         };
         let advance = stream.advance(self.events, last, budget, &mut self.configurations);
-        self.held = self.held + stream.held() - before;
+        self.buffered = self.buffered + stream.buffered() - before;
         if let Advance::Refuted(culprit) = advance {
             self.end = Some(
                 culprit
@@ -206,10 +206,10 @@ impl<M: Model> OnlineLinearizable<M> {
             );
         }
         self.spent += started.elapsed();
-        if self.end.is_none() && bytes(self.held) > self.budget.memory {
+        if self.end.is_none() && bytes(self.buffered) > self.budget.memory {
             self.end = Some(Verdict::unknown(format!(
                 "memory ran out after {} events: {} operations were still waiting to be checked",
-                self.events, self.held
+                self.events, self.buffered
             )));
         }
     }

@@ -147,15 +147,16 @@ impl<M: Model> Stream<M> {
     pub fn complete(&mut self, invoked_at: u64, event: &Event, at: u64) -> bool {
         // Search from the back, since it is usually a recent operation.
         let mut unchecked = self.unchecked.iter();
-        let Some(found_at) = unchecked.rposition(|held| held.invoked_at == invoked_at) else {
+        let Some(found_at) = unchecked.rposition(|buffered| buffered.invoked_at == invoked_at)
+        else {
             // An abandoned stream has dropped its operations.
             return self.abandoned.is_some();
         };
-        let held = &mut self.unchecked[found_at];
-        if held.invocation.op != event.op {
+        let buffered = &mut self.unchecked[found_at];
+        if buffered.invocation.op != event.op {
             return false;
         }
-        held.completion = Some((at, event.clone()));
+        buffered.completion = Some((at, event.clone()));
         self.completed += 1;
         true
     }
@@ -165,7 +166,7 @@ impl<M: Model> Stream<M> {
         self.completed
     }
 
-    pub fn held(&self) -> usize {
+    pub fn buffered(&self) -> usize {
         self.carried.len() + self.parked_count + self.unchecked.len()
     }
 
@@ -186,27 +187,27 @@ impl<M: Model> Stream<M> {
         let known = self
             .unchecked
             .iter()
-            .position(|held| held.completion.is_none() && !last)
+            .position(|buffered| buffered.completion.is_none() && !last)
             .unwrap_or(self.unchecked.len());
         if self.abandoned.is_some() || (known == 0 && !last) {
             return Advance::Done;
         }
         let until = match self.unchecked.get(known) {
-            Some(held) => held.invoked_at,
+            Some(buffered) => buffered.invoked_at,
             None => now + 1,
         };
         let mut segment = take(&mut self.carried);
         segment.extend(
             self.unchecked
                 .drain(..known)
-                .filter(|held| !held.is_ignorable()),
+                .filter(|buffered| !buffered.is_ignorable()),
         );
         // Release the buffer, since the object may never be used again.
         if known < super::SEGMENT_LEN / 2 {
             self.unchecked.shrink_to_fit();
         }
         self.unpark(&mut segment);
-        segment.sort_unstable_by_key(|held| held.invoked_at);
+        segment.sort_unstable_by_key(|buffered| buffered.invoked_at);
         let passed = match self.pass(&segment, until, budget, configurations) {
             Ok(passed) => passed,
             Err(Limit::Memory) => return self.abandon("memory ran out", &segment),
@@ -231,7 +232,9 @@ impl<M: Model> Stream<M> {
     }
 
     fn abandon(&mut self, why: &str, segment: &[BufferedOp]) -> Advance {
-        let from = segment.first().map_or(0, |held| held.invocation.index);
+        let from = segment
+            .first()
+            .map_or(0, |buffered| buffered.invocation.index);
         self.abandoned = Some(format!("{why} in the operations starting at index {from}"));
         self.frontier = Vec::new();
         self.unchecked = VecDeque::new();
@@ -245,14 +248,18 @@ impl<M: Model> Stream<M> {
     fn unpark(&mut self, segment: &mut Vec<BufferedOp>) {
         let mut at = 0;
         while at < segment.len() && self.parked_count > 0 {
-            let held = &segment[at];
-            let event = held.completion.as_ref().map(|(_, event)| event);
+            let buffered = &segment[at];
+            let event = buffered.completion.as_ref().map(|(_, event)| event);
             let ret = match event.map(|event| &event.phase) {
                 Some(Phase::Ok(ret)) => Some(ret),
                 _ => None,
             };
-            let found = match M::footprint(&held.invocation.op, ret) {
-                None => self.parked.drain().flat_map(|(_, held)| held).collect(),
+            let found = match M::footprint(&buffered.invocation.op, ret) {
+                None => self
+                    .parked
+                    .drain()
+                    .flat_map(|(_, buffered)| buffered)
+                    .collect(),
                 Some(footprint) => footprint
                     .observes
                     .and_then(|value| self.parked.remove(&value))
@@ -267,27 +274,28 @@ impl<M: Model> Stream<M> {
     /// Keeps the operations that later segments still need, and drops the rest.
     fn keep(&mut self, segment: Vec<BufferedOp>) {
         let mut settled: Vec<u64> = Vec::with_capacity(segment.len());
-        for held in segment {
-            let done =
-                |saved: &SavedConfiguration<M>| saved.done.binary_search(&held.invoked_at).is_ok();
-            let past = held.is_ok()
-                && held
+        for buffered in segment {
+            let done = |saved: &SavedConfiguration<M>| {
+                saved.done.binary_search(&buffered.invoked_at).is_ok()
+            };
+            let past = buffered.is_ok()
+                && buffered
                     .completion
                     .as_ref()
                     .is_some_and(|(at, _)| *at < self.passed);
             if past || self.frontier.iter().all(done) {
-                settled.push(held.invoked_at);
+                settled.push(buffered.invoked_at);
                 continue;
             }
-            if !held.is_ok() && !self.frontier.iter().any(done) {
-                let footprint = M::footprint(&held.invocation.op, None);
+            if !buffered.is_ok() && !self.frontier.iter().any(done) {
+                let footprint = M::footprint(&buffered.invocation.op, None);
                 if let Some(value) = footprint.and_then(|footprint| footprint.installs) {
-                    self.parked.entry(value).or_default().push(held);
+                    self.parked.entry(value).or_default().push(buffered);
                     self.parked_count += 1;
                     continue;
                 }
             }
-            self.carried.push(held);
+            self.carried.push(buffered);
         }
         for saved in &mut self.frontier {
             saved
@@ -306,7 +314,7 @@ impl<M: Model> Stream<M> {
     ) -> Result<Passed<M>, Limit> {
         let operations: Vec<Operation<'_>> = segment
             .iter()
-            .map(|held| held.operation(self.passed))
+            .map(|buffered| buffered.operation(self.passed))
             .collect();
         let states: Vec<M> = self
             .frontier
@@ -355,7 +363,7 @@ impl<M: Model> Stream<M> {
         let roots = self.frontier.iter().zip(&numbers).map(|(saved, state)| {
             let mut root = Configuration::<S>::first(*state);
             for invoked_at in &saved.done {
-                let entry = segment.partition_point(|held| held.invoked_at < *invoked_at);
+                let entry = segment.partition_point(|buffered| buffered.invoked_at < *invoked_at);
                 let item = &schedule.items[entry];
                 match item.deadline {
                     NO_DEADLINE => root.used.insert(item.slot),

@@ -4,7 +4,7 @@ use super::limits;
 use super::random::{Opaque, SMALL, Shape, random_history};
 use crate::linearizability::Linearizable;
 use crate::linearizability::entries::{Entries, NO_DEADLINE};
-use crate::linearizability::search::{Answer, Limits, search};
+use crate::linearizability::search::{Limits, SearchOutcome, search};
 use crate::model::Register;
 use crate::{
     Budget, Checker, Event, History, Key, Op, Phase, ProcessId, Reason, Ret, Validity, Value,
@@ -33,7 +33,7 @@ fn a_limit_stops_the_search_and_reports_its_progress() {
             ..limits()
         },
     );
-    assert!(matches!(found.answer, Answer::OutOf(_)));
+    assert!(matches!(found.outcome, SearchOutcome::OutOf(_)));
     assert!(found.reached > 0 && (found.reached as usize) < prepared.schedule.order.len());
 }
 
@@ -159,10 +159,10 @@ fn a_hundred_thousand_equal_operations_are_decided() {
                 Entries::prepare(&operations, NO_DEADLINE, Register::default(), look_ahead);
             let found = search(&prepared, limits());
             assert_eq!(
-                matches!(found.answer, Answer::Linearizable(_)),
+                matches!(found.outcome, SearchOutcome::Linearizable(_)),
                 expected == Validity::Valid
             );
-            assert!(!matches!(found.answer, Answer::OutOf(_)));
+            assert!(!matches!(found.outcome, SearchOutcome::OutOf(_)));
         }
     }
     let history = groups(&[vec![write(1)], many(read(1)), vec![read(1)]]);

@@ -8,7 +8,7 @@ mod reasons;
 
 use super::Linearizable;
 use super::entries::{Entries, NO_DEADLINE};
-use super::search::{Answer, Limiter, Limits, Strategy, search, search_with_strategy};
+use super::search::{Limiter, Limits, SearchOutcome, Strategy, search, search_with_strategy};
 use super::slots::Mask;
 use super::states::States;
 use super::window;
@@ -33,17 +33,17 @@ fn limits() -> Limits {
 
 fn decide<M: Model>(initial: M, operations: &[Operation<'_>], look_ahead: bool) -> bool {
     let prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), look_ahead);
-    decided(initial, &prepared, search(&prepared, limits()).answer)
+    decided(initial, &prepared, search(&prepared, limits()).outcome)
 }
 
-fn decided<M: Model>(initial: M, prepared: &Entries<'_, M>, answer: Answer) -> bool {
-    match answer {
-        Answer::Linearizable(order) => {
+fn decided<M: Model>(initial: M, prepared: &Entries<'_, M>, outcome: SearchOutcome) -> bool {
+    match outcome {
+        SearchOutcome::Linearizable(order) => {
             check_witness(initial, prepared, &order);
             true
         }
-        Answer::NotLinearizable => false,
-        Answer::OutOf(limit) => panic!("{limit:?} ran out"),
+        SearchOutcome::NotLinearizable => false,
+        SearchOutcome::OutOf(limit) => panic!("{limit:?} ran out"),
     }
 }
 
@@ -59,17 +59,17 @@ fn results_of_all_searches<M: Model>(
         results_of_all_searches.push(decide(initial.clone(), operations, look_ahead));
         let mut prepared = Entries::prepare(operations, NO_DEADLINE, initial.clone(), look_ahead);
         for wide in [false, true] {
-            if wide && prepared.answer.is_none() {
+            if wide && prepared.outcome.is_none() {
                 prepared.schedule.force_scanning();
             }
             for strategy in [Strategy::Depth, Strategy::Relaxed, Strategy::Breadth] {
                 if strategy == Strategy::Relaxed && prepared.schedule.values.is_none() {
                     continue;
                 }
-                let answer = search_with_strategy(&prepared, strategy, wide, limits()).answer;
+                let outcome = search_with_strategy(&prepared, strategy, wide, limits()).outcome;
                 // The relaxed strategy may be inconclusive.
-                if strategy != Strategy::Relaxed || !matches!(answer, Answer::OutOf(_)) {
-                    results_of_all_searches.push(decided(initial.clone(), &prepared, answer));
+                if strategy != Strategy::Relaxed || !matches!(outcome, SearchOutcome::OutOf(_)) {
+                    results_of_all_searches.push(decided(initial.clone(), &prepared, outcome));
                 }
             }
         }
@@ -160,9 +160,9 @@ fn compare(shape: Shape) {
             ));
             (linearizable(&register, &operations), all)
         };
-        for answer in &results_of_all_searches {
+        for outcome in &results_of_all_searches {
             assert_eq!(
-                *answer, truth,
+                *outcome, truth,
                 "seed {seed}: {results_of_all_searches:?} in {history:#?}"
             );
         }

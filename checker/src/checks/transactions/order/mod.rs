@@ -147,7 +147,7 @@ pub(super) fn decide(
         .ids()
         .filter(|id| transactions.happened(*id))
         .collect();
-    let mut answer = SearchResult::Open(TOO_MANY_ORDERS.to_owned());
+    let mut result = SearchResult::Open(TOO_MANY_ORDERS.to_owned());
     if members.len() > MAX_DIRECT_SIZE {
         let is_registers = versions.certain.is_empty();
         if is_registers && has_commit_order(constraints, data, versions, meter)? {
@@ -159,9 +159,9 @@ pub(super) fn decide(
             Some(executed) => executed.order,
             None => sweep::sweep(transactions, versions, meter)?,
         };
-        answer = repair::repair(strict, &order, data, versions, meter)?;
-        if !matches!(answer, SearchResult::Allowed) && constraints != strict {
-            answer = match constraints.visibility {
+        result = repair::repair(strict, &order, data, versions, meter)?;
+        if !matches!(result, SearchResult::Allowed) && constraints != strict {
+            result = match constraints.visibility {
                 Visibility::All => repair::repair(constraints, &order, data, versions, meter)?,
                 _ if members.len() > MAX_FALLBACK_SIZE => {
                     by_stronger_model(model, &order, data, versions, meter)?
@@ -170,8 +170,8 @@ pub(super) fn decide(
             };
         }
     }
-    if members.len() > MAX_FALLBACK_SIZE || !matches!(answer, SearchResult::Open(_)) {
-        return Ok(Some(answer));
+    if members.len() > MAX_FALLBACK_SIZE || !matches!(result, SearchResult::Open(_)) {
+        return Ok(Some(result));
     }
     meter.stage("searching for a version order")?;
     let subproblem = Subproblem::new(constraints, members, data, versions, meter)?;
@@ -184,6 +184,6 @@ pub(super) fn decide(
             versions,
             meter,
         )?),
-        Solution::Open => answer,
+        Solution::Open => result,
     }))
 }

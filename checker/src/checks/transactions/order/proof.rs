@@ -11,7 +11,7 @@ use super::super::witness::{AnomalyStep, more_steps, timed};
 use super::constraints::{Constraints, TimePoints, Visibility};
 use super::reach::path;
 use super::search::{Refutation, Solution, search};
-use super::subproblem::{Edge, Subproblem, Why};
+use super::subproblem::{Edge, EdgeReason, Subproblem};
 use super::versions::Versions;
 use crate::meter::{Exhausted, Meter};
 use std::rc::Rc;
@@ -40,7 +40,7 @@ fn named(subproblem: &Subproblem, refutation: &Refutation) -> Vec<TxnId> {
                 is_named[subproblem.constraints.points.transaction(point) as usize] = true;
             }
             match &edge.why {
-                Why::Implied {
+                EdgeReason::Implied {
                     before,
                     after,
                     known,
@@ -52,8 +52,8 @@ fn named(subproblem: &Subproblem, refutation: &Refutation) -> Vec<TxnId> {
                     let known = &refutation.edges[..*known as usize];
                     indices.extend(path(subproblem.points(), known, *before, *after));
                 }
-                Why::Opposite(_, other) => todo.push((other, other.cycle.clone())),
-                Why::Own | Why::Direct(_) | Why::Assumed(_) => {}
+                EdgeReason::Opposite(_, other) => todo.push((other, other.cycle.clone())),
+                EdgeReason::Own | EdgeReason::Direct(_) | EdgeReason::Assumed(_) => {}
             }
         }
     }
@@ -183,7 +183,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
                 continue;
             }
             if to == initial {
-                if let Why::Implied {
+                if let EdgeReason::Implied {
                     before,
                     after,
                     known,
@@ -230,9 +230,11 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         depth: usize,
     ) -> Link {
         let kind = match edge.why {
-            Why::Direct(kind) => return self.direct_link(from, to, kind),
-            Why::Implied { kind, .. } | Why::Assumed(kind) | Why::Opposite(kind, _) => kind,
-            Why::Own => WW,
+            EdgeReason::Direct(kind) => return self.direct_link(from, to, kind),
+            EdgeReason::Implied { kind, .. }
+            | EdgeReason::Assumed(kind)
+            | EdgeReason::Opposite(kind, _) => kind,
+            EdgeReason::Own => WW,
         };
         // A dependency with direct evidence needs no path.
         let has_time = self.data.transactions().has_time;
@@ -255,7 +257,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
             }
         }
         let (why, because) = match &edge.why {
-            Why::Implied {
+            EdgeReason::Implied {
                 before,
                 after,
                 known,
@@ -278,7 +280,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
                     because,
                 )
             }
-            Why::Opposite(_, other) => {
+            EdgeReason::Opposite(_, other) => {
                 let because = if depth < MAX_DEPTH {
                     self.links(other, &other.cycle, depth + 1)
                 } else {

@@ -90,7 +90,7 @@ pub(super) fn repair(
             for component_txns in cyclic {
                 match state.solve_component(component_txns, data, meter)? {
                     Ok(members) => moved.extend(members),
-                    Err(answer) => return Ok(answer),
+                    Err(result) => return Ok(result),
                 }
             }
             if local_rounds == 0 {

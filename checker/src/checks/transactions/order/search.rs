@@ -8,7 +8,7 @@
 use super::super::graph::{Kinds, RW, WW};
 use super::constraints::{TimePoints, Visibility};
 use super::reach::{EdgeCycle, Reach};
-use super::subproblem::{Edge, Object, Reading, Subproblem, Why};
+use super::subproblem::{Edge, EdgeReason, Object, Reading, Subproblem};
 use crate::meter::{Exhausted, Meter};
 use std::rc::Rc;
 
@@ -73,12 +73,12 @@ impl OrderSearch<'_, '_> {
             return Ok(Solution::Open);
         }
         let mut with_first = edges.clone();
-        with_first.push(edge(first, Why::Assumed(first.2)));
+        with_first.push(edge(first, EdgeReason::Assumed(first.2)));
         let refuted = match self.solve(with_first)? {
             Solution::Refuted(refuted) => refuted,
             other => return Ok(other),
         };
-        edges.push(edge(second, Why::Opposite(second.2, refuted)));
+        edges.push(edge(second, EdgeReason::Opposite(second.2, refuted)));
         let outcome = self.solve(edges);
         self.meter.release::<Edge>(charged);
         outcome
@@ -118,7 +118,7 @@ enum Derived {
     TooMany,
 }
 
-fn edge((from, to, _): (u32, u32, Kinds), why: Why) -> Edge {
+fn edge((from, to, _): (u32, u32, Kinds), why: EdgeReason) -> Edge {
     Edge { from, to, why }
 }
 
@@ -153,7 +153,7 @@ impl Rules<'_> {
 
     fn push(&mut self, kind: Kinds, (from, to): (u32, u32), (before, after): (u32, u32)) {
         if from != to && !self.reach.is_before(from, to) {
-            let why = Why::Implied {
+            let why = EdgeReason::Implied {
                 kind,
                 before,
                 after,

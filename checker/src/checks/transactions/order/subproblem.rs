@@ -17,11 +17,11 @@ use std::rc::Rc;
 pub(super) struct Edge {
     pub from: u32,
     pub to: u32,
-    pub why: Why,
+    pub why: EdgeReason,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Why {
+pub(super) enum EdgeReason {
     /// The edge leads from a transaction's snapshot to its commit.
     Own,
     /// The edge follows directly from the history.
@@ -153,23 +153,27 @@ impl Subproblem {
     fn add_data(&mut self, versions: &Versions, meter: &mut Meter) -> Result<(), Exhausted> {
         let points = self.constraints.points;
         let mut edges = Vec::new();
-        let mut edge = |from: u32, to: u32, why: Why| edges.push(Edge { from, to, why });
+        let mut edge = |from: u32, to: u32, why: EdgeReason| edges.push(Edge { from, to, why });
         let initial = self.initial();
         for member in 0..=initial {
             let (reading, writing) = (points.reading(member), points.writing(member));
             if reading != writing {
-                edge(reading, writing, Why::Own);
+                edge(reading, writing, EdgeReason::Own);
             }
         }
         for object in &self.objects {
             meter.work(object.writers.len() + object.readings.len())?;
             for writer in &object.writers {
                 let succeeding = points.succeeding(*writer);
-                edge(points.writing(initial), succeeding, Why::Direct(WW));
+                edge(points.writing(initial), succeeding, EdgeReason::Direct(WW));
             }
             for reading in object.readings.iter().filter(|one| one.source != initial) {
                 let (from, to) = (reading.source, reading.reader);
-                edge(points.writing(from), points.reading(to), Why::Direct(WR));
+                edge(
+                    points.writing(from),
+                    points.reading(to),
+                    EdgeReason::Direct(WR),
+                );
             }
             let certain = versions.certain.get(object.key.at());
             let Some(certain) = certain.filter(|certain| !certain.is_empty()) else {
@@ -179,12 +183,12 @@ impl Subproblem {
             let certain: Vec<u32> = certain.iter().filter_map(writer).collect();
             for pair in certain.windows(2) {
                 let to = points.succeeding(pair[1]);
-                edge(points.writing(pair[0]), to, Why::Direct(WW));
+                edge(points.writing(pair[0]), to, EdgeReason::Direct(WW));
             }
             if let Some(last) = certain.last() {
                 for writer in object.writers.iter().filter(|one| !certain.contains(one)) {
                     let to = points.succeeding(*writer);
-                    edge(points.writing(*last), to, Why::Direct(WW));
+                    edge(points.writing(*last), to, EdgeReason::Direct(WW));
                 }
             }
         }
@@ -214,7 +218,7 @@ impl Subproblem {
                 self.edges.push(Edge {
                     from: points.writing(before),
                     to: points.reading(member),
-                    why: Why::Direct(PROCESS),
+                    why: EdgeReason::Direct(PROCESS),
                 });
             }
             if by_time && let Some(at) = operation.succeeded_at() {
@@ -243,7 +247,7 @@ impl Subproblem {
                 self.edges.push(Edge {
                     from: points.writing(*before),
                     to: points.reading(member),
-                    why: Why::Direct(REALTIME),
+                    why: EdgeReason::Direct(REALTIME),
                 });
             }
         }

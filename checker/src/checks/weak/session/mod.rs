@@ -19,7 +19,7 @@
 mod graph;
 mod versions;
 
-use crate::explain::words::action;
+use crate::explain::wording::action;
 use crate::findings::examine;
 use crate::history::Operation;
 use crate::linearizability::objects;

@@ -84,10 +84,10 @@ fn the_base_is_unchanged_if_no_reduction_fails() {
 #[test]
 fn the_search_stops_at_the_first_candidate_with_an_unknown_outcome() {
     let base = spec(4);
-    let unanswered = reduce(&base, |_| None).unwrap_err();
-    assert_eq!(unanswered.smallest, base);
-    assert_eq!(unanswered.trial, "less time");
-    assert_eq!(unanswered.candidate.time.to_string(), "30s");
+    let pending = reduce(&base, |_| None).unwrap_err();
+    assert_eq!(pending.smallest, base);
+    assert_eq!(pending.trial, "less time");
+    assert_eq!(pending.candidate.time.to_string(), "30s");
 }
 
 #[test]

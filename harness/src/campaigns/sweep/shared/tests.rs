@@ -150,7 +150,7 @@ fn later_writes_are_not_attributed_to_a_power_loss() {
         ..Recorded::default()
     });
     let second = &run.pieces[1];
-    let interval = second.stretch(&results).unwrap();
+    let interval = second.interval(&results).unwrap();
     assert_eq!((interval.from, interval.to), (2_000_000_000, 5_000_000_000));
     let at_stake = second.at_stake(&interval, &results).unwrap();
     assert_eq!((at_stake.from, at_stake.to), (2_000_000_000, 3_000_000_000));

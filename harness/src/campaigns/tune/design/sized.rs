@@ -332,7 +332,7 @@ impl Planner<'_> {
         let (capacity, logs) = (self.capacity, self.logs(plan));
         let Speed {
             deploy_s,
-            most_per_s,
+            most_per_s: max_per_s,
         } = capacity.speed;
         let Plan {
             design,
@@ -349,9 +349,9 @@ impl Planner<'_> {
         };
         let load_s = |bytes: u64| bytes as f64 / capacity.load_bytes_per_s;
         let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
-        let common_s = sizing.unpaced_writes as f64 / most_per_s
+        let common_s = sizing.unpaced_writes as f64 / max_per_s
             + sizing.paced_writes as f64 / design.writes_per_s;
-        let absence_s = sizing.away_s * design.writes_per_s / most_per_s;
+        let absence_s = sizing.away_s * design.writes_per_s / max_per_s;
         let restart_s = |bytes: u64, log: f64| {
             let written = bytes as f64 + log * self.tuning.write_bytes as f64;
             RESTART_S
@@ -371,7 +371,7 @@ impl Planner<'_> {
             } else {
                 deploy_s + load_s(*bytes)
             };
-            let filling_s = (log - common_writes).max(0.0) / most_per_s;
+            let filling_s = (log - common_writes).max(0.0) / max_per_s;
             states_s += base_s + common_s + SETTLING_S + filling_s;
             round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
             disk_bytes += files;
@@ -388,8 +388,8 @@ impl Planner<'_> {
                 .map(|bytes| cluster_bytes(*bytes, 0.0))
                 .sum::<f64>();
         }
-        design.setup_s = deploy_s
-            + (design.prefill_bytes.min(MAX_CHECK_STATE_BYTES) / VALUE) as f64 / most_per_s;
+        design.setup_s =
+            deploy_s + (design.prefill_bytes.min(MAX_CHECK_STATE_BYTES) / VALUE) as f64 / max_per_s;
         design.load_s = (states_s / logs.len() as f64 - design.setup_s).max(0.0);
         sizing.trial_s = round_s / logs.len() as f64;
         // The cluster that is running has a copy of its own.

@@ -10,9 +10,9 @@ use crate::campaigns::tune::mirror;
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
+use crate::run::maintenance::Maintenance;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedSpec;
-use crate::run::upkeep::Maintenance;
 use crate::run::{READY_TIMEOUT, machine};
 use crate::spec::Size;
 use futures::future::try_join_all;
@@ -253,13 +253,13 @@ impl Restarts {
 
     /// Saves disk space by linking the files that a variant has not changed to those of its base state.
     pub(super) fn share_with_base(&self, variant: usize, bytes: u64) -> Result<()> {
-        let (running, kept) = (self.directory.join("nodes"), self.path(variant, "kept"));
+        let (running, saved) = (self.directory.join("nodes"), self.path(variant, "kept"));
         for node in self.environment.nodes() {
             let data = systems::data_dir(node.as_ref());
             let relative = std::path::absolute(&running)
                 .ok()
                 .and_then(|running| data.strip_prefix(running).ok());
-            if let Some(data) = relative.map(|relative| kept.join(relative)) {
+            if let Some(data) = relative.map(|relative| saved.join(relative)) {
                 mirror::share(&self.base_path(bytes).join(node.id().to_string()), &data)
                     .harness_at(&data)?;
             }

@@ -7,9 +7,9 @@ use super::{KILL_TIMEOUT, Restarts, applied, nominal_time, overwrites, rename, s
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
+use crate::run::maintenance::Maintenance;
 use crate::run::prepare::ValidatedSpec;
 use crate::run::servers;
-use crate::run::upkeep::Maintenance;
 use results::sweep::WaitTime;
 use results::tune::Design;
 use std::time::Duration;
@@ -63,9 +63,9 @@ impl Restarts {
         let writes = overwrites(&checked.spec, count, absence.seed);
         let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
         let maintenance = Maintenance::new(system, &checked.spec, progress)
-            .with_max_period(super::tail::MAX_UPKEEP_PERIOD);
+            .with_max_period(super::tail::MAX_MAINTENANCE_PERIOD);
         maintenance
-            .beside(|| nominal_time(&writes, absence.design), load)
+            .run_during(|| nominal_time(&writes, absence.design), load)
             .await?;
         self.await_idle(checked).await;
         let (_, index) = self.leader_index(system).await?;

@@ -9,9 +9,9 @@ use crate::campaigns::tune::design::sized::{target_log, writes_per_unit};
 use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
+use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedSpec;
-use crate::run::upkeep::Maintenance;
 use results::amounts::count;
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
@@ -31,7 +31,7 @@ const MIN_FILL: f64 = 0.9;
 const MAX_FILL_ATTEMPTS: u32 = 3;
 /// Less frequent maintenance tasks are skipped in a tail, because they would only affect the variants with long
 /// intervals.
-pub const MAX_UPKEEP_PERIOD: Duration = Duration::from_secs(30);
+pub const MAX_MAINTENANCE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The parameters that the tails of all variants share.
 pub struct Tail<'a> {
@@ -80,7 +80,7 @@ impl Restarts {
             tail,
             checked,
             maintenance: Maintenance::new(system, &checked.spec, tail.progress)
-                .with_max_period(MAX_UPKEEP_PERIOD),
+                .with_max_period(MAX_MAINTENANCE_PERIOD),
         };
         let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
         let (((cost, mut costs), log), peaks) = self.with_peaks(system, load).await?;
@@ -224,7 +224,7 @@ impl Writer<'_> {
         let expected = Duration::from_secs_f64(total as f64 / design.writes_per_s);
         let load = self.restarts.send(system, &writes, expected);
         let latencies = tokio::select! {
-            done = self.maintenance.beside(|| nominal_time(&writes, design), load) => done?,
+            done = self.maintenance.run_during(|| nominal_time(&writes, design), load) => done?,
             never = marking => never,
         };
         marks.push(mark(total));

@@ -93,12 +93,12 @@ fn measure(args: &BenchPlanted, progress: &Progress) -> Result<Vec<Row>> {
             let planted = source.violations().into_iter().flat_map(|violation| {
                 let positions = POSITIONS
                     .iter()
-                    .filter(|(place, _)| !args.one || *place == "middle");
-                positions.map(move |(place, fraction)| (violation, *place, *fraction))
+                    .filter(|(position, _)| !args.one || *position == "middle");
+                positions.map(move |(position, fraction)| (violation, *position, *fraction))
             });
-            for (violation, place, fraction) in planted {
+            for (violation, position, fraction) in planted {
                 let what = format!(
-                    "{}, {operations} operations, {} {place}",
+                    "{}, {operations} operations, {} {position}",
                     source.name(),
                     violation.name()
                 );
@@ -110,7 +110,7 @@ fn measure(args: &BenchPlanted, progress: &Progress) -> Result<Vec<Row>> {
                         history: source.name(),
                         operations: *operations,
                         violation: violation.name(),
-                        place,
+                        place: position,
                         without: without.clone(),
                         with,
                     });

@@ -26,9 +26,9 @@ pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> 
         None => recorded(case)?,
     };
     let mut copies = case.stored.files.iter();
-    let beside = copies.find_map(|file| file.copy.as_ref()?.parent()?.to_str());
+    let adjacent = copies.find_map(|file| file.copy.as_ref()?.parent()?.to_str());
     plan["description"] = description;
-    plan["beside"] = beside.unwrap_or("nodes").into();
+    plan["beside"] = adjacent.unwrap_or("nodes").into();
     plan["settings"] = json!(case.settings);
     plan["nodes"] = json!(case.stored.run.nodes);
     plan["deadline"] = case.stored.spec.deadline.0.as_secs_f64().into();
@@ -54,7 +54,7 @@ fn description(case: &Case) -> Result<Value, String> {
         return Err("the script cannot start container images".into());
     }
     let is_prepared_java = !store.server.jar.is_empty() && !store.server.prepare.is_empty();
-    if store.shares_folder() || is_prepared_java {
+    if store.uses_shared_dir() || is_prepared_java {
         return Err(CANNOT_START.into());
     }
     Ok(description)

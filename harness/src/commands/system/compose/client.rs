@@ -10,7 +10,7 @@ use systems::described::{Description, shipped};
 /// Settings that give the client port of a shipped store, without dashes, dots, underscores and the store's name.
 const PORT_SETTINGS: [&str; 4] = ["port", "portnumber", "listenclienturls", "httpaddr"];
 /// Substrings of the settings that may make a shipped store's requests fail.
-const OBSTACLES: [&str; 8] = [
+const INCOMPATIBLE_SETTINGS: [&str; 8] = [
     "requirepass",
     "password",
     "aclfile",
@@ -54,7 +54,7 @@ pub fn describe(
         let key = key(name, store);
         !key.starts_with("allow")
             && !matches!(*value, "no" | "false")
-            && OBSTACLES.iter().any(|part| key.contains(part))
+            && INCOMPATIBLE_SETTINGS.iter().any(|part| key.contains(part))
     });
     let obstacles = obstacles.map(|(name, _)| name).unique().join(", ");
     if !obstacles.is_empty() {

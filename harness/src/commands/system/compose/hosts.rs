@@ -192,8 +192,8 @@ pub fn parse(servers: &[Service], notes: &mut Vec<String>) -> Vec<Launch<Vec<Par
             } else if let Some(Some(part)) = known.get(token) {
                 parts.push(part.clone());
             } else {
-                let pieces = runs(token, |c| c.is_alphanumeric().then_some(c.is_ascii_digit()));
-                parts.extend(pieces.map(|piece| Part::Text(piece.into())));
+                let fragments = runs(token, |c| c.is_alphanumeric().then_some(c.is_ascii_digit()));
+                parts.extend(fragments.map(|fragment| Part::Text(fragment.into())));
             }
         }
         parts
@@ -205,8 +205,8 @@ pub fn parse(servers: &[Service], notes: &mut Vec<String>) -> Vec<Launch<Vec<Par
             environment: server.environment.clone(),
         };
         // The field of an argument is the option in it or before it.
-        let previous = std::iter::once("").chain(server.words().map(String::as_str));
-        let options = server.words().zip(previous).map(|(word, previous)| {
+        let previous = std::iter::once("").chain(server.argv().map(String::as_str));
+        let options = server.argv().zip(previous).map(|(word, previous)| {
             if word.starts_with('-') {
                 word
             } else {

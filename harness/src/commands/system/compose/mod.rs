@@ -213,15 +213,15 @@ impl Layout {
             put(&mut server, "user", "ordinary");
         }
         let start =
-            |launch: &Launch<String>| Some(launch.start.clone()).filter(|words| !words.is_empty());
+            |launch: &Launch<String>| Some(launch.start.clone()).filter(|args| !args.is_empty());
         let entrypoints = Vec::from_iter(launches.iter().map(|launch| launch.entrypoint.clone()));
-        for (field, words) in [
+        for (field, args) in [
             ("entrypoint", entrypoints),
             ("start", launches.iter().map(start).collect()),
         ] {
-            let values = words
+            let values = args
                 .into_iter()
-                .map(|words| words.map_or(Value::Null, Value::from));
+                .map(|args| args.map_or(Value::Null, Value::from));
             distribute(field, values.collect(), &mut server, &mut nodes);
         }
         let environments = Vec::from_iter(launches.into_iter().map(|launch| launch.environment));

@@ -229,7 +229,7 @@ impl Translator<'_> {
                 .map(|(target, _)| target),
         );
         let arguments = server
-            .words()
+            .argv()
             .flat_map(|word| word.split([' ', '=']))
             .tuple_windows();
         let variables = server

@@ -191,7 +191,7 @@ fn roles<'a>(services: &[&'a Service]) -> Vec<Vec<&'a Service>> {
 /// Returns the program or subcommand that a service names, unless it is a wrapper.
 fn program(service: &Service) -> Option<&str> {
     let first = service
-        .words()
+        .argv()
         .next()
         .filter(|word| !word.starts_with('-'))?;
     let name = first.rsplit('/').next()?;
@@ -226,11 +226,14 @@ fn largest(groups: Vec<Vec<&Service>>) -> Option<Vec<&Service>> {
 /// Groups services, keeping their order.
 fn group<'a>(
     services: &[&'a Service],
-    is_alike: impl Fn(&Service, &Service) -> bool,
+    is_equivalent: impl Fn(&Service, &Service) -> bool,
 ) -> Vec<Vec<&'a Service>> {
     let mut groups: Vec<Vec<&Service>> = Vec::new();
     for &service in services {
-        match groups.iter_mut().find(|group| is_alike(group[0], service)) {
+        match groups
+            .iter_mut()
+            .find(|group| is_equivalent(group[0], service))
+        {
             Some(group) => group.push(service),
             None => groups.push(vec![service]),
         }

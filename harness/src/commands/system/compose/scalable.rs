@@ -65,7 +65,7 @@ fn can_rename(renamed: &[Service], servers: &[Service], files: &[&str]) -> bool 
         word.split(['.', '_'])
             .chain(word.split('.'))
             .chain(word.split('-'))
-            .any(|piece| names.contains(piece))
+            .any(|fragment| names.contains(fragment))
     };
     let texts = || servers.iter().flat_map(Service::texts);
     let in_files = files

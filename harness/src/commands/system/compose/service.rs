@@ -148,8 +148,8 @@ impl Service {
             addresses: networks()
                 .filter_map(|network| scalar(&network["ipv4_address"]))
                 .collect(),
-            entrypoint: words(fields, "entrypoint")?,
-            command: words(fields, "command")?,
+            entrypoint: argv(fields, "entrypoint")?,
+            command: argv(fields, "command")?,
             environment,
             ports: list(&fields["ports"])
                 .iter()
@@ -185,23 +185,23 @@ impl Service {
     }
 
     /// Returns the entry point and the command.
-    pub fn words(&self) -> impl Iterator<Item = &String> {
+    pub fn argv(&self) -> impl Iterator<Item = &String> {
         self.entrypoint.iter().chain(&self.command).flatten()
     }
 
     /// Returns the entry point, the command and the values of variables.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
-        self.words().chain(self.environment.values())
+        self.argv().chain(self.environment.values())
     }
 }
 
-fn words(fields: &Value, field: &str) -> Result<Option<Vec<String>>> {
+fn argv(fields: &Value, field: &str) -> Result<Option<Vec<String>>> {
     match &fields[field] {
         Value::Null => Ok(None),
         Value::String(line) => shlex::split(line)
             .map(Some)
             .ok_or(format!("{field}: a quotation mark is not closed")),
-        words => Ok(Some(strings(words))),
+        args => Ok(Some(strings(args))),
     }
 }
 

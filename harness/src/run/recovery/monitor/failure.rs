@@ -9,7 +9,7 @@ use crate::run::recovery::{SECOND, seconds};
 use itertools::Itertools;
 use nemesis::CrashLoop;
 use std::time::Duration;
-use systems::last_words;
+use systems::log_excerpt;
 
 /// Timeout of the request that a server must fail before it is called unresponsive or not ready.
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
@@ -50,8 +50,8 @@ impl Monitor<'_> {
             .first_error
             .to_lowercase()
             .contains("address already in use");
-        let timeout =
-            self.settings.answers_within.max(5 * SECOND) + if is_port_busy { TIME_WAIT } else { 0 };
+        let timeout = self.settings.startup_timeout.max(5 * SECOND)
+            + if is_port_busy { TIME_WAIT } else { 0 };
         let since = self.free_since();
         let exits = Vec::from_iter(crash_loop.exits.into_iter().filter(|exit| *exit >= since));
         exits.len() >= MIN_FAILED_STARTS && exits[exits.len() - 1] - exits[0] >= timeout
@@ -202,7 +202,7 @@ impl Monitor<'_> {
             node: server.node.to_string(),
             last_good: server.last_good,
             first_bad: server.first_bad.unwrap_or(now),
-            error: progress.latest.not_ready.as_deref().map(last_words::cause),
+            error: progress.latest.not_ready.as_deref().map(log_excerpt::cause),
             ..Finding::default()
         };
         if let Some(CrashLoop {
@@ -215,7 +215,7 @@ impl Monitor<'_> {
                 exits.len(),
                 seconds(exits[exits.len() - 1] - exits[0])
             );
-            finding.error = Some(last_words::cause(&first_error));
+            finding.error = Some(log_excerpt::cause(&first_error));
             finding.first_bad = finding
                 .first_bad
                 .min(exits[0])

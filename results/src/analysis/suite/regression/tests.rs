@@ -11,10 +11,10 @@ fn recorded() -> Vec<(&'static Metric, Vec<f64>)> {
         .lines()
         .filter(|line| !line.starts_with('#'));
     let of = |line: &str| {
-        let mut words = line.split(' ');
-        let metric = Metric::by_name(words.next().unwrap()).unwrap();
+        let mut tokens = line.split(' ');
+        let metric = Metric::by_name(tokens.next().unwrap()).unwrap();
         let values =
-            words.map(|word| sign(metric) * word.parse::<f64>().unwrap().max(EPSILON).ln());
+            tokens.map(|word| sign(metric) * word.parse::<f64>().unwrap().max(EPSILON).ln());
         (metric, values.collect())
     };
     lines.map(of).collect()

@@ -30,7 +30,7 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Plot {
         scale.draw(canvas);
         scale.marks(canvas, marks);
         for (at, curve) in chart.curves.iter().enumerate() {
-            draw(canvas, curve, color(at), aside(chart, at), &scale, &y);
+            draw(canvas, curve, color(at), x_offset(chart, at), &scale, &y);
         }
         let mut key = key(chart.curves.iter().map(|curve| curve.name.as_str()));
         if curve_cells().any(|curve_cell| curve_cell.summary.censored > 0) {
@@ -41,13 +41,13 @@ pub fn durations(chart: &Chart, marks: &[Mark]) -> Plot {
 }
 
 /// Returns the horizontal offset that separates curves at the same interval.
-fn aside(chart: &Chart, curve: usize) -> i32 {
+fn x_offset(chart: &Chart, curve: usize) -> i32 {
     8 * (2 * curve as i32 - (chart.curves.len() as i32 - 1))
 }
 
-fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Scale, y: &Axis) {
+fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, x_offset: i32, scale: &Scale, y: &Axis) {
     for curve_cell in &curve.places {
-        let x = scale.x(curve_cell.interval) + aside;
+        let x = scale.x(curve_cell.interval) + x_offset;
         for (at, point) in curve_cell.points.iter().enumerate() {
             // A deterministic jitter keeps points with the same duration apart.
             let x = x - 5 + (at as i32 * 7) % 11;
@@ -66,7 +66,7 @@ fn draw(canvas: &mut Canvas, curve: &Curve, color: Color, aside: i32, scale: &Sc
     }
     let predicted = curve.places.iter().filter_map(|curve_cell| {
         Some((
-            scale.x(curve_cell.interval) + aside,
+            scale.x(curve_cell.interval) + x_offset,
             y.at(curve_cell.predicted_ms?),
         ))
     });
@@ -112,7 +112,7 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         scale.draw(canvas);
         for (at, curve) in chart.curves.iter().enumerate() {
             for curve_cell in &curve.places {
-                let x = scale.x(curve_cell.interval) + aside(chart, at);
+                let x = scale.x(curve_cell.interval) + x_offset(chart, at);
                 let mut below = 0.0;
                 for (name, ms) in own(curve_cell) {
                     let extent = (y.at(below + ms), y.at(below));

@@ -8,9 +8,12 @@ mod scale;
 pub(crate) use backups::backups;
 pub use cost::costs;
 pub use durations::{durations, phases};
-pub use scale::{Mark, words as interval_words};
+pub use scale::{Mark, format_interval};
 
 use crate::report::draw::{Axis, Color, Frame};
+
+#[doc(hidden)]
+pub use crate::compat::report_plots_sweep::*;
 
 const FRAME: Frame = Frame::new(46, 248, 46);
 

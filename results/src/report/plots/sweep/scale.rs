@@ -31,7 +31,7 @@ impl Scale {
         };
         for interval in intervals {
             match amount(interval) {
-                Some(amount) => scale.intervals.push((amount, words(interval))),
+                Some(amount) => scale.intervals.push((amount, format_interval(interval))),
                 None => scale.never = true,
             }
         }
@@ -105,7 +105,7 @@ fn amount(interval: Interval) -> Option<f64> {
 }
 
 /// Formats an interval for the scale and for tables.
-pub fn words(interval: Interval) -> String {
+pub fn format_interval(interval: Interval) -> String {
     match interval {
         Interval::Entries(entries) => crate::amounts::count(entries),
         Interval::Bytes(bytes) => crate::amounts::size(bytes),

@@ -1,0 +1,181 @@
+//! Makes two variants identical in everything except what is being compared.
+//!
+//! A test adapts to its system: it omits unsupported faults and uses the workloads that the system supports. In a
+//! comparison, anything that one side has to omit is omitted on both sides.
+
+use super::interleaved::Pair;
+use crate::exit::{Failure, Result};
+use crate::run::prepare;
+use crate::spec::{Span, Spec};
+use nemesis::{Kind, PlannedFault, Target};
+use std::time::Duration;
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_compare_alignment::*;
+
+/// Time before the first fault.
+const LEAD_MS: u64 = 2_500;
+/// How long a killed leader stays down, which must be long enough for a failover. Other faults last `OTHER_MS`.
+const KILL_MS: u64 = 2_000;
+const OTHER_MS: u64 = 1_000;
+const PAUSE_MS: u64 = 1_200;
+/// Default duration of a run without kills.
+const DEFAULT_DURATION: Duration = Duration::from_secs(20);
+
+/// Aligns both specs and returns a sentence for each omission. `keep_time` is set if the user has specified a duration.
+pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
+    let Pair { a, b } = pair;
+    let (ours, theirs) = (a.checked()?, b.checked()?);
+    let (a, b) = (&mut a.spec, &mut b.spec);
+    let mut left_out = Vec::new();
+    if a.nemesis == b.nemesis && a.schedule.is_empty() && b.schedule.is_empty() {
+        let mut kinds = ours.kinds.clone();
+        for side in [&ours, &theirs] {
+            let (supported, missing) = side.faults_in(environment)?;
+            kinds.retain(|kind| supported.contains(kind));
+            let name = side.system.name();
+            left_out.extend(missing.iter().map(|why| {
+                format!("on both sides, because {name} does not support it, the fault {why}")
+            }));
+        }
+        left_out.dedup();
+        a.nemesis = kinds.iter().map(Kind::to_string).collect();
+        b.nemesis.clone_from(&a.nemesis);
+        if !keep_time {
+            // Leave time for each kind of fault once, and for a second leader kill.
+            let faults = faults(a, 0)?;
+            let end = faults
+                .get(kinds.len())
+                .or(faults.last())
+                .map(|last| end_ms(last).div_ceil(1_000));
+            let fitted = Spec {
+                time: Span(end.map_or(DEFAULT_DURATION, Duration::from_secs)),
+                ..a.clone()
+            };
+            // A test with a low rate needs its full duration to reach `min_ops`.
+            let suffices = |spec: &Spec| spec.rate * fitted.time.0.as_secs() >= 2 * spec.min_ops;
+            if suffices(a) && suffices(b) && prepare::plan(&fitted, &kinds, 0).is_ok() {
+                (a.time, b.time) = (fitted.time, fitted.time);
+            }
+        }
+    }
+    let (ours, theirs) = (ours.spec, theirs.spec);
+    if a.workloads == b.workloads && ours.workloads != theirs.workloads {
+        a.workloads = Vec::from_iter(
+            ours.workloads
+                .iter()
+                .filter(|name| theirs.workloads.contains(name))
+                .cloned(),
+        );
+        if a.workloads.is_empty() {
+            return Err(Failure::usage(
+                "--ab: the variants have no default workload in common; pass the same --workload to both",
+            ));
+        }
+        b.workloads.clone_from(&a.workloads);
+    }
+    if a.probe_every == b.probe_every {
+        a.probe_every = ours.probe_every.max(theirs.probe_every);
+        b.probe_every = a.probe_every;
+    }
+    if a.prefill == b.prefill {
+        a.prefill.0 = ours.prefill.0.min(theirs.prefill.0);
+        b.prefill = a.prefill;
+    }
+    Ok(left_out)
+}
+
+/// Returns the fault schedule of a run with kills: a leader kill, then each other kind once, repeated while time
+/// remains. This gives every pair of runs a recovery to compare.
+///
+/// A run without kills keeps its own schedule. If that is empty, its faults are drawn from the seed as usual.
+pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
+    let mut kinds: Vec<Kind> = spec.nemesis.iter().flat_map(|name| name.parse()).collect();
+    if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
+        return Ok(spec.schedule.clone());
+    }
+    kinds.sort_by_key(|kind| *kind != Kind::Kill);
+    let long = Spec {
+        time: Spec::default().time,
+        ..spec.clone()
+    };
+    let mut faults: Vec<PlannedFault> = Vec::new();
+    for (number, kind) in (1..).zip(kinds.iter().cycle()) {
+        let drawn = prepare::plan(&long, &[*kind], results::trials::seed(seed, number))?
+            .faults
+            .swap_remove(0);
+        let fault = PlannedFault {
+            number,
+            start_ms: faults.last().map_or(LEAD_MS, end_ms),
+            pause_ms: PAUSE_MS,
+            ..match kind {
+                Kind::Kill => PlannedFault {
+                    target: Target::Leader,
+                    duration_ms: KILL_MS,
+                    ..drawn
+                },
+                // Faults that must last until they have had their effect keep their longer duration.
+                _ if drawn.duration_ms >= 2 * OTHER_MS => drawn,
+                _ => PlannedFault {
+                    duration_ms: OTHER_MS,
+                    ..drawn
+                },
+            }
+        };
+        if end_ms(&fault) > spec.time.millis() {
+            break;
+        }
+        faults.push(fault);
+    }
+    Ok(faults)
+}
+
+fn end_ms(fault: &PlannedFault) -> u64 {
+    fault.start_ms + fault.duration_ms + fault.pause_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaigns::compare::interleaved::Variant;
+
+    #[test]
+    fn unsupported_faults_are_omitted_on_both_sides_and_every_run_kills_its_leader() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("small.yaml");
+        let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, leads: {text: a}}}, \
+                    operations: {read: {get: /, value: text}, write: {put: /}, cas: {post: /}}}";
+        std::fs::write(&file, text).unwrap();
+        let [a, b] = ["strata", file.to_str().unwrap()].map(|system| Variant {
+            flags: String::new(),
+            spec: Spec {
+                system: system.into(),
+                ..Spec::default()
+            },
+            binary: None,
+        });
+        let mut pair = Pair { a, b };
+        let left_out = align(&mut pair, "netns", false).unwrap();
+        assert!(
+            left_out.len() == 1 && left_out[0].contains("small does not support it, the fault lag"),
+            "{left_out:?}"
+        );
+        assert_eq!(
+            pair.a.spec,
+            Spec {
+                system: "strata".into(),
+                ..pair.b.spec
+            }
+        );
+        assert_eq!(pair.a.spec.workloads, ["register"]);
+        for seed in 0..20 {
+            let faults = faults(&pair.a.spec, seed).unwrap();
+            let kinds = Vec::from_iter(faults.iter().map(|fault| fault.kind));
+            assert_eq!(
+                kinds,
+                [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Kill]
+            );
+            assert!(faults[0].target == Target::Leader && faults[3].target == Target::Leader);
+        }
+    }
+}

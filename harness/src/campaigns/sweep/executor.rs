@@ -1,0 +1,207 @@
+//! Executes the runs of sweeps and tunings, and extracts the record of each.
+
+use super::grid::Point;
+use super::queue::Task;
+use super::schedule::Schedule;
+use super::shared::PlannedRun;
+use crate::campaigns::{ConsecutiveErrors, same_program};
+use crate::exit::{Failure, Result};
+use crate::run::evaluation::CheckedRun;
+use crate::run::session::Session;
+use crate::run_store::remove_data;
+use crate::spec::Spec;
+use checker::Validity;
+use results::Program;
+use results::sweep::{Cell, Repeat};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_executor::*;
+
+/// Initial estimate of the time that a run needs besides its load: deployment, final reads and checking.
+const OVERHEAD: Duration = Duration::from_secs(9);
+
+#[derive(Default)]
+pub struct RunExecutor {
+    /// The directory that run names are relative to. Runs are created in `runs`.
+    directory: PathBuf,
+    runs: PathBuf,
+    binary: Option<PathBuf>,
+    /// The server program when the campaign started.
+    program: Option<Program>,
+    finished: u32,
+    overhead: Duration,
+    prefill: Duration,
+    errors: ConsecutiveErrors,
+}
+
+/// The parameters of a run that serves a single cell.
+pub struct RunRequest<'a> {
+    pub cell: &'a Cell,
+    /// The number of the run within its cell, from 1.
+    pub number: u32,
+    pub faults: u32,
+    pub seed: u64,
+    /// Expected duration of its load.
+    pub expected: Duration,
+}
+
+impl RunExecutor {
+    pub fn new(
+        directory: &Path,
+        runs: PathBuf,
+        binary: Option<PathBuf>,
+        program: Option<Program>,
+    ) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            runs,
+            binary,
+            program,
+            ..Self::default()
+        }
+    }
+
+    /// Uses the mean prefill time of these specs for estimates until a run has finished.
+    pub fn expecting<'a>(
+        mut self,
+        specs: impl ExactSizeIterator<Item = &'a crate::spec::Spec>,
+    ) -> Self {
+        let count = specs.len().max(1) as u32;
+        self.prefill = specs
+            .map(crate::run::prefill::expected_time)
+            .sum::<Duration>()
+            / count;
+        self
+    }
+
+    /// Estimates the total duration of a run with this much load.
+    pub fn total(&self, load: Duration) -> Duration {
+        load + self
+            .overhead
+            .checked_div(self.finished)
+            .unwrap_or(OVERHEAD + self.prefill)
+    }
+
+    /// Executes a run and returns a record for each of its cells, or `None` if it was interrupted. A run that fails to
+    /// start is recorded without results; several such failures in a row are an error.
+    pub async fn make_shared(
+        &mut self,
+        session: &Session,
+        planned: &PlannedRun<'_>,
+        seed: u64,
+    ) -> Result<Option<Vec<Repeat>>> {
+        let (spec, began) = (planned.spec.clone(), Instant::now());
+        let checked = session
+            .run(spec, seed, self.binary.clone(), &self.runs)
+            .await;
+        if session.interrupt().happened() {
+            return Ok(None);
+        }
+        let (records, why_not) = match checked {
+            Ok(checked) => {
+                let overhead = began.elapsed().saturating_sub(planned.expected);
+                let why_not = "the servers could not be started with these settings";
+                (
+                    self.keep(session, planned, &checked, overhead)?,
+                    why_not.to_owned(),
+                )
+            }
+            Err(Failure::Harness(error)) if !self.errors.should_stop(false) => {
+                let why_not = format!("the run failed: {error:#}");
+                session.progress().note(&why_not);
+                (vec![None; planned.pieces.len()], why_not)
+            }
+            Err(failure) => return Err(failure),
+        };
+        let nothing = || Repeat {
+            seed,
+            valid: Validity::Unknown,
+            reason: why_not.clone(),
+            ..Repeat::default()
+        };
+        let repeats = planned
+            .pieces
+            .iter()
+            .zip(records)
+            .map(|(segment, records)| Repeat {
+                cell: segment.point.cell.number,
+                number: segment.task.number,
+                ..records.unwrap_or_else(nothing)
+            });
+        Ok(Some(repeats.collect()))
+    }
+
+    /// Extracts the record of each cell. `overhead` is the time that the run took beyond its load.
+    fn keep(
+        &mut self,
+        session: &Session,
+        planned: &PlannedRun<'_>,
+        checked: &CheckedRun,
+        overhead: Duration,
+    ) -> Result<Vec<Option<Repeat>>> {
+        self.errors = ConsecutiveErrors::default();
+        // If the program was rebuilt during the campaign, the results would mix two builds.
+        let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
+        same_program(directory, &self.program, now, "this run is discarded")
+            .map_err(Failure::harness)?;
+        self.finished += 1;
+        self.overhead += overhead;
+        let relative = directory.strip_prefix(&self.directory).unwrap_or(directory);
+        let mut repeats = planned.repeats(checked);
+        let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
+        for (segment, repeat) in planned.pieces.iter().zip(&mut repeats) {
+            faults += segment.task.faults;
+            if let Some(repeat) = repeat {
+                repeat.again = checked.recorded.run.repeat.clone();
+                repeat.run = relative.display().to_string();
+                if segment.point.cell.backup_interval_s().is_some() {
+                    repeat.count_backups(&checked.results);
+                }
+                recoveries += repeat.recoveries.len();
+                is_allowed |= results::sweep::is_allowed(&segment.point.cell, repeat);
+            }
+        }
+        let (valid, reason) = (checked.results.valid, &checked.results.reason);
+        session.progress().note(&format!(
+            "{valid}: {reason}; recoveries measured: {recoveries} of {faults}"
+        ));
+        if valid != Validity::Invalid || is_allowed {
+            remove_data(directory)?;
+        }
+        Ok(repeats)
+    }
+
+    /// Like [`Self::make_shared`], for a run of a single cell with the faults of `spec`.
+    pub async fn make(
+        &mut self,
+        session: &Session,
+        spec: Spec,
+        wanted: RunRequest<'_>,
+    ) -> Result<Option<Repeat>> {
+        let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
+        let planned = Schedule {
+            faults: spec.schedule.clone(),
+            expected: wanted.expected,
+            time: spec.time,
+        };
+        let task = Task {
+            cell: cell.number,
+            number: wanted.number,
+            faults,
+            seed,
+        };
+        let point = Point {
+            cell: cell.clone(),
+            spec,
+            recoveries: faults,
+            per_run: faults,
+            common: None,
+        };
+        let records = self
+            .make_shared(session, &PlannedRun::own(&point, task, planned), seed)
+            .await?;
+        Ok(records.and_then(|mut records| records.pop()))
+    }
+}

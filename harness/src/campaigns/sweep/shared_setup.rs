@@ -1,0 +1,66 @@
+//! Decides which cells of a sweep can share a deployment: those that differ only in settings that a restart can change.
+
+use crate::spec::Spec;
+use results::sweep::{Durability, Scenario};
+use std::collections::BTreeMap;
+use systems::{SERVER_DEFAULT, System};
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_shared_setup::*;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SharedSetup {
+    /// The spec without its name, its faults and the settings in `changing`.
+    fixed: Spec,
+    /// The settings that a restart can change, with defaults filled in.
+    pub changing: BTreeMap<String, String>,
+}
+
+impl SharedSetup {
+    /// Returns `None` if the cell needs runs of its own. That is the case if its faults, or the kill that changes the
+    /// settings, may lose acknowledged writes, because later cells would start from an incomplete state.
+    pub fn from_spec(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
+        let servers = system.servers()?;
+        let guarantees = system.guarantees();
+        let keeps_all = guarantees.durability == Some(Durability::Always);
+        let loses_power = guarantees.kill_loses_unsynced || scenario == Scenario::PowerLoss;
+        if loses_power && !keeps_all || scenario == Scenario::LoseEverything {
+            return None;
+        }
+        let mut fixed = Spec {
+            name: String::new(),
+            schedule: Vec::new(),
+            ..spec.clone()
+        };
+        let mut changing = BTreeMap::new();
+        for setting in system.settings() {
+            if !servers.can_set(setting.key) {
+                continue;
+            }
+            let chosen = fixed.settings.remove(setting.key);
+            let value = chosen.map(|value| value.0);
+            // A setting whose default the server chooses can be set, but not reset.
+            let default = (setting.default != SERVER_DEFAULT).then(|| setting.default.to_owned());
+            changing.extend(
+                value
+                    .or(default)
+                    .map(|value| (setting.key.to_owned(), value)),
+            );
+        }
+        Some(Self { fixed, changing })
+    }
+
+    /// Returns whether a restart can turn one configuration into the other.
+    pub fn shares_with(&self, other: &Self) -> bool {
+        self.fixed == other.fixed && self.changing.keys().eq(other.changing.keys())
+    }
+
+    /// Returns the settings that differ from those of `other`.
+    pub fn changed_from(&self, other: &Self) -> BTreeMap<String, String> {
+        let settings = self.changing.iter();
+        let changed = settings.filter(|(name, value)| other.changing.get(*name) != Some(value));
+        changed
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
+    }
+}

@@ -1,0 +1,198 @@
+//! Checks and measures a recorded run, and writes its results and reports.
+//!
+//! This module reads only the run directory, so `analyze` and `report` use the same code as the end of a run.
+
+use super::server_checks;
+use crate::exit::{Failure, Result};
+use crate::progress::Progress;
+use crate::spec::Spec;
+use crate::spec::stored::StoredSpec;
+use checker::history::rollback;
+use checker::{Budget, Checker, History, Validity, Verdict, explain};
+use results::report::Document;
+use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::run_evaluation::*;
+
+/// A run that has been checked and measured.
+pub struct CheckedRun {
+    /// The run's report.
+    pub said: Document,
+    /// The run's directory.
+    pub folder: RunDir,
+    pub recorded: Recorded,
+    pub results: Results,
+}
+
+/// Checks and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`. All input
+/// is read from the run directory.
+pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<CheckedRun> {
+    let stored = StoredSpec::read(&directory)?;
+    let history = read_history(&directory.history())?;
+    progress.phase("check", &format!("{} events", history.events.len()));
+    let checkers = super::workload::checkers(&stored.spec.workloads)?;
+    let budget = spec.check_budget();
+    let began = Instant::now();
+    let faults = directory.read_faults()?.items;
+    let samples = directory.read_status()?.items;
+    let spans = rollback::spans(&faults, &samples);
+    // The checkers treat writes that a restore may have undone as indeterminate. The metrics use the original history,
+    // where they count as lost.
+    let checked = if spans.is_empty() {
+        Cow::Borrowed(&history)
+    } else {
+        Cow::Owned(history.clone().with_unknown_outcomes(&spans))
+    };
+    let mut verdicts = verdicts(&checked, &checkers, budget);
+    if any_invalid(&verdicts) {
+        progress.phase("explain", "finding a minimal violation");
+        let left = Budget {
+            time: total_time_limit(&checkers, budget).saturating_sub(began.elapsed()),
+            ..budget
+        };
+        explain(&checked, &checkers, &mut verdicts, left);
+    }
+    // Processes are renumbered where writes were taken back, so only the original history identifies their clients.
+    let node_of = |index: u64| {
+        let events = &history.events;
+        let at = events.binary_search_by_key(&index, |event| event.index);
+        stored.run.node_of_process(events[at.ok()?].process.0)
+    };
+    explain::headline::add_all(&checked, &checkers, &mut verdicts, &node_of);
+    drop(checked);
+    verdicts.values_mut().for_each(Verdict::shorten);
+    if history.truncated {
+        let cut =
+            Verdict::unknown("the history ends in the middle of a line: the run was cut short");
+        verdicts.insert("history".into(), cut);
+    }
+    let probes = directory.read_probes()?.items;
+    let verdicts = server_checks::check(
+        verdicts,
+        &directory,
+        &stored.run,
+        &history,
+        &faults,
+        &probes,
+    );
+    let ledgers = super::workload::ledgers(&stored.spec.workloads, &history);
+    let mut recorded = Recorded {
+        run: stored.run,
+        history,
+        faults,
+        probes,
+        samples,
+        marks: stored.marks,
+        verdicts,
+        ledgers,
+        method: stored.method,
+    };
+    if recorded.marks.end == 0 {
+        recorded.complete_marks();
+        recorded.run.remarks.push(format!(
+            "The run was cut short: the verdict and the metrics cover the first {:.1} s.",
+            recorded.marks.end as f64 / 1e9
+        ));
+    }
+    let has_backups = recorded.verdicts.contains_key(super::backups::CHECK);
+    for Range { start, end } in spans.into_iter().filter(|_| !has_backups) {
+        recorded.run.remarks.push(format!(
+            "All servers were lost and restored from the archive, which was lagging, as the leader had reported. Writes \
+             acknowledged from {:.2} s to {:.2} s may be lost, so their outcome is treated as unknown.",
+            start as f64 / 1e9,
+            end.min(recorded.marks.end) as f64 / 1e9
+        ));
+    }
+    if any_invalid(&recorded.verdicts) {
+        super::faults::repeat_with_replay(&mut recorded.run, &directory);
+    }
+    progress.phase("measure", "outages, recovery times, latency");
+    let results = results::measure(&recorded);
+    directory.write_results(&results)?;
+    let summary = write_reports(&directory, &recorded, &results)?;
+    Ok(CheckedRun {
+        said: summary,
+        folder: directory,
+        recorded,
+        results,
+    })
+}
+
+/// Returns the records and results of one interval of a run, as if it were a run of its own.
+pub fn measure_interval(
+    interval: &RunInterval,
+    whole: &Recorded,
+    results: &Results,
+) -> (Recorded, Results) {
+    let mut part = interval.extract(whole);
+    part.ledgers = ledgers(&part);
+    let measured = interval.measure(&part, results);
+    (part, measured)
+}
+
+/// Returns the loss metrics of the ledger writes that were invoked in an interval.
+pub fn ledgers_of(interval: &RunInterval, whole: &Recorded) -> Vec<LedgerMetrics> {
+    ledgers(&interval.extract(whole))
+}
+
+fn ledgers(part: &Recorded) -> Vec<LedgerMetrics> {
+    super::workload::ledgers(std::slice::from_ref(&part.run.workload), &part.history)
+}
+
+/// Writes the plots, the HTML report and the JUnit file, and returns the report.
+pub fn write_reports(
+    directory: &RunDir,
+    recorded: &Recorded,
+    results: &Results,
+) -> Result<Document> {
+    let plots = results::plots::draw(recorded, results);
+    directory.write_plots(&plots)?;
+    let summary = results::report::run::document(results, &plots, &directory.read_spec()?);
+    directory.write_report(&summary.html())?;
+    directory.write_junit(&results::junit::render(results))?;
+    Ok(summary)
+}
+
+/// Runs each checker. The verdict of a checker that panics is unknown.
+pub fn verdicts(
+    history: &History,
+    checkers: &[Box<dyn Checker>],
+    budget: Budget,
+) -> BTreeMap<String, Verdict> {
+    checker::check_all(history, checkers, budget)
+}
+
+/// Returns the total time limit of the checkers, each of which gets the whole budget.
+pub fn total_time_limit(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
+    let online = checkers.iter().filter(|checker| checker.name() != "stats");
+    budget.time.saturating_mul(online.count().max(1) as u32)
+}
+
+/// Explains the invalid verdicts within the remaining budget.
+pub fn explain(
+    history: &History,
+    checkers: &[Box<dyn Checker>],
+    verdicts: &mut BTreeMap<String, Verdict>,
+    left: Budget,
+) {
+    let budget = Budget {
+        time: left.time.min(explain::DEFAULT_TIME_LIMIT),
+        ..left
+    };
+    explain::explain_all_within(history, checkers, verdicts, budget);
+}
+
+/// Reads a history. An error is a usage error that names the file, line and column.
+pub fn read_history(path: &Path) -> Result<History> {
+    History::from_path(path).map_err(Failure::usage)
+}
+
+fn any_invalid(verdicts: &BTreeMap<String, Verdict>) -> bool {
+    verdicts.values().any(|one| one.valid == Validity::Invalid)
+}

@@ -1,0 +1,78 @@
+//! Runs a system's maintenance tasks, such as compaction: each once before the load, and then at its interval.
+
+use crate::progress::Progress;
+use crate::spec::Spec;
+use std::time::Duration;
+use systems::System;
+
+/// Interval between checks for tasks that are due.
+const TICK: Duration = Duration::from_millis(50);
+
+pub(crate) struct Maintenance<'a> {
+    system: &'a dyn System,
+    progress: &'a Progress,
+    tasks: Vec<(&'static str, Duration)>,
+}
+
+impl<'a> Maintenance<'a> {
+    /// Collects the system's tasks if the spec enables `maintenance`, and none otherwise.
+    pub fn new(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
+        let tasks = match spec.upkeep {
+            Some(true) => system.upkeep(),
+            _ => Vec::new(),
+        };
+        Self {
+            system,
+            progress,
+            tasks,
+        }
+    }
+
+    /// Leaves out the tasks that run less often than once in `period`.
+    pub fn with_max_period(mut self, period: Duration) -> Self {
+        self.tasks.retain(|(_, every)| *every <= period);
+        self
+    }
+
+    pub async fn once(&self) {
+        for (task, _) in &self.tasks {
+            self.perform(task).await;
+        }
+    }
+
+    /// Runs the tasks as they become due, until `load` completes. `elapsed` returns the time since the load started.
+    pub async fn run_during<T>(
+        &self,
+        elapsed: impl Fn() -> Duration,
+        load: impl Future<Output = T>,
+    ) -> T {
+        let regularly = async {
+            let mut due: Vec<Duration> = self.tasks.iter().map(|(_, every)| *every).collect();
+            loop {
+                tokio::time::sleep(TICK).await;
+                for ((task, every), due) in self.tasks.iter().zip(&mut due) {
+                    if elapsed() >= *due {
+                        self.perform(task).await;
+                        *due = elapsed().max(*due + *every);
+                    }
+                }
+            }
+        };
+        tokio::select! {
+            done = load => done,
+            never = regularly => never,
+        }
+    }
+
+    /// Runs one task. A failure is only reported, because a fault may have caused it.
+    async fn perform(&self, task: &str) {
+        match self.system.perform_upkeep(task).await {
+            Ok(()) => tracing::info!(task, "maintenance task done"),
+            Err(error) => {
+                tracing::warn!(task, %error, "maintenance task failed");
+                self.progress
+                    .note(&format!("maintenance task {task} failed: {error}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! Validates a spec against its system and environment before anything is started.
+
+use super::plan::{OTHER_FAULTS_TIME, plan};
+use super::program::{self, Binary};
+use super::{crash_points, filesystem, machines, upgrade, workload};
+use crate::exit::{Failure, Result};
+use crate::spec::repeat::Repeat;
+use crate::spec::{Setting, Size, Span, Spec};
+use itertools::Itertools;
+use nemesis::explore::Explorer;
+use nemesis::{Capabilities, Kind};
+use results::Program;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use systems::System;
+use systems::described::{Described, Description};
+use testbed::disk::NO_DISKS;
+use testbed::doctor::EnvironmentKind;
+use testbed::environments;
+
+/// Minimum interval between probes through a client program, where each pending probe occupies a process.
+const MIN_PROGRAM_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
+
+/// Maximum time for which `lag` holds a follower back while it waits for the leader to truncate its log.
+const MAX_LAG_SECONDS: u64 = 25;
+
+/// A spec that has been validated as far as possible without side effects.
+pub struct ValidatedSpec {
+    pub spec: Spec,
+    pub system: Arc<dyn System>,
+    pub kinds: Vec<Kind>,
+    /// Whether the user chose no faults, so that the run uses those default faults that are available.
+    uses_default_faults: bool,
+    /// For each default fault that is unavailable, the reason.
+    missing: Vec<String>,
+    pub(super) binary: Binary,
+    /// Present if the run is a round of an exploration.
+    pub(super) explorer: Option<Arc<Explorer>>,
+}
+
+/// Like [`check`], for the rounds of an exploration.
+pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+    // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
+    // round's length.
+    let nemesis = if spec.nemesis == Spec::default().nemesis {
+        Vec::new()
+    } else {
+        spec.nemesis
+    };
+    let time = spec.time;
+    let mut checked = check(
+        Spec {
+            nemesis,
+            time: OTHER_FAULTS_TIME,
+            stretch: None,
+            ..spec
+        },
+        binary,
+    )?;
+    (checked.spec.time, checked.spec.stretch) = (time, spec.stretch);
+    if checked.system.servers().is_none() {
+        return Err(Failure::usage(format!(
+            "system {} has no servers to explore",
+            checked.spec.system
+        )));
+    }
+    let mut capabilities = capabilities(&checked.spec, requested_environment(&checked.spec)?);
+    let environment = super::session::choose(&checked)?;
+    if environment.name == "loopback" {
+        capabilities.no_disks.get_or_insert(format!(
+            "the environment is loopback ({}), and {NO_DISKS}",
+            environment.why
+        ));
+    }
+    match capabilities.no_disks {
+        Some(why) => Err(Failure::usage(format!(
+            "an exploration needs faulty disks, but {why}. `shakedown doctor` explains how to enable them"
+        ))),
+        None => Ok(checked),
+    }
+}
+
+/// Validates everything that can be validated without side effects. Both runs and `--plan` call this, so they reject
+/// the same specs.
+pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+    upgrade::add_fault(&mut spec);
+    let wanted = requested_environment(&spec)?;
+    let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
+    let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
+        [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
+        faults => faults.iter().map(|one| one.kind).sorted().dedup().collect(),
+    };
+    workload::by_names(&spec.workloads)?;
+    // `STRATA_BIN` applies only to strata, whereas `--binary` applies to whichever system is tested.
+    let is_strata_bin =
+        |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|own| own == *path.as_os_str());
+    let binary = match binary.filter(|path| described.is_none() || !is_strata_bin(path)) {
+        Some(path) => Binary::Named(path),
+        None if wanted.is_remote() && described.is_none() => {
+            Binary::Sibling(program::sibling("strata")?)
+        }
+        None => Binary::BuiltIn,
+    };
+    let with_settings = |spec: &Spec| {
+        let options = systems::registry::Options {
+            binary: binary.path().map(Path::to_owned),
+            settings: spec.system_settings(),
+        };
+        let system = match described {
+            Some(description) => Described::at(description, options, wanted.is_remote())
+                .map(|system| Arc::new(system) as _),
+            None => systems::by_name(&spec.system, options),
+        };
+        system.map_err(Failure::usage)
+    };
+    let mut system = with_settings(&spec)?;
+    let can_archive = system.settings().iter().any(|known| known.key == "archive");
+    if nemesis::need_archive(&kinds) && system.archive().is_none() && can_archive {
+        // By default, the archive is a directory next to the nodes' directories.
+        spec.settings
+            .insert("archive".into(), Setting("folder".into()));
+        system = with_settings(&spec)?;
+    }
+    upgrade::offer(&spec, system.as_ref())?;
+    let usual = workload::defaults_for(system.as_ref());
+    if described.is_some() && spec.workloads == Spec::default().workloads && !usual.is_empty() {
+        spec.workloads = usual;
+    }
+    workload::check_served(&spec.workloads, system.as_ref())?;
+    let by_program =
+        |description: &Description| description.client.is_some() || description.maelstrom.is_some();
+    if described.is_some_and(by_program) {
+        spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
+    }
+    spec.adapt_to(described)?;
+    if system.shares_folder() && wanted.is_remote() {
+        return Err(Failure::usage(format!(
+            "env: {} uses {{shared}}, a directory that only nodes on this machine can share",
+            system.name()
+        )));
+    }
+    // Maelstrom programs keep all state in memory, and most send all of it to each other.
+    if described.is_some_and(|description| description.maelstrom.is_some())
+        && spec.prefill == Spec::default().prefill
+    {
+        spec.prefill = Size(0);
+    }
+    if system.servers().is_none() && !kinds.is_empty() {
+        return Err(Failure::usage(format!(
+            "nemesis: system {} has no servers to inject faults into; use --nemesis none",
+            spec.system
+        )));
+    }
+    if wanted.is_remote() && nemesis::need_archive_disk(&kinds) {
+        return Err(Failure::usage(
+            "nemesis: archive needs a disk that all nodes share, as those of netns do",
+        ));
+    }
+    if kinds.contains(&Kind::Clock)
+        && !wanted.is_remote()
+        && described.and_then(Description::image_name).is_some()
+    {
+        return Err(Failure::usage(
+            "nemesis: clock: programs in a container image can't load this machine's libfaketime; use ssh or vagrant",
+        ));
+    }
+    let capabilities = capabilities(&spec, wanted);
+    let uses_default_faults =
+        described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
+    let mut missing = Vec::new();
+    if uses_default_faults {
+        (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
+        let has_indexes = system
+            .monitor()
+            .is_some_and(|monitor| monitor.tells_log_start());
+        if kinds.contains(&Kind::Lag) && !has_indexes {
+            kinds.retain(|kind| *kind != Kind::Lag);
+            missing.push(format!(
+                "lag: {} does not report where its log begins, so this fault needs many writes; enable it with --nemesis lag",
+                system.name()
+            ));
+        }
+    }
+    nemesis::check_at(&kinds, &capabilities, system.as_ref())
+        .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
+    if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
+        backups.check_installed().map_err(Failure::usage)?;
+    }
+    plan(&spec, &kinds, 0)?;
+    nemesis::check_schedule(&spec.schedule, system.as_ref())
+        .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
+    filesystem::check(&spec, system.as_ref())?;
+    crash_points::check(&spec, &capabilities)?;
+    check_scheduled_settings(&spec, with_settings)?;
+    if system.servers().is_some() {
+        machines::check(wanted, &spec)?;
+    }
+    Ok(ValidatedSpec {
+        spec,
+        system,
+        kinds,
+        uses_default_faults,
+        missing,
+        binary,
+        explorer: None,
+    })
+}
+
+/// Validates the settings that scheduled faults change, by applying them in order to systems that are never started.
+fn check_scheduled_settings(
+    spec: &Spec,
+    system: impl Fn(&Spec) -> Result<Arc<dyn System>>,
+) -> Result<()> {
+    let mut then = spec.clone();
+    for (number, fault) in (1..)
+        .zip(&spec.schedule)
+        .filter(|(_, fault)| !fault.settings.is_empty())
+    {
+        let refused = |why: String| {
+            Failure::usage(format!("schedule: fault {number} ({}): {why}", fault.kind))
+        };
+        let changed = fault.settings.clone().into_iter();
+        then.settings
+            .extend(changed.map(|(name, value)| (name, Setting(value))));
+        let system = system(&then).map_err(|why| refused(why.to_string()))?;
+        if let Some(servers) = system.servers() {
+            servers
+                .set(&fault.settings)
+                .map_err(|why| refused(why.to_string()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns an explanation if the write rate is too low for `lag` to leave a follower behind the start of the log.
+fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
+    let retained = system.monitor()?.entries_kept()?;
+    // About half of the operations write.
+    let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
+    let seconds = retained / writes.max(1);
+    (seconds > MAX_LAG_SECONDS).then(|| {
+        format!(
+            "lag: the servers keep {retained} log entries, and at about {writes} writes per second it takes {seconds} s until \
+             those that a follower needs are gone"
+        )
+    })
+}
+
+/// Returns the environment's support for faults, as far as it is known before the environment is created.
+fn capabilities(spec: &Spec, wanted: EnvironmentKind) -> Capabilities {
+    Capabilities {
+        name: spec.env.clone(),
+        nodes: spec.nodes,
+        cuts: true,
+        no_shapes: wanted
+            .description()
+            .filter(|known| !known.shapes)
+            .map(|_| environments::NO_TRAFFIC_SHAPING.into()),
+        reboots: wanted.is_remote(),
+        no_disks: match wanted.description() {
+            Some(known) if !known.disks => Some(NO_DISKS.into()),
+            Some(known) if known.elsewhere => None,
+            _ => testbed::disk::unavailable(),
+        },
+        no_clocks: match wanted.description() {
+            Some(known) if known.elsewhere => None,
+            Some(known) if known.name != "netns" => Some(environments::NO_CLOCKS.into()),
+            _ => testbed::netns::clock::unavailable(),
+        },
+    }
+}
+
+/// Parses the environment that the spec requests.
+pub fn requested_environment(spec: &Spec) -> Result<EnvironmentKind> {
+    spec.env
+        .parse()
+        .map_err(|error| Failure::usage(format!("env: {error}")))
+}
+
+fn kind(name: &str) -> Result<Kind> {
+    name.parse()
+        .map_err(|error| Failure::usage(format!("nemesis: {error}")))
+}
+
+impl ValidatedSpec {
+    /// Returns the kinds of fault that a run uses in this environment, and the reasons why other default faults are
+    /// unavailable.
+    pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
+        let (mut kinds, mut missing) = (self.kinds.clone(), self.missing.clone());
+        if !self.uses_default_faults {
+            return Ok((kinds, missing));
+        }
+        if let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref()) {
+            kinds.retain(|kind| *kind != Kind::Lag);
+            missing.push(why);
+        }
+        let capabilities = Capabilities {
+            name: environment.to_owned(),
+            ..capabilities(&self.spec, requested_environment(&self.spec)?)
+        };
+        let (supported, more) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
+        missing.extend(more);
+        Ok((supported, missing))
+    }
+
+    /// Returns those of these kinds of fault that are possible in this environment.
+    pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
+        let capabilities = Capabilities {
+            name: environment.to_owned(),
+            ..capabilities(&self.spec, requested_environment(&self.spec)?)
+        };
+        Ok(nemesis::available(kinds, &capabilities, self.system.as_ref()).0)
+    }
+
+    /// Returns all settings that are passed to the servers: those of the spec, and defaults for the rest.
+    pub fn settings(&self) -> BTreeMap<String, String> {
+        let passed = self
+            .system
+            .settings()
+            .into_iter()
+            .filter(|setting| setting.default != systems::SERVER_DEFAULT);
+        let defaults = passed.map(|setting| (setting.key.to_owned(), setting.default.to_owned()));
+        defaults.chain(self.spec.system_settings()).collect()
+    }
+
+    /// If `path` is the stored spec of an earlier run, prints what has changed since that run.
+    pub fn print_differences(&self, path: &Path) {
+        if path.is_file()
+            && let Ok(text) = crate::spec::settings(path)
+            && let Some(repeat) = Repeat::load(&text, path)
+        {
+            let program = self.program().ok().flatten();
+            for difference in repeat.differences(&self.spec, self.system.as_ref(), program) {
+                eprintln!("repeat: {}", text::shown::lines(&difference));
+            }
+        }
+    }
+
+    /// Returns the server program, if the system has one.
+    pub fn program(&self) -> Result<Option<Program>> {
+        self.binary.program(&self.spec, self.system.as_ref())
+    }
+}

@@ -1,0 +1,115 @@
+//! A watchdog that enforces time and memory limits on checking.
+//!
+//! Checkers observe their own budgets, but they cannot account for a long step between two clock reads, for copies
+//! while a table grows, or for memory that the allocator retains. The work therefore runs on a separate thread and
+//! sends its intermediate results. When a limit is reached, that thread is abandoned, and the process is expected to
+//! exit soon.
+
+use super::machine::bytes;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+#[doc(hidden)]
+pub use crate::compat::run_watchdog::*;
+
+/// Interval between checks of the time and memory limits.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The limits that the watchdog enforces.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    pub time: Duration,
+    /// Maximum resident memory of the whole process, in bytes.
+    pub memory: u64,
+}
+
+/// Why the watchdog stopped waiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WatchdogStop {
+    ByItself,
+    OutOfTime,
+    OutOfMemory,
+}
+
+/// Runs `work` within `bounds`. Returns the last result that it sent, if any, and how it ended.
+pub fn within<T: Send + 'static>(
+    bounds: Bounds,
+    work: impl FnOnce(&Sender<T>) + Send + 'static,
+) -> std::io::Result<(Option<T>, WatchdogStop)> {
+    let deadline = Instant::now() + bounds.time;
+    let (results, received) = mpsc::channel();
+    std::thread::Builder::new()
+        .name("judge".to_owned())
+        .spawn(move || work(&results))?;
+    let mut last = None;
+    loop {
+        match received.recv_timeout(POLL_INTERVAL) {
+            Ok(result) => last = Some(result),
+            Err(RecvTimeoutError::Disconnected) => return Ok((last, WatchdogStop::ByItself)),
+            Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
+                return Ok((last, WatchdogStop::OutOfTime));
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                if resident_bytes().is_some_and(|held| held > bounds.memory) {
+                    return Ok((last, WatchdogStop::OutOfMemory));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the resident memory of this process in bytes, if the kernel reports it.
+pub fn resident_bytes() -> Option<u64> {
+    bytes("/proc/self/status", "VmRSS")
+}
+
+/// Returns the peak resident memory of this process in bytes.
+pub fn peak_resident_bytes() -> Option<u64> {
+    bytes("/proc/self/status", "VmHWM")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const UNLIMITED: Bounds = Bounds {
+        time: Duration::from_secs(600),
+        memory: u64::MAX,
+    };
+
+    #[test]
+    fn finished_work_returns_its_last_result() {
+        let ended = within(UNLIMITED, |results| {
+            for n in 0..3 {
+                results.send(n).unwrap();
+            }
+        });
+        assert_eq!(ended.unwrap(), (Some(2), WatchdogStop::ByItself));
+    }
+
+    #[test]
+    fn work_that_exceeds_a_limit_is_abandoned() {
+        let stuck = |_: &Sender<()>| {
+            loop {
+                std::thread::park();
+            }
+        };
+        let late = Bounds {
+            time: Duration::from_millis(20),
+            ..UNLIMITED
+        };
+        assert_eq!(
+            within(late, stuck).unwrap(),
+            (None, WatchdogStop::OutOfTime)
+        );
+        let small = Bounds {
+            memory: 1,
+            ..UNLIMITED
+        };
+        assert_eq!(
+            within(small, stuck).unwrap(),
+            (None, WatchdogStop::OutOfMemory)
+        );
+        assert!(resident_bytes() <= peak_resident_bytes() && resident_bytes() > Some(1 << 20));
+    }
+}

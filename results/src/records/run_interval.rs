@@ -1,0 +1,79 @@
+//! An interval of a run that is measured as if it were a separate run. Sweeps use this to measure several cells in one
+//! run.
+//!
+//! Earlier events are excluded from all counts, but status samples go back to the start of the run, because they show
+//! the age of the servers' state. The final reads belong to every interval, because they show which of its writes
+//! survived.
+
+use crate::records::recorded::{Marks, Recorded};
+use checker::{History, Phase};
+use serde::{Deserialize, Serialize};
+use std::collections::HashSet;
+
+#[doc(hidden)]
+pub use crate::compat::records_run_interval::*;
+
+/// An interval of a run. Times are nanoseconds since the start of the run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunInterval {
+    pub from: u64,
+    pub to: u64,
+    /// The numbers of the first and the last fault in the interval, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faults: Option<(u32, u32)>,
+}
+
+impl RunInterval {
+    fn has(&self, fault: u32) -> bool {
+        self.faults
+            .is_some_and(|(first, last)| (first..=last).contains(&fault))
+    }
+
+    /// Extracts the records of this interval. The verdicts and ledgers remain those of the whole run.
+    pub fn extract(&self, whole: &Recorded) -> Recorded {
+        let (from, to) = (self.from, self.to);
+        let records = whole.faults.iter().filter(|record| self.has(record.fault));
+        let probes = whole.probes.iter();
+        let probes = probes.filter(|probe| (from..to).contains(&probe.intended));
+        let samples = whole.samples.iter().filter(|sample| sample.time < to);
+        let mut run = whole.run.clone();
+        run.faults_asked = self.faults.map_or(0, |(first, last)| last + 1 - first);
+        Recorded {
+            run,
+            history: self.history(whole),
+            faults: records.cloned().collect(),
+            probes: probes.cloned().collect(),
+            samples: samples.cloned().collect(),
+            marks: Marks {
+                load_start: from,
+                load_end: to,
+                all_healed: to,
+                finale_start: to,
+                end: to,
+            },
+            verdicts: whole.verdicts.clone(),
+            ledgers: whole.ledgers.clone(),
+            method: whole.method,
+        }
+    }
+
+    /// Returns the operations that were invoked in this interval, and the final reads.
+    fn history(&self, whole: &Recorded) -> History {
+        let final_reads = whole.marks.finale_start;
+        let mut open = HashSet::new();
+        let events = whole.history.events.iter().filter(|event| {
+            let begins = event.phase == Phase::Invoke;
+            if !begins {
+                return open.remove(&event.process);
+            }
+            let belongs = (self.from..self.to).contains(&event.time)
+                || (final_reads > 0 && event.time >= final_reads);
+            belongs && open.insert(event.process)
+        });
+        History {
+            events: events.cloned().collect(),
+            header: whole.history.header.clone(),
+            ..History::default()
+        }
+    }
+}

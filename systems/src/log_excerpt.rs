@@ -1,0 +1,251 @@
+//! Extracts the lines of a log that explain why a program exited.
+
+#[doc(hidden)]
+pub use crate::compat::log_excerpt::*;
+
+/// Number of bytes to examine at the end of a log. It is large because some programs print the stacks of all their
+/// threads.
+pub const BYTES: u64 = 256 << 10;
+const LINES: usize = 5;
+const LINE_CHARS: usize = 500;
+/// A log level is among the first words of its line, after a time and perhaps the name of a thread.
+const LEVEL_WORDS: usize = 8;
+
+/// Markers of the first line of a crash report.
+const CRASHES: [&str; 8] = [
+    "panicked at",
+    "panic: ",
+    "fatal error",
+    "Exception in thread",
+    "Traceback (most recent",
+    "terminate called",
+    "BUG REPORT START",
+    "Assertion",
+];
+
+/// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
+/// uninformative.
+pub fn excerpt(log: &str) -> String {
+    let lines: Vec<&str> = log.trim_end().lines().collect();
+    let tail = lines.len().saturating_sub(LINES);
+    let shown = match crash(&lines) {
+        Some(at) if at + LINES < tail => {
+            [&lines[at..at + LINES], &["..."], &lines[tail..]].concat()
+        }
+        at => lines[at.unwrap_or(tail).min(tail)..].to_vec(),
+    };
+    let shown = shown
+        .iter()
+        .map(|line| text::shown::abbreviate(line, LINE_CHARS));
+    shown.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the one line that best explains an exit, given the end of a log or an error that quotes it.
+pub fn cause(text: &str) -> String {
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    let unindented = |from: usize| lines[from..].iter().filter(|line| !is_frame(line));
+    let crash = lines
+        .iter()
+        .rposition(|line| !is_frame(line) && begins_crash(line));
+    let cause = match crash {
+        // Python prints the exception after the frames, Rust the message after the location.
+        Some(at) if lines[at].contains("Traceback") => {
+            let exception = unindented(at + 1).find(|line| **line != "...");
+            exception.unwrap_or(&lines[at]).to_string()
+        }
+        Some(at) if lines[at].contains("panicked at") => {
+            lines[at..lines.len().min(at + 2)].join(" ")
+        }
+        Some(at) => {
+            let root = unindented(at).rfind(|line| line.starts_with("Caused by: "));
+            (*root.unwrap_or(&lines[at])).to_owned()
+        }
+        None => {
+            let worst = unindented(0).max_by_key(|line| severity(line));
+            // A last line without a log level was printed at exit, and is more relevant than an earlier warning.
+            let parting = lines
+                .last()
+                .filter(|line| !is_frame(line) && level(&line.to_lowercase()).is_none());
+            let is_leveled_warning =
+                |line: &&&str| level(&line.to_lowercase()) == Some(Severity::Warning);
+            let worst = worst.filter(|line| parting.is_none() || !is_leveled_warning(line));
+            let root = root_cause_at_end(&lines);
+            root.or(worst).or(lines.last()).unwrap_or(&"").to_string()
+        }
+    };
+    let cause = cause.trim().trim_start_matches("Caused by: ");
+    text::shown::abbreviate(cause, LINE_CHARS).into_owned()
+}
+
+/// Returns the innermost cause of a Java exception that is followed only by its frames and by a few errors, such as "Exiting".
+fn root_cause_at_end<'l, 't>(lines: &'l [&'t str]) -> Option<&'l &'t str> {
+    let at = lines
+        .iter()
+        .rposition(|line| line.starts_with("Caused by: "))?;
+    let later = Vec::from_iter(
+        lines[at + 1..]
+            .iter()
+            .filter(|line| !is_frame(line) && **line != "..."),
+    );
+    (later.len() < LINES && later.iter().all(|line| severity(line) >= Severity::Error))
+        .then_some(&lines[at])
+}
+
+/// Shortens an error that quotes the end of a log to its first line and the [`cause`].
+pub fn one_line(error: &str) -> String {
+    match error.split_once('\n') {
+        Some((head, log)) => format!("{head} {}", cause(log)),
+        None => error.to_owned(),
+    }
+}
+
+/// The severity of a log line, inferred from its words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Severity {
+    Normal,
+    Warning,
+    Error,
+    Crash,
+}
+
+/// Classifies a log line. The frames of a backtrace are [`Severity::Normal`].
+pub fn severity(line: &str) -> Severity {
+    let lowercase = line.to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| lowercase.contains(word));
+    if is_frame(line) {
+        Severity::Normal
+    } else if begins_crash(line) {
+        Severity::Crash
+    } else if let Some(severity) = level(&lowercase) {
+        severity
+    } else if has(&["fatal", "panic"]) {
+        Severity::Crash
+    } else if has(&["error", "exception", "corrupt"]) {
+        Severity::Error
+    } else if has(&["warn", "fail", "cannot", "can't"]) {
+        Severity::Warning
+    } else {
+        Severity::Normal
+    }
+}
+
+/// Returns the log level that a line states near its beginning.
+fn level(lowercase: &str) -> Option<Severity> {
+    let words = lowercase.split(|c: char| !c.is_ascii_alphabetic());
+    let mut words = words.filter(|word| !word.is_empty()).take(LEVEL_WORDS);
+    words.find_map(|word| match word {
+        "trace" | "debug" | "info" | "inf" => Some(Severity::Normal),
+        "warn" | "warning" | "wrn" => Some(Severity::Warning),
+        "error" | "err" | "severe" => Some(Severity::Error),
+        "fatal" | "panic" | "ftl" => Some(Severity::Crash),
+        _ => None,
+    })
+}
+
+fn is_frame(line: &str) -> bool {
+    line.starts_with([' ', '\t', '#'])
+}
+
+/// Returns whether a crash report begins with this line.
+pub fn begins_crash(line: &str) -> bool {
+    CRASHES.iter().any(|words| line.contains(words))
+}
+
+/// Returns the index at which the last crash report begins: at a known marker, or just before the indented lines that
+/// end the log.
+fn crash(lines: &[&str]) -> Option<usize> {
+    let known = lines
+        .iter()
+        .rposition(|line| !is_frame(line) && begins_crash(line));
+    known.or_else(|| {
+        let last = lines
+            .iter()
+            .rposition(|line| is_frame(line))
+            .filter(|at| at + LINES >= lines.len())?;
+        let head = lines[..last].iter().rposition(|line| !is_frame(line))?;
+        Some(head.saturating_sub(1))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_log_level_takes_precedence_over_keywords() {
+        use super::{Severity, severity};
+        for (line, expected) in [
+            (
+                "12:00:01 [n3-election] INFO received 0 exception(s)",
+                Severity::Normal,
+            ),
+            (
+                r#"{"level":"warn","error":"connection refused"}"#,
+                Severity::Warning,
+            ),
+            ("java.io.EOFException", Severity::Error),
+            ("\tat Store.error(Store.java:48)", Severity::Normal),
+            (
+                "INFO thread 'raft' panicked at log.rs:3:1:",
+                Severity::Crash,
+            ),
+        ] {
+            assert_eq!(severity(line), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_cause_of_a_crash_is_shown_however_long_its_backtrace() {
+        for (head, frame, end) in [
+            (
+                "thread 'main' panicked at a.rs:1:\nno port\nstack backtrace:\n",
+                "  1: f\n",
+                "note: more",
+            ),
+            (
+                "panic: no port\n\ngoroutine 1:\n",
+                "main.f()\n\ta.go:1\n",
+                "",
+            ),
+            ("java.io.IOException: no port\n", "\tat A.f(A.java:1)\n", ""),
+            (
+                "Traceback (most recent call last):\n",
+                "  File a\n",
+                "OSError: no port",
+            ),
+        ] {
+            let shown = super::excerpt(&format!(
+                "{}{head}{}{end}",
+                "fine\n".repeat(50),
+                frame.repeat(90)
+            ));
+            assert!(
+                shown.contains("no port") && shown.lines().count() <= 11,
+                "{shown}"
+            );
+            let cause = super::cause(&format!("its log ends:\n{shown}"));
+            assert!(
+                cause.contains("no port") && !cause.contains('\n'),
+                "{cause}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_logged_java_exception_explains_an_exit_unless_the_server_has_carried_on() {
+        let exception = "ERROR Cannot start\njava.lang.RuntimeException\n\tat A.b\nCaused by: java.io.EOFException\n\tat C.d";
+        let cause = |later| super::cause(&format!("{exception}\n{later}"));
+        assert_eq!(cause("ERROR Exiting with code 1"), "java.io.EOFException");
+        assert_eq!(cause("INFO Started\nERROR No space"), "ERROR No space");
+    }
+
+    #[test]
+    fn a_parting_message_explains_an_exit_better_than_a_warning_but_not_than_an_error() {
+        let parting = "store: entries 7 to 9 are missing";
+        assert_eq!(super::cause(&format!("WARN slow disk\n{parting}")), parting);
+        assert_eq!(super::cause("ERROR no port\nbye"), "ERROR no port");
+        assert_eq!(super::cause("WARN no port\nINFO bye"), "WARN no port");
+    }
+}
