@@ -74,9 +74,10 @@ tests:
     finds: linearizable
 
   # https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html: a read without sync may be stale.
+  # Without cas, which may never succeed when ten clients share a key on a busy machine.
   - name: zookeeper-local
     system: zookeeper
-    workloads: [*together]
+    workloads: [&no-cas "register:threads-per-key=10:cas=0"]
     rate: 1000
     time: 60s
     fail_fast: true
@@ -84,16 +85,18 @@ tests:
     finds: linearizable
   - name: zookeeper-sync
     system: zookeeper
-    workloads: [*together]
+    workloads: [*no-cas]
     rate: 1000
 
   # Without cas: https://github.com/nats-io/nats-server/issues/4320, both of two conditional writes may succeed.
   - name: nats-any
     system: nats
-    workloads: ["register:threads-per-key=10:cas=0"]
+    workloads: [*no-cas]
     rate: 1000
     time: 60s
     fail_fast: true
+    # Without a delay, a follower is rarely behind for long enough.
+    schedule: [{kind: slow-link, variant: delay, target: follower, start_ms: 1000, duration_ms: 10000, pause_ms: 0}]
     settings: {reads: any}
     finds: linearizable
   - name: nats-leader

@@ -43,6 +43,9 @@ pub struct SuiteArgs {
     /// Number of runs of each test; default: from the suite file
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = "Selection")]
     pub repeats: Option<u32>,
+    /// Maximum number of times to run a test that misses its known bug
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100), help_heading = "Selection")]
+    pub attempts: u32,
     /// Resume the newest suite run if it did not finish
     #[arg(long)]
     pub resume: bool,
@@ -167,7 +170,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         let FinishedSuiteRun {
             mut summary,
             history,
-        } = runner.run(session).await?;
+        } = runner.run_with_attempts(session, args.attempts).await?;
         session.progress().finish();
         let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
         if let Some(path) = &args.junit {

@@ -100,6 +100,27 @@ tests:
 }
 
 #[test]
+fn a_test_that_misses_its_known_bug_is_repeated_and_every_attempt_is_counted() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "s.yaml",
+        "name: known
+reruns: 0
+shrink: 0s
+defaults: {system: \"null\", time: 1s, quiet_period: 0s, min_ops: 1, nemesis: [], workloads: [register]}
+tests: [{name: absent, bug: none, finds: linearizable}, {name: ordinary}]
+",
+    );
+    let output = run(&sandbox, "suite s.yaml --attempts 3", 1);
+    assert!(
+        output.contains("Test absent ran 3 times") && !output.contains("Test ordinary ran"),
+        "{output}"
+    );
+    let found = &json(&sandbox, "suite s.yaml --known-bugs")["rows"][0]["found"];
+    assert!(found["runs"] == 3 && found["passed"] == 0, "{found}");
+}
+
+#[test]
 fn the_page_of_famous_bugs_has_every_row_with_its_source() {
     let sandbox = Sandbox::new();
     let (_, stdout, stderr) = sandbox.run(&[

@@ -174,7 +174,8 @@ impl Board {
         let mut suite_runs = Vec::new();
         for directory in store::suite_runs(dir)? {
             let suite_run = SuiteRunDir::at(&directory);
-            let (plan, runs) = (suite_run.header()?, suite_run.lines()?);
+            let (plan, mut runs) = (suite_run.header()?, suite_run.lines()?);
+            runs.extend(super::attempts::misses(&suite_run)?);
             suite_runs.push((suite_run, plan, runs));
         }
         let rows = suite.tests.iter().filter_map(|test| {

@@ -7,6 +7,7 @@
 //! - [`publish`] writes the reports, and [`github`] reports to GitHub Actions.
 //! - [`board`] counts how often known bugs were found.
 
+mod attempts;
 pub mod board;
 pub mod choice;
 mod exploring;

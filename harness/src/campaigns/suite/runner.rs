@@ -3,7 +3,7 @@
 use super::choice::{self, SchedulerState};
 use super::health::Health;
 use super::spec::{Suite, Test};
-use super::{Copies, exploring, shrinking};
+use super::{Copies, attempts, exploring, shrinking};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
@@ -85,7 +85,16 @@ pub struct FinishedSuiteRun {
 
 impl Runner<'_> {
     /// Runs the suite, resuming from the runs that are already recorded in its directory.
-    pub async fn run(mut self, session: &Session) -> Result<FinishedSuiteRun> {
+    pub async fn run(self, session: &Session) -> Result<FinishedSuiteRun> {
+        self.run_with_attempts(session, 1).await
+    }
+
+    /// Like [`Self::run`], but a test that misses its known bug gets up to `max_attempts` runs.
+    pub(crate) async fn run_with_attempts(
+        mut self,
+        session: &Session,
+        max_attempts: u32,
+    ) -> Result<FinishedSuiteRun> {
         let started_at = Instant::now();
         let mut completed = self.night.lines()?;
         let earlier = completed.len();
@@ -134,8 +143,28 @@ impl Runner<'_> {
             let test = &self.suite.tests[next.test];
             session.progress().note(&self.announcement(&state, &next));
             let number = completed.len() as u32 + 1;
-            let run = self.execute(session, test, &next, number).await?;
-            session.progress().note(&describe_outcome(&run));
+            let mut attempt = 1;
+            let run = loop {
+                let run = self.execute(session, test, &next, number).await?;
+                session.progress().note(&describe_outcome(&run));
+                let fits = left(self.budget).is_none_or(|left| state.takes(next.test) <= left);
+                let may_repeat = attempt < max_attempts && fits && !session.interrupt().happened();
+                if !may_repeat || !attempts::is_miss(test, &run) {
+                    break run;
+                }
+                attempts::record_miss(self.night, &run)?;
+                attempt += 1;
+                session.progress().note(&format!(
+                    "attempt {attempt} of {max_attempts}: {}",
+                    run.test
+                ));
+            };
+            if attempt > 1 {
+                self.remarks.push(format!(
+                    "Test {} ran {attempt} times, because it missed its known bug.",
+                    run.test
+                ));
+            }
             interrupted = session.interrupt().happened();
             // An interrupted run is discarded unless it found a violation.
             if interrupted && run.ended != RunOutcome::Invalid {
