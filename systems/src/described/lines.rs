@@ -134,7 +134,7 @@ impl LinesClient {
         let request = self.request(id, slot.number, operation, own, deadline);
         let response = slot.process.send(id, &request, deadline + GRACE).await;
         self.fresh = false;
-        let is_hung = || slot.process.silent_for() >= self.programs.hang_timeout;
+        let is_hung = || slot.process.is_hung(self.programs.hang_timeout);
         match response {
             Err(_) => {}
             Ok(None) if is_hung() => self.programs.replace(slot),

@@ -156,6 +156,29 @@ async fn a_program_that_exits_or_hangs_is_replaced_and_its_operation_is_indefini
 }
 
 #[tokio::test]
+async fn a_program_that_needs_the_cpu_is_not_replaced_as_soon_as_a_blocked_one() {
+    let mut fixture = fixture(
+        r#"echo $$ >> pids; until [ -e ready ]; do :; done; echo "{\"id\":$id,\"type\":\"ok\"}""#,
+    )
+    .await;
+    let began = Instant::now();
+    while began.elapsed() < HANG_TIMEOUT + 4 * DEADLINE {
+        let outcome = fixture.client.invoke(&write(), DEADLINE).await;
+        assert!(is_unknown(&outcome, "timeout"), "{outcome:?}");
+    }
+    std::fs::write(fixture.dir.path().join("ready"), "").unwrap();
+    let outcome = fixture.client.invoke(&write(), LONG_DEADLINE).await;
+    assert_eq!(outcome, Outcome::Ok(Ret::Done));
+    let pids = std::fs::read_to_string(fixture.dir.path().join("pids")).unwrap();
+    assert_eq!(
+        std::collections::BTreeSet::from_iter(pids.lines()).len(),
+        1,
+        "{pids}"
+    );
+    fixture.env.teardown().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_program_that_stops_reading_does_not_block_clients() {
     let mut fixture = fixture("sleep 60").await;
     // More than a pipe holds.

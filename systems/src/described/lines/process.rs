@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
+use testbed::process::stat;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::oneshot;
@@ -15,6 +16,8 @@ use tokio::time::timeout;
 
 /// Maximum size of a response line.
 const MAX_LINE_BYTES: u64 = 16 << 20;
+/// How many times longer a runnable process may be silent than a blocked one.
+const RUNNABLE_TIMEOUT_FACTOR: u32 = 12;
 /// Maximum number of malformed lines to quote, and the maximum length of each.
 const MAX_QUOTED_LINES: usize = 5;
 const MAX_QUOTED_BYTES: usize = 200;
@@ -84,8 +87,18 @@ impl ClientProcess {
         self.inbox.lock().exited
     }
 
-    pub fn silent_for(&self) -> Duration {
-        self.inbox.lock().last_output.elapsed()
+    /// Returns whether the process has been silent for too long.
+    ///
+    /// One that is waiting for a CPU gets more time. Otherwise, when many processes start on a busy machine, each would
+    /// be replaced before it is ready, and the restarts would starve the servers for the rest of the run.
+    pub fn is_hung(&self, timeout: Duration) -> bool {
+        let silence = self.inbox.lock().last_output.elapsed();
+        silence >= timeout && (silence >= RUNNABLE_TIMEOUT_FACTOR * timeout || !self.is_runnable())
+    }
+
+    fn is_runnable(&self) -> bool {
+        let pid = self.child.lock().id();
+        pid.is_some_and(|pid| stat::read(pid as i32).is_ok_and(|stat| stat.state == 'R'))
     }
 
     pub fn end(&self) {
