@@ -71,14 +71,8 @@ impl RequestClient {
             return (Outcome::Fail(reason), None);
         };
         let names = names_of(op, &self.node, deadline);
-        if matches!(
-            op,
-            Op::Cas {
-                from: Value::Nil,
-                ..
-            }
-        ) && !supports(self.description, op)
-        {
+        let expects_nil = matches!(op, Op::Cas { from, .. } if *from == Value::Nil);
+        if expects_nil && !supports(self.description, op) {
             let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
             return (Outcome::Fail(Reason::new(reason)), None);
         }
@@ -104,8 +98,7 @@ impl RequestClient {
                 operations::outcome(op, request.value.as_ref(), response)
             }
             Ok(response) => {
-                let mut refusals = request.fail.0.iter().chain(&self.description.fail.0);
-                let failure = if refusals.any(|refusal| refusal.hold(response, &names)) {
+                let failure = if self.is_refusal(request, response, &names) {
                     Failure::definite(format!("refused: {}", response.in_short()))
                 } else {
                     Failure::indefinite(format!("answer: {}", response.in_short()))
@@ -114,6 +107,36 @@ impl RequestClient {
             }
         };
         (outcome, response.ok())
+    }
+
+    /// Returns whether a response matches a `fail` condition.
+    fn is_refusal(
+        &self,
+        request: &Request,
+        response: &ServerResponse,
+        names: &dyn Resolver,
+    ) -> bool {
+        let mut refusals = request.fail.0.iter().chain(&self.description.fail.0);
+        refusals.any(|refusal| refusal.hold(response, names))
+    }
+
+    /// Explains a classification that the author of the description may not have intended.
+    fn explain(
+        &self,
+        request: &Request,
+        response: &ServerResponse,
+        names: &dyn Resolver,
+    ) -> Option<String> {
+        match (request.is_success(response, names), self.is_refusal(request, response, names)) {
+            (true, true) if request.ok.is_empty() => Some(
+                "WARNING: this response matches `fail`, but the default `ok` applies first. Define an `ok` that excludes it.".into(),
+            ),
+            (false, false) => {
+                let unmet = request.ok.unmet(response, names)?;
+                Some(format!("`ok` does not match: {}", unmet.replace('\n', "\\n")))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -132,8 +155,16 @@ impl Client for RequestClient {
         let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;
+        let hint = template
+            .zip(response.as_ref())
+            .and_then(|(template, response)| {
+                self.explain(template, response, &names_of(op, &self.node, deadline))
+            });
         let response = response.map(|response| response.in_short());
-        (outcome, request.into_iter().chain(response).collect())
+        (
+            outcome,
+            request.into_iter().chain(response).chain(hint).collect(),
+        )
     }
 
     async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {

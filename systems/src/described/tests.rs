@@ -112,28 +112,63 @@ fn a_store_counts_as_installed_only_if_all_its_programs_are() {
     }
 }
 
-#[tokio::test]
-async fn a_cas_that_expects_a_missing_key_fails_without_being_sent() {
-    use checker::{Op, Outcome, Value};
+/// Performs an operation on a server that responds to anything with status 200 and the text `Error: busy\n`.
+async fn trace(operations: &str, op: &checker::Op) -> (checker::Outcome, Vec<String>) {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my.yaml");
-    let operations = "operations: {read: {get: /}, cas: {put: '/{key}/{from}/{to}'}}\n";
-    std::fs::write(&path, format!("{HEAD}{operations}")).unwrap();
+    std::fs::write(
+        &path,
+        format!("{HEAD}operations: {operations}\n").replace("port: 80", "port: 8080"),
+    )
+    .unwrap();
     let description = Description::open(&path).unwrap();
     let nodes = dir.path().join("nodes");
     let env = testbed::loopback::Loopback::new(1, &nodes).await.unwrap();
     let deployment = deployment::Deployment::new(description, Default::default());
     deployment.begin(env.clone()).await.unwrap();
     let node = deployment.on(&testbed::NodeId::new("n1")).unwrap();
+    let listener = tokio::net::TcpListener::bind(node.server(None))
+        .await
+        .unwrap();
+    let server = tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+        let response = b"HTTP/1.1 200 OK\r\ncontent-length: 12\r\n\r\nError: busy\n";
+        stream.write_all(response).await.unwrap();
+    });
     let mut client = client::RequestClient::new(description, node).unwrap();
-    let cas = Op::Cas {
+    let traced = client.trace(op, Duration::from_secs(20)).await;
+    server.abort();
+    traced
+}
+
+#[tokio::test]
+async fn a_cas_that_expects_a_missing_key_fails_without_being_sent() {
+    let cas = checker::Op::Cas {
         key: 7.into(),
-        from: Value::Nil,
+        from: checker::Value::Nil,
         to: 1.into(),
     };
-    let outcome = client.invoke(&cas, Duration::from_secs(1)).await;
+    let (outcome, lines) = trace("{read: {get: /}, cas: {put: '/{key}/{from}/{to}'}}", &cas).await;
     assert!(
-        matches!(&outcome, Outcome::Fail(reason) if reason.to_string().contains("expects a missing key")),
+        matches!(&outcome, checker::Outcome::Fail(reason) if reason.to_string().contains("expects a missing key")),
         "{outcome:?}"
+    );
+    assert!(lines.is_empty(), "{lines:?}");
+}
+
+#[tokio::test]
+async fn a_trace_explains_a_surprising_classification() {
+    let read = checker::Op::Read { key: 7.into() };
+    let (_, lines) = trace("{read: {get: /, ok: {text: 'Error: busy'}}}", &read).await;
+    assert_eq!(
+        lines[2],
+        r"`ok` does not match: text is `Error: busy\n`, not `Error: busy`"
+    );
+    let (_, lines) = trace("{read: {get: /, fail: {text: 'Error: *'}}}", &read).await;
+    assert!(
+        lines[2].starts_with("WARNING: this response matches `fail`"),
+        "{lines:?}"
     );
 }
