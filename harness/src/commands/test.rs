@@ -91,6 +91,9 @@ impl Test {
         override_with(&mut spec.name, &self.name);
         self.deployment.apply(&mut spec)?;
         override_with(&mut spec.time, &self.time);
+        if self.time.is_some() {
+            self.shorten_schedule(&mut spec);
+        }
         override_with(&mut spec.rate, &self.rate);
         override_with(&mut spec.clients, &self.clients);
         override_with(&mut spec.min_ops, &self.min_ops);
@@ -119,6 +122,28 @@ impl Test {
         spec.validate()
             .map_err(|failure| self.with_location(failure, Spec::validate))?;
         Ok(spec)
+    }
+
+    /// Drops the faults at the end of a schedule that would begin after `--time`. If none would remain, or a load rule
+    /// refers to one of them, the schedule is left as it is, and refused later.
+    fn shorten_schedule(&self, spec: &mut Spec) {
+        let end_ms = spec.time.0.as_millis() as u64;
+        let in_time = spec
+            .schedule
+            .iter()
+            .rposition(|fault| fault.start_ms < end_ms);
+        let (kept, all) = (in_time.map_or(0, |last| last + 1), spec.schedule.len());
+        let mut shortened = spec.clone();
+        shortened.schedule.truncate(kept);
+        if (1..all).contains(&kept) && shortened.validate().is_ok() {
+            *spec = shortened;
+            if !self.output.quiet {
+                eprintln!(
+                    "--time {}: only {kept} of the schedule's {all} faults fit",
+                    spec.time
+                );
+            }
+        }
     }
 
     /// Adds the location in the spec file to an error, if the file causes the same error without the flags.

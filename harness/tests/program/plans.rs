@@ -95,3 +95,34 @@ fn suites_comparisons_and_sweeps_are_validated_like_runs() {
     }
     assert!(!sandbox.dir.path().join("runs").exists());
 }
+
+#[test]
+fn a_shorter_time_drops_the_end_of_a_schedule_but_not_all_of_it() {
+    let sandbox = Sandbox::new();
+    let fault = |start_ms| {
+        format!(
+            "{{kind: kill, target: one, start_ms: {start_ms}, duration_ms: 500, pause_ms: 500}}"
+        )
+    };
+    sandbox.write(
+        "s.yaml",
+        &format!(
+            "{{time: 20s, schedule: [{}, {}]}}",
+            fault(4_000),
+            fault(12_000)
+        ),
+    );
+    let (code, plan, stderr) =
+        sandbox.run(&["test", "s.yaml", "--plan", "--json", "--time", "10s"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(
+        stderr.contains("only 1 of the schedule's 2 faults fit"),
+        "{stderr}"
+    );
+    let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
+    assert_eq!(plan["faults"].as_array().unwrap().len(), 1);
+    assert_eq!(
+        sandbox.run(&["test", "s.yaml", "--plan", "--time", "3s"]).0,
+        254
+    );
+}
