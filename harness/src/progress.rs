@@ -124,6 +124,14 @@ impl ProgressState {
     fn line(&self) -> String {
         let mut parts = Vec::new();
         match (self.elapsed, self.total) {
+            // The load continues until the last planned fault has been healed.
+            (Some(elapsed), Some(total)) if elapsed.as_secs() > total.as_secs() => {
+                parts.push(format!(
+                    "{}/{} s, finishing the faults",
+                    elapsed.as_secs(),
+                    total.as_secs()
+                ))
+            }
             (Some(elapsed), Some(total)) => {
                 parts.push(format!("{}/{} s", elapsed.as_secs(), total.as_secs()))
             }

@@ -312,11 +312,16 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
                     .map(|steps| Block::Verbatim(steps.join("\n"))),
             );
     }
+    let requests = if around.is_empty() {
+        ""
+    } else {
+        "The requests below contradict each other. around.txt lists the requests around them, "
+    };
     let mut readme = Document {
         heading: format!("A violation in a test of {}", case.stored.run.system).into(),
-        said: vec![Text::from(
-            "A process is one client, with one request at a time, sent to the server named. All times come from one clock. The requests below contradict each other. around.txt lists the requests around them, run/history.jsonl has all requests and responses, and run/report.html has plots.",
-        )],
+        said: vec![Text::from(format!(
+            "A process is one client, with one request at a time, sent to the server named. All times come from one clock. {requests}run/history.jsonl has all requests and responses, and run/report.html has plots."
+        ))],
         sections: vec![
             violation,
             Section::new("crashes", "Crashes").push_all(crashes(case)),

@@ -184,7 +184,16 @@ fn schedule(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
     }
     let hit = |what: &str| effective().any(|fault| fault.role.split('+').any(|role| role == what));
     if !hit("leader") {
-        found.push("Faults: none hit the leader.".into());
+        let is_known = recorded
+            .samples
+            .iter()
+            .any(|sample| sample.role == "leader");
+        found.push(if is_known {
+            "Faults: none hit the leader.".into()
+        } else {
+            "Faults: it is unknown whether any hit a leader, because no server reported being one."
+                .into()
+        });
     }
     if !hit("majority") {
         found.push("Faults: none hit a majority.".into());
