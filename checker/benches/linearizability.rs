@@ -32,27 +32,27 @@ const REGISTER: Shape = Shape {
 
 fn main() {
     // Cargo itself passes `--bench`.
-    let wanted: Vec<String> = std::env::args()
+    let filters: Vec<String> = std::env::args()
         .skip(1)
         .filter(|argument| !argument.starts_with('-'))
         .collect();
-    if let Some((model, files)) = parse_file_arguments(&wanted) {
-        return recorded(model, files);
+    if let Some((model, files)) = parse_file_arguments(&filters) {
+        return benchmark_files(model, files);
     }
-    let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|part| name.contains(part));
+    let is_selected = |name: &str| filters.is_empty() || filters.iter().any(|part| name.contains(part));
     println!(
         "{:<28} {:>10} {:>9} {:>11} {:>11} {:>9}",
         "case", "operations", "verdict", "min time", "mean CPU", "peak"
     );
     for (name, shape, planted) in cases() {
-        if is_wanted(name) {
+        if is_selected(name) {
             offline(name, shape, planted);
         }
     }
-    if wanted.iter().any(|part| part == "growth") {
+    if filters.iter().any(|part| part == "growth") {
         growth();
     }
-    if is_wanted("online") {
+    if is_selected("online") {
         online(Shape {
             operations: 10_000_000,
             processes: 50,
@@ -69,7 +69,7 @@ fn parse_file_arguments(arguments: &[String]) -> Option<(&str, &[String])> {
     Some((first.strip_prefix("model=")?, files))
 }
 
-fn recorded(model: &str, files: &[String]) {
+fn benchmark_files(model: &str, files: &[String]) {
     for path in files {
         let read = formats::read_path(path, formats::Options::default());
         let history = read.unwrap_or_else(|error| panic!("{error}")).history;
@@ -82,12 +82,12 @@ fn recorded(model: &str, files: &[String]) {
         };
         let mut min_time = Duration::MAX;
         let mut worst = None;
-        let begun = Instant::now();
+        let benchmark_started = Instant::now();
         for _ in 0..100 {
             let started = Instant::now();
             worst = check_all().max();
             min_time = min_time.min(started.elapsed());
-            if begun.elapsed() > Duration::from_secs(2) {
+            if benchmark_started.elapsed() > Duration::from_secs(2) {
                 break;
             }
         }
@@ -239,21 +239,21 @@ fn measure(shape: Shape, planted: bool) -> (Validity, Time) {
     }
     let mut min_time = Duration::MAX;
     let mut validity = Validity::Unknown;
-    let begun = Instant::now();
+    let benchmark_started = Instant::now();
     let cpu_before = cpu();
-    let mut turns = 0;
-    while turns < 10 {
-        turns += 1;
+    let mut iterations = 0;
+    while iterations < 10 {
+        iterations += 1;
         let started = Instant::now();
         validity = checker.decide(&history, BUDGET);
         min_time = min_time.min(started.elapsed());
-        if begun.elapsed() > Duration::from_secs(10) {
+        if benchmark_started.elapsed() > Duration::from_secs(10) {
             break;
         }
     }
     let time = Time {
         min_time,
-        cpu: (cpu() - cpu_before) / turns,
+        cpu: (cpu() - cpu_before) / iterations,
     };
     (validity, time)
 }
@@ -265,29 +265,29 @@ fn online(shape: Shape) {
         memory: 1 << 30,
     });
     let mut spent = (Duration::ZERO, Duration::ZERO);
-    let mut held = 0;
+    let mut max_buffered = 0;
     let mut events = Events::new(shape);
-    let mut done = 0;
+    let mut events_fed = 0;
     loop {
-        let some: Vec<_> = events.by_ref().take(200_000).collect();
+        let batch: Vec<_> = events.by_ref().take(200_000).collect();
         let (started, cpu_before) = (Instant::now(), cpu());
-        for event in &some {
+        for event in &batch {
             online.observe(event);
-            held = held.max(online.buffered());
+            max_buffered = max_buffered.max(online.buffered());
         }
         spent.0 += started.elapsed();
         spent.1 += cpu() - cpu_before;
-        if done % 2_000_000 == 0 && done > 0 || some.is_empty() {
+        if events_fed % 2_000_000 == 0 && events_fed > 0 || batch.is_empty() {
             println!(
-                "online: {} operations, {:.0} per second, {:.0} per CPU second, at most {held} buffered, peak {} MiB",
-                done / 2,
-                done as f64 / 2.0 / spent.0.as_secs_f64(),
-                done as f64 / 2.0 / spent.1.as_secs_f64(),
+                "online: {} operations, {:.0} per second, {:.0} per CPU second, at most {max_buffered} buffered, peak {} MiB",
+                events_fed / 2,
+                events_fed as f64 / 2.0 / spent.0.as_secs_f64(),
+                events_fed as f64 / 2.0 / spent.1.as_secs_f64(),
                 peak_mib()
             );
         }
-        done += some.len();
-        if some.is_empty() {
+        events_fed += batch.len();
+        if batch.is_empty() {
             break;
         }
     }

@@ -15,7 +15,7 @@ const ROUNDS: usize = 5;
 
 fn main() {
     // Cargo itself passes `--bench`.
-    let wanted: Vec<String> = std::env::args()
+    let filters: Vec<String> = std::env::args()
         .skip(1)
         .filter(|argument| !argument.starts_with('-'))
         .collect();
@@ -28,7 +28,7 @@ fn main() {
         ("key-value", Kind::KeyValue),
         ("list-append", Kind::ListAppend),
     ] {
-        if !wanted.is_empty() && !wanted.iter().any(|part| name.contains(part)) {
+        if !filters.is_empty() && !filters.iter().any(|part| name.contains(part)) {
             continue;
         }
         let text = text(model);
@@ -37,13 +37,13 @@ fn main() {
             .write_all(&text)
             .expect("writing to a Vec cannot fail");
         let compressed = frames.into_inner().expect("writing to a Vec cannot fail");
-        row(name, &text);
-        row(&format!("{name} + zstd"), &compressed);
+        benchmark_parsing(name, &text);
+        benchmark_parsing(&format!("{name} + zstd"), &compressed);
     }
 }
 
 fn text(model: Kind) -> Vec<u8> {
-    let wanted = History {
+    let parameters = History {
         model,
         operations: OPERATIONS,
         processes: 20,
@@ -53,23 +53,23 @@ fn text(model: Kind) -> Vec<u8> {
         ..History::default()
     };
     let mut writer =
-        Writer::new(Vec::new(), &wanted.header()).expect("writing to a Vec cannot fail");
-    wanted
+        Writer::new(Vec::new(), &parameters.header()).expect("writing to a Vec cannot fail");
+    parameters
         .stream(|event| writer.append(&event).expect("writing to a Vec cannot fail"))
         .expect("the parameters are valid");
     writer.into_inner().expect("writing to a Vec cannot fail")
 }
 
-fn row(name: &str, file: &[u8]) {
+fn benchmark_parsing(name: &str, file: &[u8]) {
     let mut min_time = f64::MAX;
     let mut min_cpu = f64::MAX;
     for _ in 0..ROUNDS {
         let started = Instant::now();
-        let used = cpu_seconds();
+        let cpu_before = cpu_seconds();
         let reading =
             formats::read(file, name, Options::default()).expect("the file is well-formed");
         min_time = min_time.min(started.elapsed().as_secs_f64());
-        if let (Some(before), Some(after)) = (used, cpu_seconds()) {
+        if let (Some(before), Some(after)) = (cpu_before, cpu_seconds()) {
             min_cpu = min_cpu.min(after - before);
         }
         assert!(reading.history.events.len() >= OPERATIONS);

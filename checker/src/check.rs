@@ -30,13 +30,13 @@ pub fn check_all(
         if let Some(unchecked) = unchecked.as_ref().filter(|_| checker.name() != "stats") {
             if verdict.valid == Validity::Invalid && unchecked.may_affect(checker) {
                 let time = budget.time.saturating_sub(started.elapsed());
-                let rest = check(
+                let unaffected_verdict = check(
                     checker,
                     &unchecked.unaffected(history),
                     Budget { time, ..budget },
                 );
-                verdict = if rest.valid == Validity::Invalid {
-                    rest
+                verdict = if unaffected_verdict.valid == Validity::Invalid {
+                    unaffected_verdict
                 } else {
                     Verdict::unknown(unchecked.reason())
                 };
@@ -47,8 +47,8 @@ pub fn check_all(
                 verdict.reason = format!("{}; {}", verdict.reason, unchecked.reason());
             }
         }
-        let rests_on_time = history.sessions_only && checker.compares_processes_in_time();
-        if verdict.valid == Validity::Invalid && rests_on_time {
+        let needs_real_time = history.sessions_only && checker.compares_processes_in_time();
+        if verdict.valid == Validity::Invalid && needs_real_time {
             verdict.valid = Validity::Unknown;
             verdict.reason = format!(
                 "the history has no real-time order between processes, and this violation may depend on one: {}",
@@ -71,12 +71,12 @@ fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {
 pub(crate) fn named(checkers: &[Box<dyn Checker>]) -> impl Iterator<Item = (String, &dyn Checker)> {
     checkers.iter().enumerate().map(|(at, checker)| {
         let before = checkers[..at].iter();
-        let same = before
+        let earlier_duplicates = before
             .filter(|other| other.name() == checker.name())
             .count();
-        let name = match same {
+        let name = match earlier_duplicates {
             0 => checker.name().to_owned(),
-            same => format!("{}-{}", checker.name(), same + 1),
+            earlier_duplicates => format!("{}-{}", checker.name(), earlier_duplicates + 1),
         };
         (name, &**checker)
     })

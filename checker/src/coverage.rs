@@ -23,7 +23,7 @@ impl<'h> Unchecked<'h> {
     pub fn find(history: &'h History, checkers: &[Box<dyn Checker>]) -> Option<Self> {
         let ignored_keys: Vec<_> = checkers
             .iter()
-            .map(|one| one.passes_over(history))
+            .map(|checker| checker.passes_over(history))
             .collect();
         let is_covered_op = |op: &Op, ret| {
             checkers

@@ -29,17 +29,17 @@ impl FaultWindow {
         }
         let mut windows: Vec<Self> = by_fault
             .values()
-            .filter_map(|from_steps| Self::from_steps(from_steps))
+            .filter_map(|steps| Self::from_steps(steps))
             .collect();
         windows.sort_by_key(|window| window.from);
         windows
     }
 
     fn from_steps(records: &[&FaultRecord]) -> Option<Self> {
-        let begun = records.iter().find(|record| record.step == Step::Intend)?;
+        let intend_record = records.iter().find(|record| record.step == Step::Intend)?;
         // A failure after the fault took effect means that healing failed, so the fault stays active.
         let had_effect = records.iter().any(|record| record.step == Step::Effective);
-        let ended = records.iter().rfind(|record| match record.step {
+        let end_record = records.iter().rfind(|record| match record.step {
             Step::Healed => true,
             Step::Failed => !had_effect,
             _ => false,
@@ -51,11 +51,11 @@ impl FaultWindow {
         targets.sort();
         targets.dedup();
         Some(Self {
-            kind: begun.kind.clone(),
+            kind: intend_record.kind.clone(),
             targets,
-            from: begun.time,
-            to: ended.map(|record| record.time),
-            ends_servers: begun.traits().ends_servers,
+            from: intend_record.time,
+            to: end_record.map(|record| record.time),
+            ends_servers: intend_record.traits().ends_servers,
         })
     }
 

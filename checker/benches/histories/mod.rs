@@ -23,21 +23,21 @@ pub struct Shape {
 pub struct Events {
     shape: Shape,
     rng: Pcg64,
-    held: HashMap<i64, Value>,
-    open: Vec<Open>,
+    stored: HashMap<i64, Value>,
+    pending: Vec<PendingOp>,
     idle: Vec<u64>,
     next_process: u64,
     invoked: usize,
     index: u64,
-    fresh: i64,
+    last_unique_value: i64,
 }
 
-struct Open {
+struct PendingOp {
     process: u64,
     op: Op,
     key: i64,
     ret: Option<Ret>,
-    tried: bool,
+    is_applied: bool,
 }
 
 impl Events {
@@ -45,13 +45,13 @@ impl Events {
         Self {
             shape,
             rng: Pcg64::seed_from_u64(shape.seed),
-            held: HashMap::new(),
-            open: Vec::new(),
+            stored: HashMap::new(),
+            pending: Vec::new(),
             idle: (0..shape.processes as u64).collect(),
             next_process: shape.processes as u64,
             invoked: 0,
             index: 0,
-            fresh: 0,
+            last_unique_value: 0,
         }
     }
 
@@ -59,8 +59,8 @@ impl Events {
         match self.shape.values {
             Some(count) => Value::Int(self.rng.random_range(0..count)),
             None => {
-                self.fresh += 1;
-                Value::Int(self.fresh)
+                self.last_unique_value += 1;
+                Value::Int(self.last_unique_value)
             }
         }
     }
@@ -69,7 +69,7 @@ impl Events {
         let key = Key::Int(number);
         if self.rng.random_range(0..100) < self.shape.cas {
             let from = if self.rng.random_bool(0.7) {
-                self.held.get(&number).cloned().unwrap_or(Value::Nil)
+                self.stored.get(&number).cloned().unwrap_or(Value::Nil)
             } else {
                 self.value()
             };
@@ -97,22 +97,22 @@ impl Events {
 
     /// Applies a pending operation to the store.
     fn take_effect(&mut self, at: usize) {
-        let Open { op, key, .. } = &self.open[at];
-        let held = self.held.entry(*key).or_insert(Value::Nil);
+        let PendingOp { op, key, .. } = &self.pending[at];
+        let stored = self.stored.entry(*key).or_insert(Value::Nil);
         let ret = match op {
             Op::Write { value, .. } => {
-                *held = value.clone();
+                *stored = value.clone();
                 Some(Ret::Done)
             }
-            Op::Cas { from, to, .. } if from == held => {
-                *held = to.clone();
+            Op::Cas { from, to, .. } if from == stored => {
+                *stored = to.clone();
                 Some(Ret::Done)
             }
             Op::Cas { .. } => None,
-            _ => Some(Ret::Value(held.clone())),
+            _ => Some(Ret::Value(stored.clone())),
         };
-        self.open[at].ret = ret;
-        self.open[at].tried = true;
+        self.pending[at].ret = ret;
+        self.pending[at].is_applied = true;
     }
 }
 
@@ -121,43 +121,43 @@ impl Iterator for Events {
 
     fn next(&mut self) -> Option<Event> {
         loop {
-            let more = self.invoked < self.shape.operations && !self.idle.is_empty();
-            if !more && self.open.is_empty() {
+            let can_invoke = self.invoked < self.shape.operations && !self.idle.is_empty();
+            if !can_invoke && self.pending.is_empty() {
                 return None;
             }
-            if more && (self.open.is_empty() || self.rng.random_bool(0.5)) {
+            if can_invoke && (self.pending.is_empty() || self.rng.random_bool(0.5)) {
                 let at = self.rng.random_range(0..self.idle.len());
                 let process = self.idle.swap_remove(at);
                 let key = self.rng.random_range(0..self.shape.keys);
                 let op = self.op(key);
-                self.open.push(Open {
+                self.pending.push(PendingOp {
                     process,
                     op: op.clone(),
                     key,
                     ret: None,
-                    tried: false,
+                    is_applied: false,
                 });
                 self.invoked += 1;
                 return Some(self.event(process, Phase::Invoke, op));
             }
-            let at = self.rng.random_range(0..self.open.len());
-            if !self.open[at].tried {
+            let at = self.rng.random_range(0..self.pending.len());
+            if !self.pending[at].is_applied {
                 self.take_effect(at);
                 continue;
             }
             let crashed = self.rng.random_range(0..1_000) < self.shape.crashed;
-            let open = self.open.swap_remove(at);
+            let pending = self.pending.swap_remove(at);
             if crashed {
                 self.idle.push(self.next_process);
                 self.next_process += 1;
                 let phase = Phase::Info(Reason::new("timeout"));
-                return Some(self.event(open.process, phase, open.op));
+                return Some(self.event(pending.process, phase, pending.op));
             }
-            self.idle.push(open.process);
-            let phase = open
+            self.idle.push(pending.process);
+            let phase = pending
                 .ret
                 .map_or_else(|| Phase::Fail(Reason::new("mismatch")), Phase::Ok);
-            return Some(self.event(open.process, phase, open.op));
+            return Some(self.event(pending.process, phase, pending.op));
         }
     }
 }

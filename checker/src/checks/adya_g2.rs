@@ -41,7 +41,7 @@ impl Checker for AdyaG2 {
             let mut inserted = FxHashMap::default();
             for insert in operations
                 .iter()
-                .filter(|one| one.is_ok() && self.looks_at(one.op(), None))
+                .filter(|operation| operation.is_ok() && self.looks_at(operation.op(), None))
             {
                 meter.work(1)?;
                 if let Some(key) = insert.op().key()

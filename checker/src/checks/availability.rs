@@ -68,7 +68,7 @@ impl Availability {
                     })
                     .collect::<Vec<_>>(),
             ),
-            None if attempts.is_empty() => Verdict::unknown("nobody asked for anything"),
+            None if attempts.is_empty() => Verdict::unknown("no request was attempted"),
             None => match never_recovered(attempts, faults) {
                 Some(reason) => Verdict::unknown(reason),
                 None => Verdict::valid(),
@@ -95,7 +95,7 @@ impl Availability {
             .collect();
         served.sort_unstable();
         let tolerated_intervals = self.tolerated_intervals(faults);
-        let (mut outages, mut open) = (Vec::new(), None::<Outage>);
+        let (mut outages, mut current_outage) = (Vec::new(), None::<Outage>);
         let (mut successes, mut interval) = (served.into_iter().peekable(), 0);
         for at in begun {
             let mut success = false;
@@ -111,12 +111,12 @@ impl Availability {
             let excused = tolerated_intervals
                 .get(interval)
                 .is_some_and(|(from, _)| *from <= at);
-            let silent = open.is_some_and(|outage| at - outage.to > nanos(self.silence));
+            let silent = current_outage.is_some_and(|outage| at - outage.to > nanos(self.silence));
             if success || excused || silent {
-                outages.extend(open.take());
+                outages.extend(current_outage.take());
             }
             if !excused {
-                let outage = open.get_or_insert(Outage {
+                let outage = current_outage.get_or_insert(Outage {
                     from: at,
                     to: at,
                     attempts: 0,
@@ -125,7 +125,7 @@ impl Availability {
                 outage.attempts += 1;
             }
         }
-        outages.extend(open);
+        outages.extend(current_outage);
         outages
     }
 
@@ -139,14 +139,14 @@ impl Availability {
             })
             .collect();
         spans.sort_unstable();
-        let mut joined: Vec<(u64, u64)> = Vec::with_capacity(spans.len());
+        let mut merged: Vec<(u64, u64)> = Vec::with_capacity(spans.len());
         for (from, to) in spans {
-            match joined.last_mut().filter(|(_, end)| from <= *end) {
+            match merged.last_mut().filter(|(_, end)| from <= *end) {
                 Some((_, end)) => *end = to.max(*end),
-                None => joined.push((from, to)),
+                None => merged.push((from, to)),
             }
         }
-        joined
+        merged
     }
 
     fn describe(self, outage: &Outage, faults: &[FaultWindow], count: usize) -> String {
@@ -182,10 +182,10 @@ fn never_recovered(attempts: &[Attempt], faults: &[FaultWindow]) -> Option<Strin
     let healed = faults.iter().map(|fault| fault.to).max()??;
     let after = || attempts.iter().filter(|attempt| attempt.begun > healed);
     let last = after().map(|attempt| attempt.begun).max()?;
-    let back = attempts
+    let has_recovered = attempts
         .iter()
         .any(|attempt| attempt.served.is_some_and(|at| at > healed));
-    (!back).then(|| {
+    (!has_recovered).then(|| {
         format!(
             "no request succeeded between the healing of the last fault at {:.1} s and the last attempt {:.1} s later; \
              it is unknown whether the service would have recovered",
@@ -276,19 +276,19 @@ mod tests {
 
     #[test]
     fn a_stalled_harness_is_not_an_outage() {
-        let mut tried = attempts(60, between(10, 12));
-        tried.extend(
+        let mut sparse_attempts = attempts(60, between(10, 12));
+        sparse_attempts.extend(
             attempts(90, between(0, 90))
                 .iter()
                 .filter(|a| a.begun % (4 * SECOND) == 0),
         );
-        tried.retain(|attempt| !between(11, 30)(attempt.begun));
-        let verdict = check(&tried, &[]);
+        sparse_attempts.retain(|attempt| !between(11, 30)(attempt.begun));
+        let verdict = check(&sparse_attempts, &[]);
         assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.reason);
     }
 
     #[test]
-    fn a_service_that_is_not_back_when_the_run_ends_is_unknown() {
+    fn the_verdict_is_unknown_if_the_service_has_not_recovered_when_the_run_ends() {
         let faults = [fault(10, Some(15))];
         let verdict = check(&attempts(20, between(10, 20)), &faults);
         assert_eq!(verdict.valid, Validity::Unknown);
@@ -297,6 +297,6 @@ mod tests {
             "{}",
             verdict.reason
         );
-        assert_eq!(check(&[], &faults).reason, "nobody asked for anything");
+        assert_eq!(check(&[], &faults).reason, "no request was attempted");
     }
 }

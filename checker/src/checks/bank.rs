@@ -62,7 +62,7 @@ struct Total<'a> {
     amount: i128,
     by: Option<&'a Operation<'a>>,
     /// The last read that returned this total.
-    shown: Option<&'a Operation<'a>>,
+    last_matching_read: Option<&'a Operation<'a>>,
 }
 
 /// Statistics about the reads.
@@ -113,7 +113,7 @@ impl Bank {
             banks.entry(bank(operation)).or_default().push(*operation);
         }
         let count = banks.keys().flatten().count();
-        banks.retain(|_, operations| operations.iter().any(|one| !observed(one).is_empty()));
+        banks.retain(|_, operations| operations.iter().any(|operation| !observed(operation).is_empty()));
         let mut worst: Option<Verdict> = None;
         for (key, operations) in banks {
             let mut verdict = self.check_bank(&operations, meter)?;
@@ -139,7 +139,7 @@ impl Bank {
     ) -> Result<Verdict, Exhausted> {
         let snapshots = snapshots(operations);
         let accounts = accounts(&snapshots);
-        let parties: FxHashSet<&Key> = operations
+        let transfer_accounts: FxHashSet<&Key> = operations
             .iter()
             .flat_map(|operation| match operation.op() {
                 Op::Transfer { from, to, .. } => [Some(from), Some(to)],
@@ -157,13 +157,13 @@ impl Bank {
         let mut total = self.total.map(|amount| Total {
             amount: i128::from(amount),
             by: None,
-            shown: None,
+            last_matching_read: None,
         });
-        let mut open = false;
+        let mut is_initialized = false;
         let mut fraction = None;
         let transfers = operations
             .iter()
-            .filter(|one| matches!(one.op(), Op::Transfer { .. }));
+            .filter(|operation| matches!(operation.op(), Op::Transfer { .. }));
         let first_transfer = transfers.filter_map(Operation::succeeded_at).min();
         for snapshot in &snapshots {
             meter.work(1 + snapshot.balances.len())?;
@@ -171,16 +171,16 @@ impl Bank {
                 operation,
                 balances,
             } = snapshot;
-            open |= first_transfer.is_some_and(|at| at < operation.invoked_at);
-            if !open && balances.iter().all(|(_, balance)| **balance == Value::Nil) {
+            is_initialized |= first_transfer.is_some_and(|at| at < operation.invoked_at);
+            if !is_initialized && balances.iter().all(|(_, balance)| **balance == Value::Nil) {
                 stats.before_opening += 1;
                 continue;
             }
-            open = true;
+            is_initialized = true;
             stats.checked += 1;
             if let Some((key, _)) = balances
                 .iter()
-                .find(|(key, _)| !accounts.contains(key) && !parties.contains(key))
+                .find(|(key, _)| !accounts.contains(key) && !transfer_accounts.contains(key))
             {
                 findings.add("unknown_accounts", || {
                     let text = format!("unknown account: {} read account {key}", who(operation));
@@ -202,11 +202,11 @@ impl Bank {
                     Case::new(text, [*operation])
                 });
             }
-            if let Some((account, held)) = balances.iter().find(|entry| number(entry).is_none()) {
-                if held.is_number() {
+            if let Some((account, raw_balance)) = balances.iter().find(|entry| number(entry).is_none()) {
+                if raw_balance.is_number() {
                     fraction.get_or_insert_with(|| {
                         format!(
-                            "{} read {held} in account {account}, but only integers are summed",
+                            "{} read {raw_balance} in account {account}, but only integers are summed",
                             who(operation)
                         )
                     });
@@ -214,7 +214,7 @@ impl Bank {
                 }
                 findings.add("no_balance", || {
                     let text = format!(
-                        "invalid balance: {} read {held} in account {account}",
+                        "invalid balance: {} read {raw_balance} in account {account}",
                         who(operation)
                     );
                     Case::new(text, [*operation])
@@ -230,11 +230,11 @@ impl Bank {
             let total = total.get_or_insert(Total {
                 amount: sum,
                 by: Some(operation),
-                shown: None,
+                last_matching_read: None,
             });
             stats.record(sum, operation, *total);
             if sum == total.amount {
-                total.shown = Some(operation);
+                total.last_matching_read = Some(operation);
             } else {
                 findings.add_weighted("wrong_total", sum.abs_diff(total.amount), || {
                     wrong_total(operation, sum, *total)
@@ -314,19 +314,19 @@ impl ReadStats {
 
 fn wrong_total<'a>(operation: &'a Operation<'a>, sum: i128, total: Total<'a>) -> Case {
     let amount = total.amount;
-    let (more, by) = if sum > amount {
+    let (direction, by) = if sum > amount {
         ("more", sum - amount)
     } else {
         ("less", amount - sum)
     };
-    let witness = total.by.or(total.shown);
+    let witness = total.by.or(total.last_matching_read);
     let expected = match (total.by, witness) {
         (Some(first), _) => format!("the {amount} that {} read", who(first)),
-        (None, Some(shown)) => format!("the expected {amount}, which {} had read", who(shown)),
+        (None, Some(last_matching_read)) => format!("the expected {amount}, which {} had read", who(last_matching_read)),
         (None, None) => format!("the expected {amount}"),
     };
     let text = format!(
-        "wrong total: {} read a total of {sum}, {by} {more} than {expected}",
+        "wrong total: {} read a total of {sum}, {by} {direction} than {expected}",
         who(operation)
     );
     Case::new(text, witness.into_iter().chain([operation]))

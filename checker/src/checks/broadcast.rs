@@ -78,11 +78,11 @@ impl Checker for Broadcast {
                     }
                     final_reads += 1;
                     meter.work(topic.acknowledged.len())?;
-                    let has: FxHashSet<&i64> = messages.iter().collect();
+                    let received: FxHashSet<&i64> = messages.iter().collect();
                     for (message, add) in topic
                         .acknowledged
                         .iter()
-                        .filter(|(message, _)| !has.contains(message))
+                        .filter(|(message, _)| !received.contains(message))
                     {
                         findings.add("lost", || {
                             let text = format!("lost message: {message} on key {key}, sent by {}, is missing from the final read by {}", who(add), who(read));

@@ -35,24 +35,24 @@ pub struct CounterBounds;
 #[derive(Clone, Copy, Debug, Default)]
 struct Sums {
     /// The sum of the adds that have been invoked and do not fail.
-    invoked: Signed,
-    acknowledged: Signed,
+    invoked: SignedSums,
+    acknowledged: SignedSums,
     /// The add that was acknowledged last.
     last: Option<usize>,
 }
 
 /// Separate sums of the positive and the negative amounts.
 #[derive(Clone, Copy, Debug, Default)]
-struct Signed {
-    up: i128,
-    down: i128,
+struct SignedSums {
+    positive: i128,
+    negative: i128,
 }
 
-impl Signed {
+impl SignedSums {
     fn add(&mut self, amount: i64) {
         match amount {
-            0.. => self.up += i128::from(amount),
-            _ => self.down += i128::from(amount),
+            0.. => self.positive += i128::from(amount),
+            _ => self.negative += i128::from(amount),
         }
     }
 }
@@ -83,7 +83,7 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
     ]);
     let mut sums: HashMap<&Key, Sums> = HashMap::new();
     // The sums at the invocation of each pending read.
-    let mut began: HashMap<usize, Sums> = HashMap::new();
+    let mut sums_at_invocation: HashMap<usize, Sums> = HashMap::new();
     let (mut reads, mut adds, mut off_by_max) = (0u64, 0u64, 0u128);
     for moment in moments(operations) {
         meter.work(1)?;
@@ -103,13 +103,13 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
                 sums.last = Some(i);
             }
             (Op::Read { .. }, Moment::Invoked(_)) if operation.is_ok() => {
-                began.insert(i, *sums);
+                sums_at_invocation.insert(i, *sums);
             }
             (Op::Read { .. }, Moment::Done(_)) => {
                 reads += 1;
-                let before = began.remove(&i).unwrap_or_default();
-                let lowest = before.acknowledged.up + sums.invoked.down;
-                let highest = before.acknowledged.down + sums.invoked.up;
+                let before = sums_at_invocation.remove(&i).unwrap_or_default();
+                let lowest = before.acknowledged.positive + sums.invoked.negative;
+                let highest = before.acknowledged.negative + sums.invoked.positive;
                 let read = match operation.ret() {
                     Some(Ret::Value(Value::Nil)) => 0,
                     Some(Ret::Value(value)) if value.as_integer().is_some() => {
@@ -184,7 +184,7 @@ fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
 /// Returns the keys of sets and registers. Failed operations and reads without a result do not determine a key's type.
 pub(crate) fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let mut others = HashSet::new();
-    for operation in operations.iter().filter(|one| one.failure().is_none()) {
+    for operation in operations.iter().filter(|operation| operation.failure().is_none()) {
         match operation.op() {
             Op::List { .. } if !operation.is_ok() => {}
             Op::List { key } | Op::Remove { key, .. } | Op::Concat { key, .. } => {

@@ -156,7 +156,7 @@ impl LogSearch<'_> {
                     continue;
                 }
                 let text = text.trim_end().chars().take(MAX_SHOWN_CHARS).collect();
-                self.note(Match {
+                self.record_match(Match {
                     category: category.to_owned(),
                     node: node.to_owned(),
                     file: file.to_owned(),
@@ -168,7 +168,7 @@ impl LogSearch<'_> {
         Ok(())
     }
 
-    fn note(&mut self, found: Match) {
+    fn record_match(&mut self, found: Match) {
         *self.counts.entry(found.category.clone()).or_default() += 1;
         self.first.get_or_insert_with(|| found.clone());
         let matches_in_category = self.found.entry(found.category.clone()).or_default();

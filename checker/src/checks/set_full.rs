@@ -169,24 +169,24 @@ impl SetFull {
             }
             return;
         };
-        let without = || format!("{} read the set without it", who(missed_by));
+        let describe_miss = || format!("{} read the set without it", who(missed_by));
         if element.last_seen.is_none_or(|(seen, _)| seen < missed_at) {
             outcomes.lost.push(value);
-            let gone = element
+            let lost_after_ms = element
                 .last_seen
                 .map_or(0.0, |(_, by)| ms_between(witness, by));
-            outcomes.lost_ms.push(gone);
+            outcomes.lost_ms.push(lost_after_ms);
             findings.add("lost", || {
                 let text = format!(
                     "lost element {value} in set {key}: {}, then {}, and no later read returned it",
                     element.describe_evidence(),
-                    without()
+                    describe_miss()
                 );
                 Case::new(text, [element.add, witness, missed_by])
             });
             return;
         }
-        let latency = began_after(witness, missed_by);
+        let latency = ms_until_invocation(witness, missed_by);
         outcomes.stable(element, latency);
         outcomes.stale.push(value);
         if self.linearizable {
@@ -194,7 +194,7 @@ impl SetFull {
                 let text = format!(
                     "stale read of element {value} in set {key}: {}, but {}",
                     element.describe_evidence(),
-                    without()
+                    describe_miss()
                 );
                 Case::new(text, [element.add, witness, missed_by])
             });
@@ -215,7 +215,7 @@ impl Checker for SetFull {
         let operations = history.operations().unwrap_or_default().into_iter();
         operations
             .filter(proves_other_type)
-            .filter_map(|one| one.op().key())
+            .filter_map(|operation| operation.op().key())
             .collect()
     }
 
@@ -362,9 +362,9 @@ fn observe<'a>(
     let mut unexpected_seen: HashMap<i64, usize> = HashMap::new();
     // Elements whose last miss has not been found yet. Reads are visited from last to first, and an element stays only
     // while they contain it, so the total work is bounded by the total size of the reads.
-    let mut wanted: Vec<u32> = (0..elements.all.len() as u32).collect();
+    let mut awaiting_miss: Vec<u32> = (0..elements.all.len() as u32).collect();
     for (number, read) in set.reads.iter().enumerate().rev() {
-        let (Some(Ret::List(items)), Some(ended)) = (read.ret(), read.completed_at) else {
+        let (Some(Ret::List(items)), Some(read_end)) = (read.ret(), read.completed_at) else {
             continue;
         };
         meter.work(1 + items.len())?;
@@ -387,20 +387,20 @@ fn observe<'a>(
                 continue;
             }
             match index.map(|index| &mut elements.all[index]) {
-                Some(element) if !element.failed && element.add.invoked_at < ended => {
-                    let at = Some((ended, *read));
-                    if element.first_seen.is_none_or(|(first, _)| ended < first) {
+                Some(element) if !element.failed && element.add.invoked_at < read_end => {
+                    let at = Some((read_end, *read));
+                    if element.first_seen.is_none_or(|(first, _)| read_end < first) {
                         element.first_seen = at;
                     }
-                    if element.last_seen.is_none_or(|(last, _)| last < ended) {
+                    if element.last_seen.is_none_or(|(last, _)| last < read_end) {
                         element.last_seen = at;
                     }
                 }
                 invalid => findings.add("unexpected", || unexpected(key, *value, read, invalid)),
             }
         }
-        meter.work(wanted.len())?;
-        wanted.retain(|index| {
+        meter.work(awaiting_miss.len())?;
+        awaiting_miss.retain(|index| {
             let present = seen[*index as usize] == number;
             if !present {
                 elements.all[*index as usize].last_missed = Some((read.invoked_at, *read));
@@ -442,7 +442,7 @@ fn unexpected<'a>(
 }
 
 /// Returns the milliseconds from the completion of `witness` to the invocation of `read`.
-fn began_after(witness: &Operation<'_>, read: &Operation<'_>) -> f64 {
+fn ms_until_invocation(witness: &Operation<'_>, read: &Operation<'_>) -> f64 {
     let known = witness.completion.map_or(0, |event| event.time);
     read.invocation.time.saturating_sub(known) as f64 / 1e6
 }

@@ -123,23 +123,23 @@ pub(crate) fn verdict(
         .values()
         .map(|counts| counts.ok + counts.fail + counts.info)
         .sum();
-    let never: Vec<&str> = counts
+    let never_succeeded: Vec<&str> = counts
         .iter()
         .filter(|(_, counts)| counts.ok == 0)
         .map(|(name, _)| *name)
         .collect();
     let verdict = if operations == 0 {
         Verdict::unknown("the history has no operations")
-    } else if never.is_empty() {
+    } else if never_succeeded.is_empty() {
         Verdict::valid()
-    } else if has_ignored_nil_reads && never.contains(&"read") {
-        let others = never.iter().filter(|name| **name != "read");
+    } else if has_ignored_nil_reads && never_succeeded.contains(&"read") {
+        let others = never_succeeded.iter().filter(|name| **name != "read");
         let others: String = others
             .map(|name| format!("; no {name} ever succeeded"))
             .collect();
         Verdict::unknown(format!("{ONLY_NIL_READS}{others}"))
     } else {
-        Verdict::unknown(format!("no {} ever succeeded", never.join(", no ")))
+        Verdict::unknown(format!("no {} ever succeeded", never_succeeded.join(", no ")))
     };
     let verdict = verdict
         .with("operations", operations)
@@ -192,7 +192,7 @@ mod tests {
         let errors = verdict(ends).details["errors"].clone();
         assert_eq!(errors.as_object().unwrap().len(), MAX_REASONS + 1);
         assert_eq!(errors["others"], json!({"fail": 3, "info": 0}));
-        let all_well = verdict(vec![Some(Phase::Ok(Ret::Done))]);
-        assert!(!all_well.details.contains_key("errors"));
+        let all_succeeded = verdict(vec![Some(Phase::Ok(Ret::Done))]);
+        assert!(!all_succeeded.details.contains_key("errors"));
     }
 }

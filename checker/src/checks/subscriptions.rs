@@ -79,9 +79,9 @@ fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
         let mut findings = Findings::new(&KINDS);
         let mut streams: BTreeMap<&Key, Stream<'_>> = BTreeMap::new();
         // Process watches in completion order, so that the first to return an event is recorded.
-        let mut by_end = Vec::from_iter(operations);
-        by_end.sort_by_key(|operation| operation.completed_at);
-        for operation in by_end {
+        let mut by_completion = Vec::from_iter(operations);
+        by_completion.sort_by_key(|operation| operation.completed_at);
+        for operation in by_completion {
             meter.work(1)?;
             match (operation.op(), operation.ret()) {
                 (Op::Publish { key, value }, _) => {
@@ -170,7 +170,7 @@ impl<'h> Stream<'h> {
                     return;
                 }
             };
-            let got = || {
+            let describe_delivery = || {
                 format!(
                     "{} received {} at position {at}",
                     who(watch),
@@ -180,7 +180,7 @@ impl<'h> Stream<'h> {
             if at <= last {
                 findings.add("repeated", || {
                     Case::new(
-                        format!("repeated or out-of-order event: {}, although it had already reached position {last}", got()),
+                        format!("repeated or out-of-order event: {}, although it had already reached position {last}", describe_delivery()),
                         [watch],
                     )
                 });
@@ -194,7 +194,7 @@ impl<'h> Stream<'h> {
                     Case::new(
                         format!(
                             "watchers disagree: {}, where {} received {}",
-                            got(),
+                            describe_delivery(),
                             who(first),
                             describe_event(other)
                         ),
@@ -208,7 +208,7 @@ impl<'h> Stream<'h> {
                     Case::new(
                         format!(
                             "duplicate event: {}, and {} received it at {other}",
-                            got(),
+                            describe_delivery(),
                             who(first)
                         ),
                         [first, watch],
@@ -304,7 +304,7 @@ impl<'h> Stream<'h> {
             let before = latest
                 .range(..write.invoked_at)
                 .next_back()
-                .map(|(_, one)| *one);
+                .map(|(_, bound)| *bound);
             if let Some(&(at, watch)) = self.positions.get(&event) {
                 if let Some((later, first, other)) = before.filter(|before| before.0 > at) {
                     findings.add("reordered", || {
@@ -315,8 +315,8 @@ impl<'h> Stream<'h> {
                 continue;
             }
             let from = before.map_or(0, |before| before.0);
-            let makes_event = || self.makes_event(write, before.map(|before| before.0));
-            let Some(moment) = write.succeeded_at().filter(|_| makes_event()) else {
+            let produces_event = || self.produces_event(write, before.map(|before| before.0));
+            let Some(moment) = write.succeeded_at().filter(|_| produces_event()) else {
                 continue;
             };
             let Some((_, &(to, next, watch))) = earliest.range(moment..).next() else {
@@ -340,7 +340,7 @@ impl<'h> Stream<'h> {
 
     /// Returns whether a write must produce an event. A removal does only if the value exists: its publish was
     /// acknowledged, or is at or before position `reached`, which the stream had reached when the removal began.
-    fn makes_event(&self, write: OpRef<'_>, reached: Option<i64>) -> bool {
+    fn produces_event(&self, write: OpRef<'_>, reached: Option<i64>) -> bool {
         let Op::Remove { value, .. } = write.op() else {
             return true;
         };

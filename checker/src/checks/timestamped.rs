@@ -179,7 +179,7 @@ fn violation(why: String, named: impl IntoIterator<Item = u64>) -> Verdict {
 impl Replay {
     fn new(level: Timestamped, budget: Budget, max_retained: usize) -> Box<Self> {
         let mut meter = Meter::new(budget);
-        let late = meter.stage("replaying the transactions").err();
+        let exhausted_at_start = meter.stage("replaying the transactions").err();
         Box::new(Self {
             level,
             meter,
@@ -194,18 +194,18 @@ impl Replay {
             committed: 0,
             unknown_reason: None,
             unexplained: None,
-            end: late.map(|late| Verdict::unknown(late.to_string())),
+            end: exhausted_at_start.map(|exhausted_at_start| Verdict::unknown(exhausted_at_start.to_string())),
         })
     }
 
     fn take(&mut self, event: &Event) -> Result<(), Verdict> {
         let paired = self.structure.accept(0, event);
         paired.map_err(|error| Verdict::unknown(format!("not a history: {error}")))?;
-        let held =
+        let buffered =
             self.waiting.len() + self.written.len() + 4 * self.versions.len() + self.unknown.len();
         let allowed = self
             .meter
-            .scoped(|meter| meter.work(1).and(meter.reserve::<(Version, Key)>(held)));
+            .scoped(|meter| meter.work(1).and(meter.reserve::<(Version, Key)>(buffered)));
         allowed.map_err(|exhausted| Verdict::unknown(exhausted.to_string()))?;
         let Some((invoked, _)) = self.invoked.remove(&event.process) else {
             self.invoked
@@ -232,9 +232,9 @@ impl Replay {
         invoked: u64,
         completed: u64,
     ) -> Result<(), Verdict> {
-        let is = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
+        let is_pseudo_register = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
         let timestamp =
-            |name: &str| match ops.iter().zip(seen).find(|(step, _)| is(step.key(), name)) {
+            |name: &str| match ops.iter().zip(seen).find(|(step, _)| is_pseudo_register(step.key(), name)) {
                 Some((_, MopResult::Value(Value::Int(at)))) => Ok(*at),
                 _ => Err(Verdict::unknown(format!(
                     "T{invoked} has no step [\"r\", \"{name}\", NUMBER]"
@@ -246,14 +246,14 @@ impl Replay {
             Timestamped::SnapshotIsolation => timestamp(START)?,
         };
         self.committed += 1;
-        let mut own = FxHashMap::default();
+        let mut own_writes = FxHashMap::default();
         for (step, seen) in ops.iter().zip(seen) {
             match (step, seen) {
-                (Mop::Write { key, value }, _) => drop(own.insert(key, value)),
+                (Mop::Write { key, value }, _) => drop(own_writes.insert(key, value)),
                 (Mop::Read { key }, MopResult::Value(value))
-                    if !is(key, START) && !is(key, COMMIT) =>
+                    if !is_pseudo_register(key, START) && !is_pseudo_register(key, COMMIT) =>
                 {
-                    match own.get(key) {
+                    match own_writes.get(key) {
                         Some(written) if *written == value => {}
                         Some(written) => {
                             let why = format!(
@@ -282,7 +282,7 @@ impl Replay {
                 "T{invoked} wrote, so its {COMMIT} must be greater than its {START}"
             )));
         }
-        own.into_iter()
+        own_writes.into_iter()
             .try_for_each(|(key, value)| self.install(key, value, invoked, snapshot, commit))
     }
 
@@ -320,9 +320,9 @@ impl Replay {
     ) -> Result<(), Verdict> {
         let (at, versions) = self.version_at(key, commit)?;
         for other in versions.range(at..).take(2) {
-            if let Some((name, its_snapshot)) = other.writer
+            if let Some((name, other_snapshot)) = other.writer
                 && snapshot < other.commit
-                && its_snapshot < commit
+                && other_snapshot < commit
             {
                 let why = format!(
                     "write conflict: T{name} and T{writer} both wrote {key} and committed, at {} and {commit}, but neither is in the snapshot of the other",

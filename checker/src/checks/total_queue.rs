@@ -125,12 +125,12 @@ fn check_queues<'a>(
             ops.sort();
             stats.count(&ops);
             ops.report_unmatched_dequeues(key, value, may_repeat, &mut findings);
-            let gone = |enqueue: &Operation<'_>| {
+            let must_be_dequeued = |enqueue: &Operation<'_>| {
                 let empty = queue.empty.map(|empty| empty.invoked_at);
                 empty.is_some_and(|empty| enqueue.completed_at < Some(empty))
             };
             // A dequeue that could match several enqueues is first matched with those that must have been removed.
-            let missing = ops.missing(gone);
+            let missing = ops.missing(must_be_dequeued);
             stats.remaining += (ops.missing(|_| true).len() - missing.len()) as u64;
             lost.extend(missing.into_iter().map(|enqueue| (value, enqueue)));
         }
@@ -345,7 +345,7 @@ impl QueueStats {
         self.acknowledged += acknowledged as u64;
         self.dequeued += ops.dequeues.len() as u64;
         let unknown = ops.enqueues.len() - acknowledged;
-        let beyond = ops.dequeues.len().saturating_sub(acknowledged);
-        self.recovered += beyond.min(unknown) as u64;
+        let extra_dequeues = ops.dequeues.len().saturating_sub(acknowledged);
+        self.recovered += extra_dequeues.min(unknown) as u64;
     }
 }

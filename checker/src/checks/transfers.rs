@@ -67,7 +67,7 @@ impl<'a> Account<'a> {
             .reads
             .iter()
             .rev()
-            .take_while(|(read, held)| read.invoked_at > last_transfer && *held == balance);
+            .take_while(|(read, read_balance)| read.invoked_at > last_transfer && *read_balance == balance);
         let since = same.filter_map(|(read, _)| read.completed_at).min()?;
         Some(FinalBalance {
             balance,
@@ -92,8 +92,8 @@ fn may_add_up(amounts: &[i128], sum: i128, meter: &mut Meter) -> Result<bool, Ex
             return Ok((min_sum..=max_sum).contains(&sum));
         }
         meter.work(sums.len())?;
-        let mut more = sums.iter().map(|sum| sum + amount).collect();
-        sums.append(&mut more);
+        let mut new_sums = sums.iter().map(|sum| sum + amount).collect();
+        sums.append(&mut new_sums);
     }
     Ok(sums.contains(&sum))
 }
@@ -207,25 +207,25 @@ impl Transfers {
             .filter_map(|account| account.opened_with)
             .reduce(|sum, amount| sum + amount);
         let total = self.total.map(i128::from).or(opened);
-        let ends: Option<BTreeMap<&Key, FinalBalance<'_>>> = accounts
+        let final_balances: Option<BTreeMap<&Key, FinalBalance<'_>>> = accounts
             .iter()
             .map(|(key, account)| Some((*key, account.end(last_transfer)?)))
             .collect();
-        let Some(ends) = ends.filter(|ends| !ends.is_empty() && transfers > 0) else {
+        let Some(final_balances) = final_balances.filter(|final_balances| !final_balances.is_empty() && transfers > 0) else {
             let verdict = findings
                 .verdict(|| Verdict::unknown("not all accounts were read after the last transfer"));
             return Ok(verdict
                 .with("accounts", accounts.len())
                 .with("transfers", transfers));
         };
-        let sum: i128 = ends.values().map(|end| end.balance).sum();
+        let sum: i128 = final_balances.values().map(|end| end.balance).sum();
         // An amount is counted twice if it moved after its source was read and before its target was, and is missed in
         // the opposite case.
-        let late = unknown
+        let in_flight = unknown
             .into_iter()
             .flat_map(|(from, to, amount)| [(from, to, amount), (to, from, -amount)]);
-        let late: Vec<i128> = late
-            .filter(|(first, second, _)| ends[first].read.invoked_at < ends[second].since)
+        let in_flight: Vec<i128> = in_flight
+            .filter(|(first, second, _)| final_balances[first].read.invoked_at < final_balances[second].since)
             .map(|(.., amount)| amount)
             .collect();
         let mut unknown_reason = None;
@@ -239,8 +239,8 @@ impl Transfers {
             Some(total) if total == sum => {}
             Some(total) => {
                 let text = format!("the final balances add up to {sum} instead of {total}");
-                let operations = ends.values().map(|end| end.read.invocation.index).collect();
-                if may_add_up(&late, sum - total, meter)? {
+                let operations = final_balances.values().map(|end| end.read.invocation.index).collect();
+                if may_add_up(&in_flight, sum - total, meter)? {
                     unknown_reason = Some(format!(
                         "{text}, but a transfer with an unknown outcome may have taken effect between the final reads"
                     ))
@@ -255,23 +255,23 @@ impl Transfers {
         // An account that was never opened started empty only if the opened accounts held the whole total.
         let unopened = opened.filter(|_| opened == total).map(|_| 0);
         for ((key, account), FinalBalance { balance, read, .. }) in
-            accounts.iter().zip(ends.values())
+            accounts.iter().zip(final_balances.values())
         {
             let Some(first) = account.opened_with.or(unopened) else {
                 continue;
             };
-            let left = first + account.certain;
-            if !may_add_up(&account.uncertain, balance - left, meter)? {
+            let known_balance = first + account.certain;
+            if !may_add_up(&account.uncertain, balance - known_balance, meter)? {
                 let expected = match bounds(&account.uncertain) {
-                    (0, 0) => format!("its transfers result in {left}"),
-                    (min_sum, max_sum) if (min_sum..=max_sum).contains(&(balance - left)) => {
+                    (0, 0) => format!("its transfers result in {known_balance}"),
+                    (min_sum, max_sum) if (min_sum..=max_sum).contains(&(balance - known_balance)) => {
                         "no subset of its transfers results in that".to_owned()
                     }
                     (min_sum, max_sum) => {
                         format!(
                             "its transfers result in {} to {}",
-                            left + min_sum,
-                            left + max_sum
+                            known_balance + min_sum,
+                            known_balance + max_sum
                         )
                     }
                 };

@@ -43,9 +43,9 @@ impl Checker for UniqueIds {
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         examine(history, budget, |operations, meter| {
             let mut findings = Findings::new(&[("duplicated", "duplicate ids")]);
-            let mut given: HashMap<(&Key, &Value), &Operation<'_>> = HashMap::new();
+            let mut generated_by: HashMap<(&Key, &Value), &Operation<'_>> = HashMap::new();
             let mut ranges: BTreeMap<&Key, (&Value, &Value)> = BTreeMap::new();
-            let (mut requested, mut got) = (0u64, 0u64);
+            let (mut requested, mut generated) = (0u64, 0u64);
             for operation in operations {
                 meter.work(1)?;
                 let Op::Generate { key } = operation.op() else {
@@ -55,10 +55,10 @@ impl Checker for UniqueIds {
                 let Some(Ret::Value(id)) = operation.ret() else {
                     continue;
                 };
-                got += 1;
+                generated += 1;
                 let range = ranges.entry(key).or_insert((id, id));
                 *range = (range.0.min(id), range.1.max(id));
-                match given.entry((key, id)) {
+                match generated_by.entry((key, id)) {
                     Entry::Vacant(entry) => {
                         entry.insert(operation);
                     }
@@ -79,13 +79,13 @@ impl Checker for UniqueIds {
                 .iter()
                 .map(|(key, (low, high))| json!({"key": key, "lowest": low, "highest": high}))
                 .collect();
-            let verdict = findings.verdict(|| match got {
+            let verdict = findings.verdict(|| match generated {
                 0 => Verdict::unknown("no id was generated"),
                 _ => Verdict::valid(),
             });
             Ok(verdict
                 .with("asked", requested)
-                .with("given", got)
+                .with("given", generated)
                 .with("ranges", ranges))
         })
     }

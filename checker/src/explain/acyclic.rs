@@ -27,7 +27,7 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
             others.map(|second| (*first, *second))
         })
     };
-    let shown = match name {
+    let is_exhibited = match name {
         "G1a" => pairs().any(|(writer, reader)| is_aborted_read(context, writer, reader)),
         "G1b" => pairs().any(|(writer, reader)| is_intermediate_read(context, writer, reader)),
         "dirty-update" => pairs().any(|(failed, other)| is_dirty_update(context, failed, other)),
@@ -35,10 +35,10 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
         "lost-update" => pairs().any(|(first, second)| is_lost_update(first, second)),
         "garbage-read" => steps.iter().any(|reader| is_garbage_read(context, reader)),
         "duplicate-elements" => steps.iter().any(|reader| has_duplicate_elements(reader)),
-        "internal" | "future-read" => steps.iter().any(|one| is_internally_inconsistent(one)),
+        "internal" | "future-read" => steps.iter().any(|operation| is_internally_inconsistent(operation)),
         _ => return Err(Flaw::NoSecondLook(name.to_owned())),
     };
-    if shown {
+    if is_exhibited {
         Ok(format!(
             "it was verified against the reads and writes of {}",
             match steps.len() {
@@ -59,7 +59,7 @@ fn is_aborted_read(
 ) -> bool {
     writer.failure().is_some()
         && writes(writer).any(|(key, value)| {
-            reads(reader).any(|(other_key, seen)| other_key == key && shows(seen, &value))
+            reads(reader).any(|(other_key, seen)| other_key == key && read_returned(seen, &value))
                 && context.only_writer(writer, key, &value)
         })
 }
@@ -109,7 +109,7 @@ fn is_dirty_update(
                 _ => false,
             });
             let read =
-                || reads(other).any(|(other_key, seen)| other_key == key && shows(seen, &dirty));
+                || reads(other).any(|(other_key, seen)| other_key == key && read_returned(seen, &dirty));
             context.only_writer(failed, key, &dirty)
                 && (listed || (read() && replaced().next().is_some()))
         })
@@ -264,7 +264,7 @@ fn seen<'a>(operation: &Operation<'a>) -> impl Iterator<Item = (&'a Mop, &'a Mop
 }
 
 /// Returns whether a read returned `value`, either as its result or as an element of a list.
-fn shows(seen: &MopResult, value: &Value) -> bool {
+fn read_returned(seen: &MopResult, value: &Value) -> bool {
     match (seen, value) {
         (MopResult::Value(read), value) => read == value,
         (MopResult::List(items), Value::Int(element)) => items.contains(element),

@@ -33,15 +33,15 @@ pub(crate) fn wrong_elements(core: &[Operation<'_>], all: &[Operation<'_>]) -> O
 ///
 /// Returns `None` if no violation is found, or if `core` contains other kinds of operation.
 pub fn confirm_list_violation(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    let are = |known: fn(&Op) -> bool| core.iter().all(|operation| known(operation.op()));
+    let all_ops_are = |known: fn(&Op) -> bool| core.iter().all(|operation| known(operation.op()));
     let adds = || {
         core.iter()
             .any(|operation| matches!(operation.op(), Op::Add { .. }))
     };
-    if are(|op| matches!(op, Op::Add { .. } | Op::Read { .. })) && adds() {
+    if all_ops_are(|op| matches!(op, Op::Add { .. } | Op::Read { .. })) && adds() {
         return out_of_bounds(core, all);
     }
-    if !are(|op| {
+    if !all_ops_are(|op| {
         matches!(
             op,
             Op::Append { .. } | Op::Add { .. } | Op::Remove { .. } | Op::List { .. }
@@ -72,12 +72,12 @@ impl<'a> Elements<'a> {
             if let Some((key, items)) = listed(operation) {
                 elements.extend(items.iter().map(|item| ((key, *item), Element::default())));
             }
-            if let Some(own) = added(operation) {
-                elements.insert(own, Element::default());
+            if let Some(added_element) = added(operation) {
+                elements.insert(added_element, Element::default());
             }
         }
-        for operation in all.iter().filter(|one| one.failure().is_none()) {
-            let known = added(operation).and_then(|own| elements.get_mut(&own));
+        for operation in all.iter().filter(|operation| operation.failure().is_none()) {
+            let known = added(operation).and_then(|added_element| elements.get_mut(&added_element));
             if let Some(known) = known {
                 known.added += 1;
                 known.first_added_at.get_or_insert(operation.invoked_at);
@@ -97,7 +97,7 @@ fn out_of_order(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String>
     let elements = Elements::new(core, all);
     let appends = core
         .iter()
-        .filter(|one| matches!(one.op(), Op::Append { .. }));
+        .filter(|operation| matches!(operation.op(), Op::Append { .. }));
     let appends: HashMap<(&Key, i64), &Operation<'_>> = appends
         .filter_map(|operation| Some((added(operation)?, operation)))
         .filter(|((key, value), _)| elements.get(key, *value).added == 1)
@@ -128,10 +128,10 @@ fn more_often_than_added(core: &[Operation<'_>], all: &[Operation<'_>]) -> Optio
             *times.entry(*item).or_default() += 1;
         }
         items.iter().find_map(|item| {
-            let (occurrences, put) = (times[item], elements.get(key, *item).added);
-            (occurrences > put).then(|| {
-                let (occurrences, put) = (times_text(occurrences), times_text(put));
-                format!("a read returned {item} {occurrences}, but it was added {put}")
+            let (occurrences, inserted) = (times[item], elements.get(key, *item).added);
+            (occurrences > inserted).then(|| {
+                let (occurrences, inserted) = (times_text(occurrences), times_text(inserted));
+                format!("a read returned {item} {occurrences}, but it was added {inserted}")
             })
         })
     })
@@ -285,7 +285,7 @@ pub(crate) fn duplicate_id(core: &[Operation<'_>], _all: &[Operation<'_>]) -> Op
 
 /// Finds an element that was dequeued more often than it can have been enqueued.
 pub(crate) fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) -> Option<String> {
-    let taken = |operation: &Operation<'_>| match (operation.op(), operation.ret()) {
+    let dequeued = |operation: &Operation<'_>| match (operation.op(), operation.ret()) {
         (Op::Dequeue { key }, Some(Ret::Value(value))) if *value != Value::Nil => {
             Some((key.clone(), value.clone()))
         }
@@ -293,22 +293,22 @@ pub(crate) fn dequeued_too_often(core: &[Operation<'_>], all: &[Operation<'_>]) 
     };
     // The number of dequeues and enqueues of each element.
     let mut times: HashMap<(Key, Value), (usize, usize)> = HashMap::new();
-    for value in core.iter().filter_map(taken) {
+    for value in core.iter().filter_map(dequeued) {
         times.entry(value).or_default().0 += 1;
     }
-    for operation in all.iter().filter(|one| one.failure().is_none()) {
+    for operation in all.iter().filter(|operation| operation.failure().is_none()) {
         if let Op::Enqueue { key, value } = operation.op()
-            && let Some((_, put)) = times.get_mut(&(key.clone(), value.clone()))
+            && let Some((_, inserted)) = times.get_mut(&(key.clone(), value.clone()))
         {
-            *put += 1;
+            *inserted += 1;
         }
     }
-    core.iter().filter_map(taken).find_map(|value| {
-        let (taken, put) = times[&value];
+    core.iter().filter_map(dequeued).find_map(|value| {
+        let (dequeued, inserted) = times[&value];
         let value = &value.1;
-        (taken > put).then(|| {
-            let (taken, put) = (times_text(taken), times_text(put));
-            format!("{value} was dequeued {taken} but enqueued {put}")
+        (dequeued > inserted).then(|| {
+            let (dequeued, inserted) = (times_text(dequeued), times_text(inserted));
+            format!("{value} was dequeued {dequeued} but enqueued {inserted}")
         })
     })
 }
@@ -322,12 +322,12 @@ pub(crate) fn non_monotonic_reads(
         let (key, before) = read(first)?;
         core.iter().find_map(|second| {
             let (other_key, after) = read(second)?;
-            let less = match (before, after) {
+            let has_decreased = match (before, after) {
                 (Value::Int(before), Value::Int(after)) => after < before,
                 (Value::Int(_), Value::Nil) => true,
                 _ => false,
             };
-            (other_key == key && less && first.precedes(second))
+            (other_key == key && has_decreased && first.precedes(second))
                 .then(|| format!("{before} had been read before the read of {after} began"))
         })
     })
@@ -353,7 +353,7 @@ pub(crate) fn out_of_bounds(core: &[Operation<'_>], all: &[Operation<'_>]) -> Op
 /// Returns the minimum and maximum value that a counter read can return under any order of the adds.
 pub(crate) fn bounds(reader: &Operation<'_>, all: &[Operation<'_>]) -> (i128, i128) {
     let (mut min_sum, mut max_sum) = (0i128, 0i128);
-    for operation in all.iter().filter(|one| one.failure().is_none()) {
+    for operation in all.iter().filter(|operation| operation.failure().is_none()) {
         let Some((key, amount)) = added(operation) else {
             continue;
         };

@@ -58,9 +58,9 @@ pub fn explain_within(
     let operations = history.operations().ok()?;
     let hints = hints(verdict, &operations);
     let decide = |history: &History| {
-        let left = time.saturating_sub(started.elapsed());
+        let time_left = time.saturating_sub(started.elapsed());
         let budget = Budget {
-            time: left.min(CANDIDATE_TIME_LIMIT),
+            time: time_left.min(CANDIDATE_TIME_LIMIT),
             memory: budget.memory.min(CANDIDATE_MEMORY_LIMIT),
         };
         checker.decide(history, budget)
@@ -93,10 +93,10 @@ pub fn explain_within(
         &mut remarks,
     );
     let (mut drawn, moments) = draw(&drawn_operations, &window, stuck);
-    for one in &mut drawn {
-        one.beside = !core_operations
+    for shown in &mut drawn {
+        shown.beside = !core_operations
             .iter()
-            .any(|core| core.invocation.index == one.index);
+            .any(|core| core.invocation.index == shown.index);
     }
     let placement = located.and_then(|located| located.longest_order(&window));
     let (faults, more_faults) = faults::active(history, &moments);
@@ -113,9 +113,9 @@ pub fn explain_within(
     let anomalies = anomalies(verdict, &operations, deadline, &mut remarks);
     if !anomalies.is_empty() {
         // No single transaction of a cycle is to blame. Label them as the cycle diagram does.
-        for one in &mut drawn {
-            one.stuck = false;
-            one.label = format!("T{}: {}", one.index, one.label);
+        for shown in &mut drawn {
+            shown.stuck = false;
+            shown.label = format!("T{}: {}", shown.index, shown.label);
         }
     }
     let witness = match anomalies.first() {
@@ -270,7 +270,7 @@ impl Verifier<'_, '_> {
             return self.verify_claim(operations, part, decide);
         };
         let mut objects: BTreeMap<Option<Key>, Vec<Operation<'_>>> = BTreeMap::new();
-        for operation in operations.iter().filter(|one| object.owns(one.op())) {
+        for operation in operations.iter().filter(|operation| object.owns(operation.op())) {
             let key = object.partition(operation.op());
             objects.entry(key).or_default().push(*operation);
         }
@@ -278,7 +278,7 @@ impl Verifier<'_, '_> {
             deadline: self.deadline,
             configurations: MAX_CONFIGURATIONS,
         };
-        let mut open = "none of the operations belongs to the checked object".to_owned();
+        let mut failure_reason = "none of the operations belongs to the checked object".to_owned();
         for operations in objects.values() {
             // With too many operations to try every order, look for a direct contradiction first.
             if operations.len() > ORDERS_MAX
@@ -290,15 +290,15 @@ impl Verifier<'_, '_> {
             match object.refute(operations, limits) {
                 Refutation::Proven(text) => return Verification::independent(true, text),
                 Refutation::Found(_) => {
-                    open =
+                    failure_reason =
                         "an independent search found a legal order of these operations, which contradicts \
                          the checker; please report this as a bug"
                             .to_owned();
                 }
-                Refutation::Open(text) => open = text,
+                Refutation::Open(text) => failure_reason = text,
             }
         }
-        Verification::independent(false, open)
+        Verification::independent(false, failure_reason)
     }
 
     /// Confirms the verdict of a checker that does not search for an order.
@@ -312,8 +312,9 @@ impl Verifier<'_, '_> {
         if let Some(text) = claims::confirm(name, &self.in_full_history(operations), self.all) {
             return Verification::independent(true, text);
         }
-        // Alone, the polls of Jepsen's `kafka` workload would be invalid merely for lack of their sends.
-        let stands_alone = !operations.iter().any(|one| is_request(one.op()));
+        // Without their sends, the polls of Jepsen's `kafka` workload are always invalid, so checking them in isolation
+        // proves nothing.
+        let stands_alone = !operations.iter().any(|operation| is_request(operation.op()));
         let (confirmed, text) = match decide(part) {
             Validity::Invalid if stands_alone => (
                 true,
@@ -333,10 +334,10 @@ impl Verifier<'_, '_> {
 
     /// Returns the same operations with their event positions in the whole history.
     fn in_full_history(&self, operations: &[Operation<'_>]) -> Vec<Operation<'_>> {
-        let indices = operations.iter().map(|one| one.invocation.index);
+        let indices = operations.iter().map(|operation| operation.invocation.index);
         let indices: HashSet<u64> = indices.collect();
         let own = self.all.iter();
-        own.filter(|one| indices.contains(&one.invocation.index))
+        own.filter(|operation| indices.contains(&operation.invocation.index))
             .copied()
             .collect()
     }
@@ -364,14 +365,14 @@ fn anomalies(
         return Vec::new();
     };
     let mut anomalies: Vec<Anomaly> = Vec::new();
-    let mut unshown = 0;
+    let mut omitted = 0;
     for json in listed {
         let Ok(mut anomaly) = serde_json::from_value::<Anomaly>(json.clone()) else {
             continue;
         };
         let known = anomalies.iter().any(|other| other.name == anomaly.name);
         if known || anomalies.len() == MAX_ANOMALIES || anomaly.steps.len() > MAX_CYCLE_STEPS {
-            unshown += 1;
+            omitted += 1;
             continue;
         }
         let in_time = Instant::now() < deadline;
@@ -382,13 +383,13 @@ fn anomalies(
         };
         anomalies.push(anomaly);
     }
-    if unshown > 0 {
-        let noun = if unshown == 1 {
+    if omitted > 0 {
+        let noun = if omitted == 1 {
             "anomaly is"
         } else {
             "anomalies are"
         };
-        remarks.push(format!("{unshown} more {noun} listed but not drawn"));
+        remarks.push(format!("{omitted} more {noun} listed but not drawn"));
     }
     anomalies
 }

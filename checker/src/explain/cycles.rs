@@ -68,12 +68,12 @@ pub(super) fn verify_among(
     anomaly: &Anomaly,
 ) -> Result<String, Flaw> {
     let mut seen_indices = HashSet::new();
-    if let Some(twice) = anomaly
+    if let Some(duplicate) = anomaly
         .steps
         .iter()
         .find(|step| !seen_indices.insert(step.index))
     {
-        return Err(Flaw::Twice(twice.index));
+        return Err(Flaw::Twice(duplicate.index));
     }
     let operations = &relevant_operations(operations, &anomaly.steps);
     if anomaly.steps.iter().all(|step| step.edge.is_none()) {
@@ -86,7 +86,7 @@ pub(super) fn verify_among(
         name: anomaly.name.clone(),
         why,
     };
-    let wanted: AnomalyKind = anomaly
+    let expected: AnomalyKind = anomaly
         .name
         .parse()
         .map_err(|_| misnamed("that is not the name of a cycle type"))?;
@@ -107,7 +107,7 @@ pub(super) fn verify_among(
     let cycles = look_up(operations, kind, &steps)?;
     let has_reasons = anomaly.steps.iter().any(|step| !step.because.is_empty());
     if has_reasons {
-        if !cycles.iter().all(|cycle| is_a(cycle, wanted)) {
+        if !cycles.iter().all(|cycle| is_a(cycle, expected)) {
             return Err(misnamed("one of the supporting cycles is a weaker anomaly"));
         }
         return Ok(format!(
@@ -116,7 +116,7 @@ pub(super) fn verify_among(
         ));
     }
     let assumes_order = cycles.iter().flatten().any(assumes_real_time);
-    if !cycles.iter().all(|cycle| has_exact_type(cycle, wanted)) {
+    if !cycles.iter().all(|cycle| has_exact_type(cycle, expected)) {
         return Err(misnamed(
             "they have other types, or they rely on real-time order",
         ));
@@ -144,14 +144,14 @@ fn relevant_operations<'a>(
         named.extend(steps.iter().map(|step| step.index));
         todo.extend(steps.iter().map(|step| &*step.because));
     }
-    let is_named = |one: &&Operation<'_>| named.contains(&one.invocation.index);
+    let is_named = |operation: &&Operation<'_>| named.contains(&operation.invocation.index);
     let keys = operations
         .iter()
         .filter(is_named)
-        .flat_map(|one| keys_of(one.op()));
-    let wanted: HashSet<&Key> = keys.collect();
-    let uses_wanted_key = |one: &&Operation<'_>| keys_of(one.op()).any(|key| wanted.contains(key));
-    operations.iter().filter(uses_wanted_key).copied().collect()
+        .flat_map(|operation| keys_of(operation.op()));
+    let expected: HashSet<&Key> = keys.collect();
+    let uses_relevant_key = |operation: &&Operation<'_>| keys_of(operation.op()).any(|key| expected.contains(key));
+    operations.iter().filter(uses_relevant_key).copied().collect()
 }
 
 fn keys_of(op: &Op) -> impl Iterator<Item = &Key> {
@@ -186,9 +186,9 @@ fn assumes_real_time((kind, scope): &(EdgeKind, Scope)) -> bool {
 }
 
 /// Returns whether `wanted` is the cycle's own type, rather than a broader type that includes it.
-fn has_exact_type(cycle: &Edges, wanted: AnomalyKind) -> bool {
-    let AnomalyKind::Cycle(shape, scope) = wanted else {
-        return is_a(cycle, wanted);
+fn has_exact_type(cycle: &Edges, expected: AnomalyKind) -> bool {
+    let AnomalyKind::Cycle(shape, scope) = expected else {
+        return is_a(cycle, expected);
     };
     let mut edges = cycle.clone();
     for edge in edges.iter_mut().filter(|edge| assumes_real_time(edge)) {

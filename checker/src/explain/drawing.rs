@@ -38,13 +38,13 @@ pub(super) fn choose(
     remarks.push(format!(
         "the diagram omits the first {hidden} of these operations and starts from the resulting state"
     ));
-    let gone = &located.frontier.order[..hidden];
-    let is_gone = |at: &usize| gone.iter().any(|own| located.positions[*own] == *at);
-    (0..operations.len()).filter(|at| !is_gone(at)).collect()
+    let hidden_steps = &located.frontier.order[..hidden];
+    let is_hidden = |at: &usize| hidden_steps.iter().any(|in_object| located.positions[*in_object] == *at);
+    (0..operations.len()).filter(|at| !is_hidden(at)).collect()
 }
 
 /// Selects operations when there is no legal order to show. From a large counterexample it takes only those that the
-/// verdict mentions, since the rest merely wrote the values that these observed.
+/// verdict mentions, since the rest merely wrote the values that the mentioned operations observed.
 fn without_dependencies(
     operations: &[Operation<'_>],
     stuck: Option<usize>,
@@ -204,13 +204,13 @@ pub(super) struct StuckPoint {
 impl StuckPoint {
     pub fn at(object: &dyn Sequential, operations: &[Operation<'_>], stuck: usize) -> Option<Self> {
         let object_of = |op: &Op| object.owns(op).then(|| object.partition(op));
-        let wanted = object_of(operations[stuck].op())?;
+        let stuck_object = object_of(operations[stuck].op())?;
         let positions: Vec<usize> = (0..operations.len())
-            .filter(|at| object_of(operations[*at].op()).as_ref() == Some(&wanted))
+            .filter(|at| object_of(operations[*at].op()).as_ref() == Some(&stuck_object))
             .collect();
-        let own: Vec<Operation<'_>> = positions.iter().map(|at| operations[*at]).collect();
+        let in_object: Vec<Operation<'_>> = positions.iter().map(|at| operations[*at]).collect();
         let culprit = positions.iter().position(|at| *at == stuck)?;
-        let frontier = object.frontier(&own, culprit)?;
+        let frontier = object.frontier(&in_object, culprit)?;
         Some(Self {
             positions,
             culprit,
@@ -225,8 +225,8 @@ impl StuckPoint {
             return 0;
         }
         let order = self.frontier.order.iter();
-        let unnamed = order.take_while(|own| {
-            let index = operations[self.positions[**own]].invocation.index;
+        let unnamed = order.take_while(|in_object| {
+            let index = operations[self.positions[**in_object]].invocation.index;
             !hints.operations.contains(&index)
         });
         unnamed
@@ -236,19 +236,19 @@ impl StuckPoint {
 
     /// Converts the order to positions in `window`. Returns `None` if `window` omits more than a prefix of the order.
     pub fn longest_order(self, window: &[usize]) -> Option<LongestOrder> {
-        let drawn = |own: usize| window.iter().position(|at| *at == self.positions[own]);
+        let drawn = |in_object: usize| window.iter().position(|at| *at == self.positions[in_object]);
         let order = &self.frontier.order;
         let hidden = order
             .iter()
-            .take_while(|own| drawn(**own).is_none())
+            .take_while(|in_object| drawn(**in_object).is_none())
             .count();
         let initial = self.frontier.after.get(hidden)?.clone();
         let shown = order.iter().zip(self.frontier.after.iter().skip(1));
         let order = shown
             .skip(hidden)
-            .map(|(own, after)| {
+            .map(|(in_object, after)| {
                 Some(OrderStep {
-                    operation: drawn(*own)?,
+                    operation: drawn(*in_object)?,
                     after: after.clone(),
                 })
             })

@@ -134,9 +134,9 @@ pub(super) fn observed_effects<'a>(
                 into(Effect::Element(key, *item), Dependency::Possible);
             }
             // A missing element was either never added or removed.
-            for gone in objects.removed.get(key).into_iter().flatten() {
-                if !shown.contains(gone) {
-                    into(Effect::Removed(key, *gone), Dependency::IfPossible);
+            for removed_element in objects.removed.get(key).into_iter().flatten() {
+                if !shown.contains(removed_element) {
+                    into(Effect::Removed(key, *removed_element), Dependency::IfPossible);
                 }
             }
         }

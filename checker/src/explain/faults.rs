@@ -48,7 +48,7 @@ pub(super) fn all(history: &History) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for event in &history.nemesis {
         let is_open = |fault: &Fault, kind: &str| {
-            fault.span.kind == kind && fault.end.is_none() && fault.id == id_of(event)
+            fault.span.kind == kind && fault.end.is_none() && fault.id == fault_id(event)
         };
         match classify(&event.f) {
             NemesisAction::Begins(kind) => {
@@ -91,7 +91,7 @@ pub fn active(history: &History, moments: &[(u64, u64)]) -> (Vec<FaultSpan>, usi
     (active, more)
 }
 
-fn id_of(event: &NemesisEvent) -> Json {
+fn fault_id(event: &NemesisEvent) -> Json {
     event.value.get("fault").cloned().unwrap_or(Json::Null)
 }
 
@@ -118,7 +118,7 @@ fn new_fault(kind: &str, event: &NemesisEvent) -> Fault {
     };
     Fault {
         span,
-        id: id_of(event),
+        id: fault_id(event),
         targets: targets.into_iter().map(str::to_owned).collect(),
         begin: event.index,
         end: None,

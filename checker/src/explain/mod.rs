@@ -108,11 +108,11 @@ impl Explanation {
 
     fn is_consistent(&self) -> bool {
         let operations = self.operations.len();
-        let is_in_range = |one: &DrawnOperation| {
-            one.invoked_at < 2 * operations
-                && one
+        let is_in_range = |drawn: &DrawnOperation| {
+            drawn.invoked_at < 2 * operations
+                && drawn
                     .completed_at
-                    .is_none_or(|at| one.invoked_at < at && at < 2 * operations && one.to.is_some())
+                    .is_none_or(|at| drawn.invoked_at < at && at < 2 * operations && drawn.to.is_some())
         };
         operations <= OPERATIONS_MAX
             && self.operations.iter().all(is_in_range)
@@ -121,7 +121,7 @@ impl Explanation {
                     && placement
                         .order
                         .iter()
-                        .all(|taken| taken.operation < operations)
+                        .all(|step| step.operation < operations)
             })
     }
 }

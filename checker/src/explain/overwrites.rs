@@ -27,19 +27,19 @@ impl<'a> Overwrites<'a> {
                 continue;
             };
             let interval = (end, operation.invoked_at);
-            let mut all_of =
+            let mut record_overwrite =
                 |key: &'a Key| overwrites.objects.entry(key).or_default().push(interval);
             match (operation.op(), operation.ret()) {
                 (Op::Write { key, .. } | Op::Cas { key, .. } | Op::Delete { key }, _) => {
-                    all_of(key);
+                    record_overwrite(key);
                 }
                 (Op::Dequeue { key } | Op::Pop { key }, Some(Ret::Value(Value::Nil))) => {
-                    all_of(key);
+                    record_overwrite(key);
                 }
                 (Op::Txn { ops }, _) => {
                     for op in &**ops {
                         if let Mop::Write { key, .. } = op {
-                            all_of(key);
+                            record_overwrite(key);
                         }
                     }
                 }

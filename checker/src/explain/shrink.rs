@@ -72,7 +72,7 @@ pub(super) fn shrink_under(
     let search = CoreSearch {
         history,
         traces: match object.filter(|object| !object.is_traceable()) {
-            Some(object) => Traces::untraceable(&operations, |one| object.partition(one.op())),
+            Some(object) => Traces::untraceable(&operations, |operation| object.partition(operation.op())),
             None => Traces::new(&operations),
         },
         named: positions(&operations, &hints.operations),
@@ -94,10 +94,10 @@ impl Shrunk {
         Traces::new(&operations).close(&mut retained);
         let retained = operations.iter().zip(retained);
         let retained = retained.filter_map(|(operation, retained)| retained.then_some(operation));
-        let mut less = history_of(history, retained, usize::MAX);
+        let mut reduced = history_of(history, retained, usize::MAX);
         let end = self.core.events.last().map(|event| event.index);
-        less.events.retain(|event| Some(event.index) <= end);
-        Ok(less)
+        reduced.events.retain(|event| Some(event.index) <= end);
+        Ok(reduced)
     }
 }
 
@@ -279,9 +279,9 @@ impl<'h> CoreSearch<'_, 'h> {
                 near.extend(&all[at.saturating_sub(radius)..end]);
             }
             let near: Vec<u32> = near.into_iter().collect();
-            let opened = self.traces.open(&near, all.len() / 2)?;
-            if self.is_invalid(&opened, cut, check) {
-                return Some(opened);
+            let with_dependencies = self.traces.open(&near, all.len() / 2)?;
+            if self.is_invalid(&with_dependencies, cut, check) {
+                return Some(with_dependencies);
             }
             radius *= WINDOW_GROWTH;
         }

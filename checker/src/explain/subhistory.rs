@@ -166,24 +166,24 @@ impl Subhistory<'_> {
         check.given_up == given_up
     }
 
-    /// Removes `gone` and their dependents, and returns the remaining operations if they are still invalid.
+    /// Removes `removed` and their dependents, and returns the remaining operations if they are still invalid.
     fn without(
         &self,
         retained: &[bool],
-        gone: &[usize],
+        removed: &[usize],
         pinned: &[bool],
         check: &mut Oracle<'_>,
     ) -> Option<Vec<bool>> {
         let mut remaining = retained.to_vec();
-        for at in gone {
+        for at in removed {
             remaining[*at] = false;
         }
         self.requirements.close(&mut remaining);
-        let lacks = remaining
+        let drops_pinned = remaining
             .iter()
             .zip(pinned)
             .any(|(remaining, pinned)| *pinned && !remaining);
-        (!lacks && check.is_invalid(&self.history(&remaining))).then_some(remaining)
+        (!drops_pinned && check.is_invalid(&self.history(&remaining))).then_some(remaining)
     }
 
     /// Marks an operation and its dependencies as impossible to remove.

@@ -100,12 +100,12 @@ impl<const KIND: usize> Model for TestModel<KIND> {
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
         let mut next = self.clone();
-        let given = next.0.apply(op, KINDS[KIND])?;
-        ret.is_none_or(|ret| *ret == given).then_some(next)
+        let result = next.0.apply(op, KINDS[KIND])?;
+        ret.is_none_or(|ret| *ret == result).then_some(next)
     }
 }
 
-fn operation(kind: Kind, process: u64, holds: bool, fresh: i64, rng: &mut Pcg64) -> Op {
+fn operation(kind: Kind, process: u64, holds: bool, unique_value: i64, rng: &mut Pcg64) -> Op {
     let key = Key::Int(1);
     let small = rng.random_range(1..4);
     let which = rng.random_range(0..6);
@@ -135,12 +135,12 @@ fn operation(kind: Kind, process: u64, holds: bool, fresh: i64, rng: &mut Pcg64)
         (Kind::Text | Kind::Register, _) => Op::Read { key },
         (Kind::Queue, 0..=2) => Op::Enqueue {
             key,
-            value: fresh.into(),
+            value: unique_value.into(),
         },
         (Kind::Queue, _) => Op::Dequeue { key },
         (Kind::Stack, 0..=2) => Op::Push {
             key,
-            value: fresh.into(),
+            value: unique_value.into(),
         },
         (Kind::Stack, _) => Op::Pop { key },
         (Kind::Lock, _) => {
@@ -152,10 +152,10 @@ fn operation(kind: Kind, process: u64, holds: bool, fresh: i64, rng: &mut Pcg64)
             }
         }
         (Kind::Counter, _) => Op::Add { key, value: small },
-        (Kind::Set, 0..=2) => Op::Add { key, value: fresh },
+        (Kind::Set, 0..=2) => Op::Add { key, value: unique_value },
         (Kind::Set, 3) => Op::Remove {
             key,
-            value: rng.random_range(1..=fresh),
+            value: rng.random_range(1..=unique_value),
         },
         (Kind::Set, _) => Op::List { key },
     }
@@ -180,7 +180,7 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
         })
         .collect();
     let mut next_process = 3;
-    let mut fresh = 0;
+    let mut unique_value = 0;
     let mut event = |process: u64, phase: Phase, op: &Op| {
         let index = history.events.len() as u64;
         let (process, op) = (ProcessId(process), op.clone());
@@ -197,8 +197,8 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
         let client = &mut clients[which];
         match client.open.take() {
             None => {
-                fresh += 1;
-                let op = operation(kind, client.process, client.holds, fresh, rng);
+                unique_value += 1;
+                let op = operation(kind, client.process, client.holds, unique_value, rng);
                 event(client.process, Phase::Invoke, &op);
                 client.open = Some((op, None));
             }
@@ -210,8 +210,8 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
                 client.holds = false;
             }
             Some((op, None)) => {
-                let given = state.apply(&op, kind);
-                client.open = Some((op, Some(given)));
+                let result = state.apply(&op, kind);
+                client.open = Some((op, Some(result)));
             }
             Some((op, Some(Some(_)))) if rng.random_bool(0.1) => {
                 // The outcome is unknown, but the operation took effect.
@@ -220,8 +220,8 @@ fn legal(kind: Kind, rng: &mut Pcg64) -> History {
                 next_process += 1;
                 client.holds = false;
             }
-            Some((op, Some(given))) => {
-                let phase = match given {
+            Some((op, Some(result))) => {
+                let phase = match result {
                     Some(ret) => Phase::Ok(ret),
                     None => Phase::Fail(Reason::new("refused")),
                 };
@@ -258,9 +258,9 @@ fn subhistories_of_legal_histories_are_legal<const KIND: usize>(histories: u64) 
         let operations = history.operations().unwrap();
         assert!(is_legal::<KIND>(&operations), "seed {seed}");
         let traces = Traces::new(&operations);
-        for share in [0.5, 0.8, 0.9, 0.95] {
+        for keep_probability in [0.5, 0.8, 0.9, 0.95] {
             let mut retained: Vec<bool> =
-                operations.iter().map(|_| rng.random_bool(share)).collect();
+                operations.iter().map(|_| rng.random_bool(keep_probability)).collect();
             traces.close(&mut retained);
             let part: Vec<Operation<'_>> = operations
                 .iter()
@@ -312,7 +312,7 @@ fn the_frontier_separates_contradicting_states_from_dead_ends() {
         value: value.into(),
     };
     let dequeue = || Op::Dequeue { key: Key::Int(1) };
-    let one = || Phase::Ok(Ret::Value(1.into()));
+    let returned_one = || Phase::Ok(Ret::Value(1.into()));
     let mut history = History::default();
     let mut event = |process: u64, phase: Phase, op: Op| {
         let index = history.events.len() as u64;
@@ -332,8 +332,8 @@ fn the_frontier_separates_contradicting_states_from_dead_ends() {
     // Two concurrent dequeues return the same element.
     event(1, Phase::Invoke, dequeue());
     event(2, Phase::Invoke, dequeue());
-    event(1, one(), dequeue());
-    event(2, one(), dequeue());
+    event(1, returned_one(), dequeue());
+    event(2, returned_one(), dequeue());
     let operations = history.operations().unwrap();
     let found = frontier(&TestModel::<2>(State::EMPTY), &operations, 3).unwrap();
     assert_eq!((found.order, found.before), (vec![0, 1, 2], 3));

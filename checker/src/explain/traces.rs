@@ -42,9 +42,9 @@ pub struct Traces<'o, 'a> {
     overwrites: Overwrites<'a>,
     hasher: RandomState,
     /// The effects of operations with a known outcome, sorted by effect and invocation order.
-    ended: Vec<Mark>,
+    ended: Vec<EffectEntry>,
     /// The effects of operations with an unknown outcome, in the same order.
-    unknown: Vec<Mark>,
+    unknown: Vec<EffectEntry>,
     known: RefCell<HashMap<u32, Rc<Dependencies>>>,
     work: Cell<usize>,
     /// The object of each operation, if the model is not traceable.
@@ -53,7 +53,7 @@ pub struct Traces<'o, 'a> {
 
 /// An effect and the operation that produced it.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct EffectEntry {
     /// The hash of the effect. A collision is harmless: it only adds dependencies.
     effect: u64,
     at: u32,
@@ -66,7 +66,7 @@ struct Mark {
 struct Dependencies {
     all: Vec<u32>,
     /// Groups of operations, of which at least one member each is required.
-    one: Vec<Vec<u32>>,
+    any_of: Vec<Vec<u32>>,
 }
 
 impl<'o, 'a> Traces<'o, 'a> {
@@ -81,7 +81,7 @@ impl<'o, 'a> Traces<'o, 'a> {
                 &mut ended
             };
             produced_effects(operation, &objects, &mut |effect| {
-                marks.push(Mark {
+                marks.push(EffectEntry {
                     effect: hasher.hash_one(effect),
                     at: at as u32,
                     latest_completion: 0,
@@ -91,7 +91,7 @@ impl<'o, 'a> Traces<'o, 'a> {
         for marks in [&mut ended, &mut unknown] {
             marks.sort_unstable_by_key(|mark| (mark.effect, mark.at));
         }
-        let mut before: Option<Mark> = None;
+        let mut before: Option<EffectEntry> = None;
         for mark in &mut ended {
             let end = operations[mark.at as usize].completed_at;
             let same = before.filter(|before| before.effect == mark.effect);
@@ -173,10 +173,10 @@ impl<'o, 'a> Traces<'o, 'a> {
             .filter(|at| retained[*at as usize])
             .collect();
         let requirements = self.within(&members);
-        let mut stay = vec![true; members.len()];
-        requirements.close(&mut stay);
-        for (at, stays) in members.iter().zip(stay) {
-            retained[*at as usize] = stays;
+        let mut kept = vec![true; members.len()];
+        requirements.close(&mut kept);
+        for (at, is_kept) in members.iter().zip(kept) {
+            retained[*at as usize] = is_kept;
         }
     }
 
@@ -187,19 +187,19 @@ impl<'o, 'a> Traces<'o, 'a> {
         let mut todo = members.to_vec();
         while let Some(at) = todo.pop() {
             let needs = self.needs(at);
-            let groups = needs.one.iter();
+            let groups = needs.any_of.iter();
             let lasts = groups
                 .filter(|group| !group.iter().any(|other| retained.contains(other)))
                 .filter_map(|group| group.last());
-            let wanted: Vec<u32> = needs.all.iter().chain(lasts).copied().collect();
-            todo.extend(wanted.into_iter().filter(|other| retained.insert(*other)));
+            let required: Vec<u32> = needs.all.iter().chain(lasts).copied().collect();
+            todo.extend(required.into_iter().filter(|other| retained.insert(*other)));
             if retained.len() > max_len || self.gave_up() {
                 return None;
             }
         }
-        let mut opened: Vec<u32> = retained.into_iter().collect();
-        opened.sort_unstable();
-        Some(opened)
+        let mut closure: Vec<u32> = retained.into_iter().collect();
+        closure.sort_unstable();
+        Some(closure)
     }
 
     /// Returns the dependencies among `members`, which must be sorted. A member that requires a non-member can never be
@@ -209,11 +209,11 @@ impl<'o, 'a> Traces<'o, 'a> {
         let needs = members.iter().map(|at| {
             let needs = self.needs(*at);
             let all: Option<Vec<u32>> = needs.all.iter().map(position).collect();
-            let one = needs.one.iter();
-            let one = one.map(|group| group.iter().filter_map(position).collect());
+            let any_of = needs.any_of.iter();
+            let any_of = any_of.map(|group| group.iter().filter_map(position).collect());
             all.map(|all| Dependencies {
                 all,
-                one: one.collect(),
+                any_of: any_of.collect(),
             })
         });
         Requirements(needs.collect())
@@ -257,7 +257,7 @@ impl<'o, 'a> Traces<'o, 'a> {
             // An effect without a producer adds no dependency.
             return;
         }
-        let left = Producers {
+        let producers = Producers {
             traces: self,
             at,
             ended,
@@ -267,20 +267,20 @@ impl<'o, 'a> Traces<'o, 'a> {
         match dependency {
             Dependency::Consumers => {
                 let until = self.overwrites.next_after(own, &effect);
-                needs.all.extend(left.between(own.invoked_at, until));
+                needs.all.extend(producers.between(own.invoked_at, until));
             }
-            Dependency::Last => needs.all.extend(left.last_before(own.invoked_at)),
-            Dependency::Next => needs.all.extend(left.first_after(own.invoked_at)),
+            Dependency::Last => needs.all.extend(producers.last_before(own.invoked_at)),
+            Dependency::Next => needs.all.extend(producers.first_after(own.invoked_at)),
             Dependency::Possible | Dependency::IfPossible => {
                 let since = self.overwrites.last_before(own, &effect);
                 let before = needs.all.len();
-                needs.all.extend(left.between(since.unwrap_or(0), own_end));
+                needs.all.extend(producers.between(since.unwrap_or(0), own_end));
                 if needs.all.len() == before && dependency == Dependency::Possible {
-                    let sources = left.latest(own_end);
+                    let sources = producers.latest(own_end);
                     let [source, ..] = sources[..] else { return };
-                    needs.one.push(sources);
+                    needs.any_of.push(sources);
                     if self.operations[source as usize].failure().is_none() {
-                        let overwriter = since.and_then(|begin| self.begun_at(begin));
+                        let overwriter = since.and_then(|begin| self.operation_invoked_at(begin));
                         needs.all.extend(overwriter.filter(|by| *by != at));
                     }
                 }
@@ -288,7 +288,7 @@ impl<'o, 'a> Traces<'o, 'a> {
         }
     }
 
-    fn begun_at(&self, position: usize) -> Option<u32> {
+    fn operation_invoked_at(&self, position: usize) -> Option<u32> {
         let by_time = |operation: &Operation<'_>| operation.invoked_at.cmp(&position);
         let found = self.operations.binary_search_by(by_time).ok();
         found.map(|at| at as u32)
@@ -299,7 +299,7 @@ impl<'o, 'a> Traces<'o, 'a> {
     }
 }
 
-fn marks_of_effect(marks: &[Mark], effect: u64) -> &[Mark] {
+fn marks_of_effect(marks: &[EffectEntry], effect: u64) -> &[EffectEntry] {
     let first = marks.partition_point(|mark| mark.effect < effect);
     let marks = &marks[first..];
     &marks[..marks.partition_point(|mark| mark.effect == effect)]
@@ -310,34 +310,34 @@ struct Producers<'t, 'o, 'a> {
     traces: &'t Traces<'o, 'a>,
     /// The observing operation, which is excluded from the results.
     at: u32,
-    ended: &'t [Mark],
-    unknown: &'t [Mark],
+    ended: &'t [EffectEntry],
+    unknown: &'t [EffectEntry],
 }
 
 impl<'a> Producers<'_, '_, 'a> {
-    fn operation(&self, mark: &Mark) -> &Operation<'a> {
+    fn operation(&self, mark: &EffectEntry) -> &Operation<'a> {
         &self.traces.operations[mark.at as usize]
     }
 
-    fn happened(&self, mark: &Mark) -> bool {
+    fn happened(&self, mark: &EffectEntry) -> bool {
         mark.at != self.at && self.operation(mark).failure().is_none()
     }
 
     /// Returns the marks of the operations invoked before position `before`.
-    fn begun<'m>(&self, marks: &'m [Mark], before: usize) -> &'m [Mark] {
+    fn invoked_before<'m>(&self, marks: &'m [EffectEntry], before: usize) -> &'m [EffectEntry] {
         &marks[..marks.partition_point(|mark| self.operation(mark).invoked_at < before)]
     }
 
     /// Returns the producers that may have taken effect between positions `from` and `to`.
     fn between(&self, from: usize, to: usize) -> Vec<u32> {
         let mut found: Vec<u32> = Vec::new();
-        let ended = self.begun(self.ended, to).iter().rev();
+        let ended = self.invoked_before(self.ended, to).iter().rev();
         for mark in ended.take_while(|mark| mark.latest_completion as usize >= from) {
             self.traces.spend(1);
             let in_time = self.operation(mark).completed_at >= Some(from);
             found.extend((in_time && self.happened(mark)).then_some(mark.at));
         }
-        let unknown = self.begun(self.unknown, to);
+        let unknown = self.invoked_before(self.unknown, to);
         self.traces.spend(unknown.len());
         let others = unknown.iter().filter(|mark| self.happened(mark));
         found.extend(others.map(|mark| mark.at));
@@ -348,7 +348,7 @@ impl<'a> Producers<'_, '_, 'a> {
     /// there are no others.
     fn latest(&self, before: usize) -> Vec<u32> {
         let (mut found, mut failed) = (Vec::new(), Vec::new());
-        for mark in self.begun(self.ended, before).iter().rev() {
+        for mark in self.invoked_before(self.ended, before).iter().rev() {
             self.traces.spend(1);
             let bucket = match self.operation(mark).failure() {
                 None => &mut found,
@@ -368,7 +368,7 @@ impl<'a> Producers<'_, '_, 'a> {
 
     fn last_before(&self, position: usize) -> Option<u32> {
         let last = |marks| {
-            let mut before = self.begun(marks, position).iter().rev();
+            let mut before = self.invoked_before(marks, position).iter().rev();
             before.find(|mark| self.happened(mark))
         };
         let lasts = [self.ended, self.unknown].map(last);
@@ -376,8 +376,8 @@ impl<'a> Producers<'_, '_, 'a> {
     }
 
     fn first_after(&self, position: usize) -> Option<u32> {
-        let first = |marks: &'_ [Mark]| {
-            let after = &marks[self.begun(marks, position).len()..];
+        let first = |marks: &'_ [EffectEntry]| {
+            let after = &marks[self.invoked_before(marks, position).len()..];
             let found = after.iter().find(|mark| self.happened(mark));
             found.map(|mark| mark.at)
         };
@@ -409,31 +409,31 @@ impl Requirements {
     pub fn count(&self, at: usize) -> usize {
         self.0[at]
             .as_ref()
-            .map_or(0, |needs| needs.all.len() + needs.one.len())
+            .map_or(0, |needs| needs.all.len() + needs.any_of.len())
     }
 
     fn is_met(&self, at: usize, retained: &[bool]) -> bool {
         let is_retained = |other: &u32| retained[*other as usize];
         self.0[at].as_ref().is_some_and(|needs| {
             needs.all.iter().all(is_retained)
-                && needs.one.iter().all(|group| group.iter().any(is_retained))
+                && needs.any_of.iter().all(|group| group.iter().any(is_retained))
         })
     }
 
-    /// Adds to `some` the transitive dependencies of its members, assuming that only the operations in `retained`
+    /// Adds to `selected` the transitive dependencies of its members, assuming that only the operations in `retained`
     /// exist.
-    pub fn open(&self, some: &mut [bool], retained: &[bool]) {
-        let mut todo: Vec<usize> = (0..some.len()).filter(|at| some[*at]).collect();
+    pub fn open(&self, selected: &mut [bool], retained: &[bool]) {
+        let mut todo: Vec<usize> = (0..selected.len()).filter(|at| selected[*at]).collect();
         while let Some(at) = todo.pop() {
             let Some(needs) = &self.0[at] else { continue };
             // If several members of a group are available, no particular one is required.
             let only = |group: &Vec<u32>| {
-                let mut there = group.iter().filter(|other| retained[**other as usize]);
-                there.next().copied().filter(|_| there.next().is_none())
+                let mut available = group.iter().filter(|other| retained[**other as usize]);
+                available.next().copied().filter(|_| available.next().is_none())
             };
-            let alone = needs.one.iter().filter_map(only);
-            for other in needs.all.iter().copied().chain(alone) {
-                if !std::mem::replace(&mut some[other as usize], true) {
+            let sole_members = needs.any_of.iter().filter_map(only);
+            for other in needs.all.iter().copied().chain(sole_members) {
+                if !std::mem::replace(&mut selected[other as usize], true) {
                     todo.push(other as usize);
                 }
             }
@@ -464,11 +464,11 @@ mod tests {
         history
     }
 
-    /// Returns the operations that remain after removing `gone` and its dependents.
-    fn without(history: &History, gone: usize) -> Vec<usize> {
+    /// Returns the operations that remain after removing `removed` and its dependents.
+    fn without(history: &History, removed: usize) -> Vec<usize> {
         let operations = history.operations().unwrap();
         let mut retained = vec![true; operations.len()];
-        retained[gone] = false;
+        retained[removed] = false;
         Traces::new(&operations).close(&mut retained);
         (0..retained.len()).filter(|at| retained[*at]).collect()
     }

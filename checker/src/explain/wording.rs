@@ -248,7 +248,7 @@ fn unwrapped(text: &str, wrapper: &str) -> String {
         } else {
             next.len_utf8()
         };
-        let stays = match next {
+        let is_kept = match next {
             _ if is_wrapper => {
                 open.push(false);
                 false
@@ -260,7 +260,7 @@ fn unwrapped(text: &str, wrapper: &str) -> String {
             ')' => open.pop().unwrap_or(true),
             _ => true,
         };
-        if stays {
+        if is_kept {
             retained.push_str(&rest[..step]);
         }
         in_word = next.is_alphanumeric() && !is_wrapper;

@@ -19,10 +19,10 @@ pub(crate) fn observed<'a>(operation: &Operation<'a>) -> Vec<(&'a Key, &'a Value
                 let (Mop::Read { key }, MopResult::Value(value)) = (op, seen) else {
                     continue;
                 };
-                let own =
+                let is_own_write =
                     |earlier: &Mop| !matches!(earlier, Mop::Read { .. }) && earlier.key() == key;
-                let again = observed.iter().any(|(other, _)| *other == key);
-                if !again && !ops[..at].iter().any(own) {
+                let already_read = observed.iter().any(|(other, _)| *other == key);
+                if !already_read && !ops[..at].iter().any(is_own_write) {
                     observed.push((key, value));
                 }
             }
@@ -54,7 +54,7 @@ pub(crate) fn is_fully_observed(op: &Op, ret: Option<&Ret>) -> bool {
 }
 
 fn is_internally_consistent(ops: &[Mop], seen: &[MopResult]) -> bool {
-    let held = |at: usize| match (&ops[at], &seen[at]) {
+    let value_at = |at: usize| match (&ops[at], &seen[at]) {
         (Mop::Write { value, .. }, _) | (_, MopResult::Value(value)) => Some(value),
         _ => None,
     };
@@ -63,7 +63,7 @@ fn is_internally_consistent(ops: &[Mop], seen: &[MopResult]) -> bool {
             return true;
         };
         let earlier = ops[..at].iter().rposition(|step| step.key() == key);
-        earlier.is_none_or(|earlier| held(earlier) == held(at))
+        earlier.is_none_or(|earlier| value_at(earlier) == value_at(at))
     })
 }
 

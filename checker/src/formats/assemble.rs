@@ -68,14 +68,15 @@ pub struct EventSink {
 /// Approximate number of events in each batch of a stream.
 const BATCH_SIZE: usize = 512;
 
-/// Maximum number of events that a stream buffers while it is unclear whether pairs are values.
+/// Maximum number of events that a stream buffers while it is unclear whether `[a b]` means `[key value]` or a single
+/// value.
 const MAX_AMBIGUOUS_EVENTS: usize = 64 * BATCH_SIZE;
 
 /// The state of a process in the file.
 struct Client {
     /// The process id in the resulting history.
     name: ProcessId,
-    open: Option<Open>,
+    open: Option<PendingInvocation>,
     /// The independent key of the pending operation, if its value has the form `[key value]`.
     independent_key: Option<Key>,
     /// The argument of the pending `acquire`, which its completion may repeat.
@@ -85,7 +86,7 @@ struct Client {
 }
 
 #[derive(Clone, Copy)]
-struct Open {
+struct PendingInvocation {
     f: &'static str,
     /// The position of the invocation among the events.
     event: usize,
@@ -339,7 +340,7 @@ impl Assembler {
         let is_lock = matches!(op, Op::Acquire { .. }) && !self.exact;
         let lock_argument =
             (is_lock && !matches!(value, Datum::Int(_) | Datum::Map(_))).then(|| value.to_value());
-        let open = Open {
+        let open = PendingInvocation {
             f,
             index: self.next_index,
             event: self.push(name, Phase::Invoke, op),
@@ -532,8 +533,9 @@ impl Assembler {
         }
     }
 
-    /// Records the alternative interpretation of the next event, a completion, if its invocation's pair may be a value.
-    fn complete_pair(&mut self, open: Open, phase: &Phase, value: Datum<'_>) {
+    /// Records the alternative interpretation of the next event, a completion, if the `[a b]` of its invocation may be
+    /// a single value rather than `[key value]`.
+    fn complete_pair(&mut self, open: PendingInvocation, phase: &Phase, value: Datum<'_>) {
         let Some(family) = Family::of_writer(open.f) else {
             return;
         };
@@ -558,7 +560,7 @@ impl Assembler {
     fn apply_result(
         &mut self,
         process: ProcessId,
-        open: Open,
+        open: PendingInvocation,
         scope: Option<&Key>,
         op: Op,
         value: Datum<'_>,
@@ -617,7 +619,7 @@ impl Assembler {
     fn expand_drain(
         &mut self,
         name: ProcessId,
-        open: Open,
+        open: PendingInvocation,
         is_keyed: bool,
         kind: &str,
         value: Datum<'_>,
@@ -644,11 +646,11 @@ impl Assembler {
         };
         let op = self.history.events[open.event - self.sent].op.clone();
         let mut consumer = None;
-        for expand_drain in values {
+        for value in values {
             let consumer = *consumer.get_or_insert_with(|| self.successor());
             self.push(consumer, Phase::Invoke, op.clone());
-            let taken = Phase::Ok(Ret::Value(expand_drain));
-            self.push(consumer, taken, op.clone());
+            let dequeued = Phase::Ok(Ret::Value(value));
+            self.push(consumer, dequeued, op.clone());
         }
         self.push(name, Phase::Ok(Ret::Value(Value::Nil)), op);
         Ok(())

@@ -156,9 +156,9 @@ impl<'t> Iterator for Items<'t> {
         }
         let tape = self.tape;
         let text = |span: Span| &tape.text[span.start as usize..span.end as usize];
-        let part = tape.tokens[self.at as usize];
+        let token = tape.tokens[self.at as usize];
         self.at += 1;
-        Some(match part {
+        Some(match token {
             Token::Nil => Datum::Nil,
             Token::Int(number) => Datum::Int(number),
             Token::Text(span) => Datum::Text(text(span)),
@@ -176,8 +176,8 @@ impl Items<'_> {
     pub fn integers(self) -> Option<Vec<i64>> {
         let tokens = &self.tape.tokens[self.at as usize..self.end as usize];
         let mut integers = Vec::with_capacity(tokens.len());
-        for part in tokens {
-            let Token::Int(integer) = part else {
+        for token in tokens {
+            let Token::Int(integer) = token else {
                 return None;
             };
             integers.push(*integer);
@@ -187,9 +187,9 @@ impl Items<'_> {
 
     /// Splits off the items before tape index `end`.
     fn split_off(&mut self, end: u32) -> Self {
-        let held = Self { end, ..*self };
+        let children = Self { end, ..*self };
         self.at = end;
-        held
+        children
     }
 }
 
@@ -312,8 +312,8 @@ impl Scanner<'_, '_> {
     }
 
     #[inline]
-    fn add(&mut self, part: Token) {
-        self.tape.tokens.push(part);
+    fn add(&mut self, token: Token) {
+        self.tape.tokens.push(token);
     }
 
     /// Returns the span from `start` to the current position.
@@ -361,22 +361,22 @@ impl Scanner<'_, '_> {
                 _ => self.at += 1,
             }
         }
-        let plain = &mut self.tape.text;
-        let from = plain.len();
-        if let Err(offset) = unescape(&text[start..self.at], plain) {
+        let unescaped = &mut self.tape.text;
+        let from = unescaped.len();
+        if let Err(offset) = unescape(&text[start..self.at], unescaped) {
             self.at = start + offset;
             return None;
         }
         self.at += 1;
         Some(Span {
             start: from as u32,
-            end: plain.len() as u32,
+            end: unescaped.len() as u32,
         })
     }
 }
 
-/// Appends the unescaped `text` to `plain`. An error is the offset of an invalid escape.
-fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
+/// Appends the unescaped `text` to `unescaped`. An error is the offset of an invalid escape.
+fn unescape(text: &str, unescaped: &mut String) -> Result<(), usize> {
     let unit = |digits: &str| {
         let digits = digits.get(..4)?;
         let all = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -385,30 +385,30 @@ fn unescape(text: &str, plain: &mut String) -> Result<(), usize> {
     let mut rest = text;
     while let Some(at) = rest.find('\\') {
         let offset = text.len() - rest.len() + at;
-        plain.push_str(&rest[..at]);
+        unescaped.push_str(&rest[..at]);
         rest = &rest[at + 1..];
         let mut length = 1;
-        plain.push(match rest.as_bytes().first() {
+        unescaped.push(match rest.as_bytes().first() {
             Some(b'n') => '\n',
             Some(b't') => '\t',
             Some(b'r') => '\r',
             Some(b'b') => '\u{8}',
             Some(b'f') => '\u{c}',
-            Some(sign @ (b'\\' | b'"' | b'/')) => char::from(*sign),
+            Some(escaped @ (b'\\' | b'"' | b'/')) => char::from(*escaped),
             Some(b'u') => {
                 let first = unit(&rest[1..]).ok_or(offset)?;
                 let second = rest[5..].strip_prefix("\\u").and_then(unit);
-                let letters = char::decode_utf16(std::iter::once(first).chain(second)).next();
+                let decoded = char::decode_utf16(std::iter::once(first).chain(second)).next();
                 // An unpaired surrogate occurs only in strings that were already corrupt.
-                let letter = letters.and_then(Result::ok);
-                let letter = letter.unwrap_or(char::REPLACEMENT_CHARACTER);
-                length = if letter.len_utf16() == 2 { 11 } else { 5 };
-                letter
+                let character = decoded.and_then(Result::ok);
+                let character = character.unwrap_or(char::REPLACEMENT_CHARACTER);
+                length = if character.len_utf16() == 2 { 11 } else { 5 };
+                character
             }
             _ => return Err(offset),
         });
         rest = &rest[length..];
     }
-    plain.push_str(rest);
+    unescaped.push_str(rest);
     Ok(())
 }

@@ -86,7 +86,7 @@ impl<'a> Links<'a> {
         };
         let writers = match links.find_writers(operations, meter)? {
             Ok(writers) => writers,
-            Err(unclear) => return Ok(Err(unclear)),
+            Err(ambiguity) => return Ok(Err(ambiguity)),
         };
         links.sessions = links.orders.len();
         for (at, operation) in operations.iter().enumerate() {
@@ -123,19 +123,19 @@ impl<'a> Links<'a> {
         let mut numbers: HashMap<ProcessId, usize> = HashMap::new();
         let mut writers = Writers::new();
         for (at, operation) in operations.iter().enumerate() {
-            let mut shown: Vec<(&Key, &Value)> = written(operation.op());
-            let takes_part = operation.is_ok() || (operation.is_unknown() && !shown.is_empty());
+            let mut pending_writes: Vec<(&Key, &Value)> = written(operation.op());
+            let is_relevant = operation.is_ok() || (operation.is_unknown() && !pending_writes.is_empty());
             let failed = operation.failure().is_some();
-            meter.work(1 + shown.len())?;
-            if let Some((key, _)) = shown.iter().find(|(_, value)| is_nil(value)) {
+            meter.work(1 + pending_writes.len())?;
+            if let Some((key, _)) = pending_writes.iter().find(|(_, value)| is_nil(value)) {
                 return Ok(Err(format!(
                     "{} sets key {key} to nil: a read of nil could have seen either that write or the initial state",
                     who(operation)
                 )));
             }
             // If a transaction writes a register several times, only its last write is visible.
-            let mut last: Vec<&Key> = Vec::with_capacity(shown.len());
-            while let Some((key, value)) = shown.pop() {
+            let mut last: Vec<&Key> = Vec::with_capacity(pending_writes.len());
+            while let Some((key, value)) = pending_writes.pop() {
                 let replaced = last.contains(&key);
                 if !replaced {
                     last.push(key);
@@ -148,18 +148,18 @@ impl<'a> Links<'a> {
                 wrote(writers.entry((key, value)), origin);
             }
             let reads = operation.is_ok() && !observed(operation).is_empty();
-            if takes_part && (reads || !last.is_empty()) {
+            if is_relevant && (reads || !last.is_empty()) {
                 let sessions = numbers.len();
                 let process = operation.invocation.process;
                 let session = *numbers.entry(process).or_insert(sessions);
-                self.enter(at, session, last);
+                self.append_to_session(at, session, last);
             }
         }
         Ok(Ok(writers))
     }
 
     /// Appends an operation to its session, and records the registers that it wrote.
-    fn enter(&mut self, at: usize, session: usize, written: Vec<&'a Key>) {
+    fn append_to_session(&mut self, at: usize, session: usize, written: Vec<&'a Key>) {
         if session == self.orders.len() {
             self.orders.push(Vec::new());
         }
@@ -170,8 +170,8 @@ impl<'a> Links<'a> {
         for key in written {
             let sessions = self.writes.entry(key).or_default();
             // Search from the back, since it is usually the most recently added session.
-            match sessions.iter_mut().rfind(|one| one.session == session) {
-                Some(one) => one.writes.push((number, at)),
+            match sessions.iter_mut().rfind(|existing| existing.session == session) {
+                Some(existing) => existing.writes.push((number, at)),
                 None => sessions.push(SessionWrites {
                     session,
                     writes: vec![(number, at)],

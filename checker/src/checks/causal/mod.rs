@@ -128,14 +128,14 @@ fn compare<'a>(
     read: &links::Read<'a>,
     findings: &mut Findings,
 ) {
-    let later = |wrote: Option<usize>| {
+    let superseding_write = |wrote: Option<usize>| {
         links.writes_of(read.key).find_map(|writes| {
             // Only the session's last write in the causal past of the read matters: if any of its writes supersedes the
             // value that was read, this one does.
             let known = clocks.known(read.by, writes.session);
             let last = writes.last_within(known)?;
-            let too_late = wrote.is_none_or(|wrote| wrote != last && clocks.causes(wrote, last));
-            too_late.then_some(last)
+            let supersedes = wrote.is_none_or(|wrote| wrote != last && clocks.causes(wrote, last));
+            supersedes.then_some(last)
         })
     };
     let reader = &operations[read.by];
@@ -155,7 +155,7 @@ fn compare<'a>(
     match read.source {
         Source::ThinAir { .. } => {}
         Source::Initial => {
-            if let Some(last) = later(None) {
+            if let Some(last) = superseding_write(None) {
                 findings.add("forgotten", || {
                     let text = format!(
                         "causality violation: {} read nil in key {}, but the write of {} causally precedes the read",
@@ -168,7 +168,7 @@ fn compare<'a>(
             }
         }
         Source::Write(wrote) => {
-            if let Some(last) = later(Some(wrote)) {
+            if let Some(last) = superseding_write(Some(wrote)) {
                 findings.add("overwritten", || {
                     let text = format!(
                         "causality violation: {} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \

@@ -31,7 +31,7 @@ struct Node<'a> {
 /// record. All other sends of such a transaction took effect too.
 pub(super) fn proved_by_polls(logs: &BTreeMap<Key, Log<'_>>) -> FxHashSet<usize> {
     let mut committed = FxHashSet::default();
-    // A single send without an offset adds nothing to what the poll shows.
+    // Standalone sends are skipped: they have no other sends whose outcome a poll could prove.
     let may_matter = |by: Ref<'_>| by.is_unknown() && super::request::is_request(by.op());
     for log in logs.values() {
         if !log.sends.values().any(|send| may_matter(send.by)) {
@@ -60,7 +60,7 @@ pub(super) fn check(
             let Some(node) = nodes.get_mut(&id) else {
                 continue;
             };
-            // A poll before the send itself is reported by the log's rules.
+            // `Log::check` already reports a poll that completed before the send itself began.
             let is_indirect = latest.invoked_at != writer.invoked_at;
             if is_indirect && node.txn.completed_at < Some(latest.invoked_at) {
                 findings.add("uncommitted", || {

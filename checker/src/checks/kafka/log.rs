@@ -125,7 +125,7 @@ impl Log<'_> {
             by_value: FxHashMap::default(),
             polled: FxHashSet::default(),
         };
-        analysis.place_records(meter)?;
+        analysis.index_records(meter)?;
         analysis.check_real_time_order();
         analysis.check_transaction_order();
         // The rules below remove the records that they report, so that each is counted once.
@@ -169,7 +169,7 @@ impl Log<'_> {
 
 impl<'l> Analysis<'l, '_> {
     /// Checks that each offset has one value, that each value has one offset, and that the value was sent.
-    fn place_records(&mut self, meter: &mut Meter) -> Result<(), Exhausted> {
+    fn index_records(&mut self, meter: &mut Meter) -> Result<(), Exhausted> {
         enum Report<'l> {
             Sent(i64, &'l Value),
             Polled(&'l Batch),
@@ -195,7 +195,7 @@ impl<'l> Analysis<'l, '_> {
                 Report::Polled(batch) => batch,
                 Report::Sent(offset, value) => {
                     if known.insert((Some(offset), value)) {
-                        self.place(record(offset, value, false));
+                        self.insert_record(record(offset, value, false));
                     }
                     continue;
                 }
@@ -209,7 +209,7 @@ impl<'l> Analysis<'l, '_> {
                     continue;
                 }
                 if let Some(offset) = offset {
-                    self.place(record(*offset, value, true));
+                    self.insert_record(record(*offset, value, true));
                 }
                 self.check_origin(by, *offset, value);
             }
@@ -217,7 +217,7 @@ impl<'l> Analysis<'l, '_> {
         Ok(())
     }
 
-    fn place(&mut self, record: Record<'l>) {
+    fn insert_record(&mut self, record: Record<'l>) {
         let key = self.key;
         if let Some(old) = self.by_offset.insert(record.offset, record) {
             self.findings.add("lost", || {
@@ -263,15 +263,15 @@ impl<'l> Analysis<'l, '_> {
         let key = self.key;
         let mut sent_last: Option<(&Record<'_>, Ref<'_>)> = None;
         for record in self.by_offset.values() {
-            let own = self.log.sends.get(record.value).map(|send| send.by);
+            let record_send = self.log.sends.get(record.value).map(|send| send.by);
             if let Some((lower, send)) = sent_last {
                 let is_reported = record.by.completed_at < Some(send.invoked_at);
-                // An acknowledgement without an offset may be earlier than the report.
-                let acknowledged = own.filter(|own| !is_reported && own.precedes(send));
+                // A send may have been acknowledged without an offset before any result reported the record's offset.
+                let acknowledged = record_send.filter(|record_send| !is_reported && record_send.precedes(send));
                 if is_reported || acknowledged.is_some() {
                     self.findings.add("reordered", || {
-                        let earlier = acknowledged.map_or_else(String::new, |own| {
-                            format!(", which had been acknowledged to {}", who(own))
+                        let earlier = acknowledged.map_or_else(String::new, |record_send| {
+                            format!(", which had been acknowledged to {}", who(record_send))
                         });
                         let text = format!(
                             "records out of order in log {key}: {record}{earlier}, and afterwards {} sent {}, which got offset {}",
@@ -283,7 +283,7 @@ impl<'l> Analysis<'l, '_> {
             }
             sent_last = sent_last
                 .into_iter()
-                .chain(own.map(|own| (record, own)))
+                .chain(record_send.map(|record_send| (record, record_send)))
                 .max_by_key(|(_, send)| send.invoked_at);
         }
     }
@@ -377,8 +377,8 @@ impl<'l> Analysis<'l, '_> {
                     continue;
                 };
                 let earlier = previous.take();
-                let after = || earlier.map_or_else(String::new, |one| format!(", after {one}"));
-                let involved = [poll.by].into_iter().chain(earlier.map(|one| one.by));
+                let after = || earlier.map_or_else(String::new, |record| format!(", after {record}"));
+                let involved = [poll.by].into_iter().chain(earlier.map(|record| record.by));
                 if record.offset < min_offset {
                     self.findings.add("reordered", || {
                         let after = after();

@@ -21,7 +21,7 @@ struct Acknowledgement<'a> {
 #[derive(Default)]
 struct LedgerAcks<'a> {
     /// The invocation time of the ledger's first append.
-    began: Option<u64>,
+    first_append_at: Option<u64>,
     acknowledgements: Vec<Acknowledgement<'a>>,
 }
 
@@ -154,7 +154,7 @@ fn check_final_read(
                 ..
             } => {
                 if let Some(before) = latest.filter(|before| before.invoked_at > acknowledged_at) {
-                    let appends = [before, append].map(|one| one.invocation.index);
+                    let appends = [before, append].map(|append| append.invocation.index);
                     let events = appends.into_iter().chain([last.event.index]);
                     cases.out_of_order.add(events, || {
                         format!(
@@ -182,7 +182,7 @@ fn record_acks<'a>(
     let survived: HashSet<i64> = finals.iter().flat_map(|read| read.items).copied().collect();
     for append in list.appends.values() {
         let invoked = append.invocation.time;
-        ledger.began = Some(ledger.began.map_or(invoked, |began| began.min(invoked)));
+        ledger.first_append_at = Some(ledger.first_append_at.map_or(invoked, |first_append_at| first_append_at.min(invoked)));
         if let Some((_, by)) = append.acknowledged() {
             ledger.acknowledgements.push(Acknowledgement {
                 by,
@@ -206,7 +206,7 @@ fn measure_losses(
         ledger
             .acknowledgements
             .sort_by_key(|ack| (ack.by.time, ack.by.index));
-        let mut safe_until = ledger.began.unwrap_or_default();
+        let mut safe_until = ledger.first_append_at.unwrap_or_default();
         for ack in &ledger.acknowledgements {
             if ack.lost {
                 let seconds = ack.by.time.saturating_sub(safe_until) as f64 / 1e9;
@@ -237,7 +237,7 @@ fn measure_losses(
 
 /// The prefix of a list that a read must include, given what completed before it began.
 #[derive(Clone, Copy, Default)]
-struct Known<'l, 'h> {
+struct RequiredPrefix<'l, 'h> {
     /// The surviving acknowledged append with the highest position in the list, and that position.
     append: Option<(usize, &'l Append<'h>)>,
     /// The longest read that had completed.
@@ -268,14 +268,14 @@ fn check_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
     let mut acknowledged = acknowledged.into_iter().peekable();
     // Sort reads by completion to find the longest one that precedes each read. Exclude reads that contradict the final
     // list: they are at fault, not the reads after them.
-    let mut ended: Vec<&Read<'_>> = list
+    let mut completed_reads: Vec<&Read<'_>> = list
         .reads
         .iter()
         .filter(|read| common_prefix_len(read, reference) == read.items.len())
         .collect();
-    ended.sort_by_key(|read| read.completed_at);
-    let mut ended = ended.into_iter().peekable();
-    let mut known = Known::default();
+    completed_reads.sort_by_key(|read| read.completed_at);
+    let mut completed_reads = completed_reads.into_iter().peekable();
+    let mut known = RequiredPrefix::default();
     for read in &list.reads {
         while let Some((_, position, append)) =
             acknowledged.next_if(|(at, ..)| *at < read.invoked_at)
@@ -284,7 +284,7 @@ fn check_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
                 known.append = Some((position, append));
             }
         }
-        while let Some(before) = ended.next_if(|before| before.completed_at < read.invoked_at) {
+        while let Some(before) = completed_reads.next_if(|before| before.completed_at < read.invoked_at) {
             if known
                 .read
                 .is_none_or(|longest| before.items.len() > longest.items.len())
@@ -306,7 +306,7 @@ fn common_prefix_len(read: &Read<'_>, reference: &Read<'_>) -> usize {
 fn check_read(
     key: &Key,
     (list, reference): (&List<'_>, &Read<'_>),
-    (read, known): (&Read<'_>, Known<'_, '_>),
+    (read, known): (&Read<'_>, RequiredPrefix<'_, '_>),
     cases: &mut AllCases,
 ) {
     let who = || {
@@ -318,20 +318,20 @@ fn check_read(
         )
     };
     let length = read.items.len();
-    let same = common_prefix_len(read, reference);
-    if same < length {
+    let prefix_len = common_prefix_len(read, reference);
+    if prefix_len < length {
         let events = [read.event.index, reference.event.index];
         cases.contradicted.add(events, || {
-            let (who, found) = (who(), read.items[same]);
-            match reference.items.get(same) {
+            let (who, found) = (who(), read.items[prefix_len]);
+            match reference.items.get(prefix_len) {
                 Some(instead) if read.is_final => format!(
                     "{who} read {found} at position {} of key {key}, where the final read by process {} has {instead}",
-                    same + 1,
+                    prefix_len + 1,
                     reference.event.process
                 ),
                 Some(instead) => format!(
                     "{who} read {found} at position {} of key {key}, where the final list has {instead}",
-                    same + 1
+                    prefix_len + 1
                 ),
                 None => format!("{who} read {found} in key {key}, which is missing from the final list"),
             }

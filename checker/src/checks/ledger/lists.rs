@@ -81,12 +81,12 @@ impl List<'_> {
 /// Collects the lists of a history. An error gives the reason why the history cannot be checked.
 pub fn collect(
     history: &History,
-    wanted: fn(&Key) -> bool,
+    is_selected: fn(&Key) -> bool,
 ) -> Result<BTreeMap<&Key, List<'_>>, String> {
     let mut operations = history
         .operations()
         .map_err(|error| format!("not a history: {error}"))?;
-    operations.retain(|operation| operation.op().key().is_some_and(wanted));
+    operations.retain(|operation| operation.op().key().is_some_and(is_selected));
     let last_fault = history.nemesis.iter().map(|event| event.index).max();
     let last_append = operations
         .iter()

@@ -29,12 +29,12 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
         .map(|(at, entry)| (at, values.effects[entry.class as usize]));
     // Group the observers of each value in call order: its reads, and the CAS operations that replace it.
     let observers = |installs: bool| {
-        let some = effects
+        let matching = effects
             .clone()
             .filter(move |(_, effect)| effect.installs.is_some() == installs);
         Rows::from_pairs(
             values.count as usize,
-            some.filter_map(|(at, effect)| Some((effect.observes?, at))),
+            matching.filter_map(|(at, effect)| Some((effect.observes?, at))),
         )
     };
     let (reads, cas_from) = (observers(false), observers(true));
@@ -46,20 +46,20 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
     for (installer, value) in std::iter::once((None, values.initial)).chain(heads) {
         let start = order.len();
         order.extend(installer);
-        let mut held = value;
+        let mut current_value = value;
         loop {
-            order.extend_from_slice(reads.row(held));
-            let Some(&cas) = cas_from.row(held).last() else {
+            order.extend_from_slice(reads.row(current_value));
+            let Some(&cas) = cas_from.row(current_value).last() else {
                 break;
             };
             order.push(cas);
             match values.effects[entries[cas as usize].class as usize].installs {
-                Some(to) => held = to,
+                Some(to) => current_value = to,
                 None => break,
             }
         }
         let members = || order[start..].iter().map(|at| &entries[*at as usize]);
-        let begins = match installer {
+        let zone_start = match installer {
             None => 0,
             Some(_) => {
                 let earliest_deadline = members().map(|entry| entry.deadline).min();
@@ -69,7 +69,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
             }
         };
         chains.push(Chain {
-            begins,
+            zone_start,
             start,
             end: order.len(),
         });
@@ -81,7 +81,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
         let missing = (0..).zip(is_ordered).filter(|(_, is_ordered)| !is_ordered);
         return Err(missing.take(1).map(|(at, _)| at).collect());
     }
-    chains.sort_by_key(|chain| chain.begins);
+    chains.sort_by_key(|chain| chain.zone_start);
     let mut sorted: Vec<u32> = Vec::with_capacity(entries.len());
     for chain in chains {
         sorted.extend_from_slice(&order[chain.start..chain.end]);
@@ -94,7 +94,7 @@ pub fn order(entries: &[Entry<'_>], values: &Values) -> Proof {
 
 /// A chain's range in the list of entries, and the start of its zone.
 struct Chain {
-    begins: u32,
+    zone_start: u32,
     start: usize,
     end: usize,
 }

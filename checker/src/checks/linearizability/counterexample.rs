@@ -40,8 +40,8 @@ impl<M: Model> Linearizable<M> {
             tried: 0,
             ..limits
         };
-        let refuted = |some: &[u32], max_size: usize| {
-            let members = traces.open(some, max_size)?;
+        let refuted = |seeds: &[u32], max_size: usize| {
+            let members = traces.open(seeds, max_size)?;
             let part: Vec<Operation<'_>> =
                 members.iter().map(|at| operations[*at as usize]).collect();
             let outcome = self.check_object(&part, NO_DEADLINE, limits).outcome;
@@ -49,13 +49,13 @@ impl<M: Model> Linearizable<M> {
         };
         let end = operations.get(stuck as usize)?.completed_at;
         let completed = completions(operations);
-        let split = completed.partition_point(|(own, _)| Some(*own) <= end);
+        let split = completed.partition_point(|(completed_position, _)| Some(*completed_position) <= end);
         for group_size in GROUP_SIZES {
-            let some: Vec<u32> = completed[split.saturating_sub(group_size)..split]
+            let seeds: Vec<u32> = completed[split.saturating_sub(group_size)..split]
                 .iter()
                 .map(|(_, at)| *at as u32)
                 .collect();
-            match refuted(&some, MAX_SUBSET) {
+            match refuted(&seeds, MAX_SUBSET) {
                 Some((true, members)) => return Some(members),
                 Some(_) => {}
                 None => break,

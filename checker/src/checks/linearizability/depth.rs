@@ -27,13 +27,13 @@ pub fn search<S: Slots>(
     max_stalled: u64,
     base_memory: usize,
 ) -> SearchResult {
-    let mut met_at = 0;
+    let mut last_progress_at = 0;
     let mut memo: Memo<S> = Memo::new(moves.counts_optional(), usize::MAX);
     let mut limiter = Limiter::new(limits, base_memory);
     let expected = moves.schedule.order.len().min(super::MAX_PREALLOCATED);
     memo.reserve(expected);
     let mut path = Vec::with_capacity(expected);
-    path.push(beginning(moves, &mut |_| {}));
+    path.push(root_frame(moves, &mut |_| {}));
     let mut optional: Vec<Move> = Vec::new();
     memo.admit(&path[0].configuration);
     let end = moves.schedule.len();
@@ -43,7 +43,7 @@ pub fn search<S: Slots>(
         };
         if frame.configuration.rank > limiter.reached {
             limiter.reached = frame.configuration.rank;
-            met_at = limiter.configurations();
+            last_progress_at = limiter.configurations();
         }
         if frame.configuration.rank == end {
             let steps: Vec<u32> = path.iter().skip(1).map(|frame| frame.entry).collect();
@@ -74,7 +74,7 @@ pub fn search<S: Slots>(
         if let Some(limit) = limiter.exceeded(memory) {
             break SearchOutcome::OutOf(limit);
         }
-        if limiter.configurations() - met_at > max_stalled {
+        if limiter.configurations() - last_progress_at > max_stalled {
             break SearchOutcome::OutOf(Limit::Configurations);
         }
     };
@@ -97,7 +97,7 @@ fn next_step<S: Slots>(
     (optional.len() > start).then(|| optional.pop()).flatten()
 }
 
-fn beginning<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame<S> {
+fn root_frame<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame<S> {
     let mut configuration = Configuration::<S>::first(moves.initial());
     moves.settle(&mut configuration, true, log);
     Frame {
@@ -111,7 +111,7 @@ fn beginning<S: Slots>(moves: &mut Moves<'_>, log: &mut dyn FnMut(u32)) -> Frame
 /// Replays a path and returns the order in which the entries were linearized.
 pub fn replay<S: Slots>(moves: &mut Moves<'_>, steps: &[u32]) -> Vec<u32> {
     let mut order = Vec::with_capacity(moves.schedule.items.len());
-    let mut at = beginning::<S>(moves, &mut |entry| order.push(entry)).configuration;
+    let mut at = root_frame::<S>(moves, &mut |entry| order.push(entry)).configuration;
     for entry in steps {
         let class = moves.schedule.item(*entry).class;
         let state = moves
@@ -136,10 +136,10 @@ pub fn search_relaxed<S: Slots>(
     let mut found = search::<S>(moves, limits, u64::MAX, base_memory);
     if let SearchOutcome::Linearizable(order) = &found.outcome {
         let mut seen = vec![false; moves.schedule.items.len()];
-        let twice = order
+        let reuses_entry = order
             .iter()
             .any(|entry| std::mem::replace(&mut seen[*entry as usize], true));
-        if twice {
+        if reuses_entry {
             found.outcome = SearchOutcome::OutOf(Limit::Configurations);
         }
     }

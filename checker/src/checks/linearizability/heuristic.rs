@@ -60,7 +60,7 @@ impl<M: Model> Linearizable<M> {
     ) -> Option<Vec<u32>> {
         let stuck = operations
             .iter()
-            .position(|one| one.completed_at == Some(at))?;
+            .position(|operation| operation.completed_at == Some(at))?;
         self.counterexample(
             operations,
             &Traces::under::<M>(operations),

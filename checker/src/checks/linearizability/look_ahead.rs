@@ -43,7 +43,7 @@ pub struct OverwriteRule {
 
 /// The numbers of entries that observe and install a value.
 #[derive(Clone, Copy, Debug, Default)]
-struct Users {
+struct ValueUsage {
     observers: u32,
     installers: u32,
     /// The installer. Meaningful only if there is exactly one.
@@ -52,23 +52,23 @@ struct Users {
 
 /// Applies the rules, and returns the result if they decide the history.
 pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof> {
-    let mut users = count(entries, values);
-    let lacks_users = |(value, users): (u32, &Users)| match users.installers {
+    let mut usage = count(entries, values);
+    let is_droppable = |(value, usage): (u32, &ValueUsage)| match usage.installers {
         0 => value != values.initial,
-        _ => users.observers == 0,
+        _ => usage.observers == 0,
     };
-    if (0..).zip(&users).any(lacks_users)
+    if (0..).zip(&usage).any(is_droppable)
         && entries.iter().any(|entry| entry.deadline == NO_DEADLINE)
     {
-        drop_optional(entries, values, users);
-        users = count(entries, values);
+        drop_optional(entries, values, usage);
+        usage = count(entries, values);
     }
-    let set = set_deadlines(entries, values, &users).map_err(|entry| vec![entry]);
-    if let Err(contradiction) = set.and_then(|()| mark(entries, values, &users)) {
+    let set = set_deadlines(entries, values, &usage).map_err(|entry| vec![entry]);
+    if let Err(contradiction) = set.and_then(|()| mark(entries, values, &usage)) {
         return Some(Err(contradiction));
     }
     let unique: Vec<bool> = (0..values.count)
-        .map(|value| is_unique(&users, value, values.initial))
+        .map(|value| is_unique(&usage, value, values.initial))
         .collect();
     let in_chains = |entry: &Entry<'_>| {
         let effect = values.effects[entry.class as usize];
@@ -83,28 +83,28 @@ pub fn apply(entries: &mut Vec<Entry<'_>>, values: &mut Values) -> Option<Proof>
         .map(Err)
 }
 
-fn count(entries: &[Entry<'_>], values: &Values) -> Vec<Users> {
-    let mut users = vec![Users::default(); values.count as usize];
+fn count(entries: &[Entry<'_>], values: &Values) -> Vec<ValueUsage> {
+    let mut usage = vec![ValueUsage::default(); values.count as usize];
     for (at, entry) in (0..).zip(entries) {
         let effect = values.effects[entry.class as usize];
         if let Some(value) = effect.observes {
-            users[value as usize].observers += 1;
+            usage[value as usize].observers += 1;
         }
         if let Some(value) = effect.installs {
-            users[value as usize].installers += 1;
-            users[value as usize].installer = at;
+            usage[value as usize].installers += 1;
+            usage[value as usize].installer = at;
         }
     }
-    users
+    usage
 }
 
 /// Returns whether a value is installed at most once, counting the initial state as an installation.
-fn is_unique(users: &[Users], value: u32, initial: u32) -> bool {
-    users[value as usize].installers <= u32::from(value != initial)
+fn is_unique(usage: &[ValueUsage], value: u32, initial: u32) -> bool {
+    usage[value as usize].installers <= u32::from(value != initial)
 }
 
 /// Applies rules 1 and 2 up to a fixed point. Dropping a CAS removes both an observer and an installer.
-fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<Users>) {
+fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut usage: Vec<ValueUsage>) {
     let effect = |entry: &Entry<'_>| values.effects[entry.class as usize];
     let mut installers: Vec<Vec<u32>> = vec![Vec::new(); values.count as usize];
     let mut observers = installers.clone();
@@ -121,25 +121,25 @@ fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<U
     let mut dropped = vec![false; entries.len()];
     let mut changed: Vec<u32> = (0..values.count).collect();
     while let Some(value) = changed.pop() {
-        let used = users[value as usize];
-        let mut gone: Vec<u32> = Vec::new();
-        if used.observers == 0 {
-            gone.append(&mut installers[value as usize]);
+        let counts = usage[value as usize];
+        let mut to_drop: Vec<u32> = Vec::new();
+        if counts.observers == 0 {
+            to_drop.append(&mut installers[value as usize]);
         }
-        if used.installers == 0 && value != values.initial {
-            gone.append(&mut observers[value as usize]);
+        if counts.installers == 0 && value != values.initial {
+            to_drop.append(&mut observers[value as usize]);
         }
-        for at in gone {
+        for at in to_drop {
             if std::mem::replace(&mut dropped[at as usize], true) {
                 continue;
             }
             let effect = effect(&entries[at as usize]);
             if let Some(value) = effect.observes {
-                users[value as usize].observers -= 1;
+                usage[value as usize].observers -= 1;
                 changed.push(value);
             }
             if let Some(value) = effect.installs {
-                users[value as usize].installers -= 1;
+                usage[value as usize].installers -= 1;
                 changed.push(value);
             }
         }
@@ -149,7 +149,7 @@ fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut users: Vec<U
 }
 
 /// Applies rule 3. Fails with the index of an entry that cannot be linearized.
-fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) -> Result<(), u32> {
+fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, usage: &[ValueUsage]) -> Result<(), u32> {
     let mut changes: Vec<u32> = Vec::new();
     for at in 0..entries.len() {
         let effect = values.effects[entries[at].class as usize];
@@ -157,19 +157,19 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
         let Some(value) = observed.filter(|value| *value != values.initial) else {
             continue;
         };
-        let users = &users[value as usize];
+        let usage = &usage[value as usize];
         if deadline == NO_DEADLINE {
             continue;
         }
-        if users.installers == 0 {
+        if usage.installers == 0 {
             return Err(at as u32);
         }
-        if users.installers == 1 {
-            let installer = &mut entries[users.installer as usize];
+        if usage.installers == 1 {
+            let installer = &mut entries[usage.installer as usize];
             installer.deadline = installer.deadline.min(deadline);
             // The value that a CAS observed must have been installed even earlier.
             if values.effects[installer.class as usize].observes.is_some() {
-                changes.push(users.installer);
+                changes.push(usage.installer);
             }
         }
     }
@@ -183,14 +183,14 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
             let Some(value) = observed.filter(|value| *value != values.initial) else {
                 break;
             };
-            let users = &users[value as usize];
-            if users.installers == 0 {
+            let usage = &usage[value as usize];
+            if usage.installers == 0 {
                 return Err(at);
             }
-            if users.installers > 1 || entries[users.installer as usize].deadline <= deadline {
+            if usage.installers > 1 || entries[usage.installer as usize].deadline <= deadline {
                 break;
             }
-            at = users.installer;
+            at = usage.installer;
             entries[at as usize].deadline = deadline;
         }
     }
@@ -201,17 +201,17 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, users: &[Users]) ->
 }
 
 /// Applies rules 4 and 5. Fails with two entries that are both a successful CAS from the same unique value.
-fn mark(entries: &mut [Entry<'_>], values: &mut Values, users: &[Users]) -> Result<(), Vec<u32>> {
+fn mark(entries: &mut [Entry<'_>], values: &mut Values, usage: &[ValueUsage]) -> Result<(), Vec<u32>> {
     values.overwrite_rules = vec![OverwriteRule::default(); values.count as usize];
     for (at, entry) in (0..).zip(entries) {
         let effect = values.effects[entry.class as usize];
         if let (None, Some(value)) = (effect.observes, effect.installs) {
-            entry.unobserved = users[value as usize].observers == 0;
+            entry.unobserved = usage[value as usize].observers == 0;
         }
         let Some(value) = effect.observes else {
             continue;
         };
-        if !is_unique(users, value, values.initial) || entry.deadline == NO_DEADLINE {
+        if !is_unique(usage, value, values.initial) || entry.deadline == NO_DEADLINE {
             continue;
         }
         let rule = &mut values.overwrite_rules[value as usize];

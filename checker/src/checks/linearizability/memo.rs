@@ -29,7 +29,7 @@ pub struct Memo<S> {
 
 impl<S: Slots> Memo<S> {
     /// Creates a cache that admits at most `max_sets` configurations that differ only in the optional entries used.
-    /// Once it has [`discarded`](Self::thinned) a configuration, running out of configurations no longer refutes the
+    /// Once it has [`discarded`](Self::discarded) a configuration, running out of configurations no longer refutes the
     /// history.
     pub fn new(optional: bool, max_sets: usize) -> Self {
         Self {

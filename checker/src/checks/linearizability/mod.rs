@@ -202,10 +202,10 @@ impl<M: Model> Linearizable<M> {
             .zip(objects)
             .filter_map(|(found, object)| {
                 let found = found.as_mut()?;
-                let is_open = found.outcome == SearchOutcome::OutOf(Limit::Configurations);
+                let is_undecided = found.outcome == SearchOutcome::OutOf(Limit::Configurations);
                 let limits = round.limits(object.operations.len());
-                let is_worth_it = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
-                (is_open && is_worth_it).then_some((found, object))
+                let is_expensive = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
+                (is_undecided && is_expensive).then_some((found, object))
             });
         let mut open: Vec<(&mut SearchResult, &Object<'_>)> = open.collect();
         open.sort_by_key(|(_, object)| object.operations.len());

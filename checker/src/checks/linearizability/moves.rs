@@ -68,15 +68,15 @@ pub struct Moves<'s> {
     /// Whether optional entries may take effect any number of times. This yields fewer configurations, but only a
     /// refutation is conclusive.
     relaxed: bool,
-    /// For each value, the last generation (`now`) in which an open entry needed it.
-    wanted: Vec<u64>,
-    now: u64,
+    /// For each value, the last `generation` in which an open entry needed it.
+    needed: Vec<u64>,
+    generation: u64,
 }
 
 impl<'s> Moves<'s> {
     pub fn new(schedule: &'s Schedule, states: &'s mut dyn Transitions, relaxed: bool) -> Self {
         let values = schedule.values.as_ref().map_or(0, |values| values.count);
-        let wanted = if schedule.optional.is_empty() {
+        let needed = if schedule.optional.is_empty() {
             0
         } else {
             values as usize
@@ -85,8 +85,8 @@ impl<'s> Moves<'s> {
             schedule,
             states,
             relaxed,
-            wanted: vec![0; wanted],
-            now: 0,
+            needed: vec![0; needed],
+            generation: 0,
         }
     }
 
@@ -104,7 +104,7 @@ impl<'s> Moves<'s> {
     }
 
     pub fn memory(&self) -> usize {
-        self.states.memory() + self.wanted.capacity() * size_of::<u64>()
+        self.states.memory() + self.needed.capacity() * size_of::<u64>()
     }
 
     pub fn transition(&mut self, state: u32, class: u32) -> Option<u32> {
@@ -133,12 +133,12 @@ impl<'s> Moves<'s> {
             let at = *tried as usize;
             *tried += 1;
             let item = schedule.item(*entry);
-            let waits = item.unobserved && *entry != schedule.order[from.rank as usize];
-            if waits
+            let is_deferred = item.unobserved && *entry != schedule.order[from.rank as usize];
+            if is_deferred
                 || item.read
                 || from.done.contains(item.slot)
                 || !schedule.is_open(item, from.rank)
-                || self.has_equal(from, item.class, &open[..at])
+                || self.has_open_equivalent(from, item.class, &open[..at])
             {
                 continue;
             }
@@ -197,17 +197,17 @@ impl<'s> Moves<'s> {
             return;
         }
         let start = steps.len();
-        self.find_wanted(from);
+        self.mark_needed_values(from);
         for class in &schedule.optional_classes {
-            let wanted = schedule.values.as_ref().is_none_or(|values| {
+            let needed = schedule.values.as_ref().is_none_or(|values| {
                 let installs = values.effects[class.class as usize].installs;
-                installs.is_some_and(|value| self.wanted[value as usize] == self.now)
+                installs.is_some_and(|value| self.needed[value as usize] == self.generation)
             });
-            if wanted
+            if needed
                 && let Some(entry) = self.usable(from, class)
-                && !self.has_equal(from, class.class, schedule.mutators_at(from.rank))
+                && !self.has_open_equivalent(from, class.class, schedule.mutators_at(from.rank))
                 && let Some(state) = self.transition(from.state, class.class)
-                && (state != from.state || self.takes_others(from, class.class))
+                && (state != from.state || self.linearizes_deferred_writes(from, class.class))
                 && self.may_overwrite(from, entry, state)
             {
                 steps.push(Move { entry, state });
@@ -230,12 +230,12 @@ impl<'s> Moves<'s> {
 
     /// Marks the values observed by an open entry with a deadline, or by a usable optional CAS that leads to such a
     /// value.
-    fn find_wanted<S: Slots>(&mut self, configuration: &Configuration<S>) {
+    fn mark_needed_values<S: Slots>(&mut self, configuration: &Configuration<S>) {
         let schedule = self.schedule;
         let Some(values) = &schedule.values else {
             return;
         };
-        self.now += 1;
+        self.generation += 1;
         let open = [
             schedule.reads_at(configuration.rank),
             schedule.mutators_at(configuration.rank),
@@ -246,7 +246,7 @@ impl<'s> Moves<'s> {
                 && schedule.is_open(item, configuration.rank)
                 && !configuration.done.contains(item.slot)
             {
-                self.wanted[value as usize] = self.now;
+                self.needed[value as usize] = self.generation;
             }
         }
         let mut found = true;
@@ -254,11 +254,11 @@ impl<'s> Moves<'s> {
             for class in &schedule.optional_classes {
                 let effect = values.effects[class.class as usize];
                 if let (Some(from), Some(to)) = (effect.observes, effect.installs)
-                    && self.wanted[to as usize] == self.now
-                    && self.wanted[from as usize] != self.now
+                    && self.needed[to as usize] == self.generation
+                    && self.needed[from as usize] != self.generation
                     && self.usable(configuration, class).is_some()
                 {
-                    self.wanted[from as usize] = self.now;
+                    self.needed[from as usize] = self.generation;
                     found = true;
                 }
             }
@@ -266,7 +266,7 @@ impl<'s> Moves<'s> {
     }
 
     /// Returns whether an entry of this class would also linearize deferred unobserved writes.
-    fn takes_others<S: Slots>(&self, from: &Configuration<S>, class: u32) -> bool {
+    fn linearizes_deferred_writes<S: Slots>(&self, from: &Configuration<S>, class: u32) -> bool {
         let schedule = self.schedule;
         schedule.has_unobserved
             && self.is_blind(class)
@@ -279,7 +279,7 @@ impl<'s> Moves<'s> {
     }
 
     /// Returns whether `before` contains an open entry of this class that is not yet linearized.
-    fn has_equal<S: Slots>(&self, from: &Configuration<S>, class: u32, before: &[u32]) -> bool {
+    fn has_open_equivalent<S: Slots>(&self, from: &Configuration<S>, class: u32, before: &[u32]) -> bool {
         let schedule = self.schedule;
         schedule.shared[class as usize]
             && before.iter().any(|other| {

@@ -12,7 +12,7 @@ use super::entries::{Effect, Entry, NO_DEADLINE, Values};
 pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>> {
     let effect = |entry: &Entry<'_>| values.effects[entry.class as usize];
     // For each entry: the last-called write among those that completed since the previous entry's call.
-    let mut ended = vec![None; entries.len()];
+    let mut completed_write = vec![None; entries.len()];
     // For each value: the latest deadline of its installers called so far, and the call of its next installer.
     let mut installers = vec![(None, NO_DEADLINE); values.count as usize];
     let mut next_call = vec![NO_DEADLINE; entries.len()];
@@ -21,14 +21,14 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
             next_call[at] = std::mem::replace(&mut installers[value as usize].1, entry.call);
         }
     }
-    let mut last_ended = None;
+    let mut last_completed_write = None;
     for (at, entry) in (0..).zip(entries) {
-        last_ended = last_ended.max(ended[at as usize]);
+        last_completed_write = last_completed_write.max(completed_write[at as usize]);
         let Effect { observes, installs } = effect(entry);
-        if let (Some(value), Some(by)) = (observes, last_ended) {
+        if let (Some(value), Some(by)) = (observes, last_completed_write) {
             let (deadline, next) = installers[value as usize];
-            let may_be_there = next < entry.deadline || deadline >= Some(entries[by as usize].call);
-            if entry.deadline != NO_DEADLINE && !may_be_there {
+            let may_be_current = next < entry.deadline || deadline >= Some(entries[by as usize].call);
+            if entry.deadline != NO_DEADLINE && !may_be_current {
                 return Some(vec![by, at]);
             }
         }
@@ -43,7 +43,7 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
                 .iter()
                 .position(|other| other.call > entry.deadline)
             {
-                ended[at as usize + open + after] = Some(at);
+                completed_write[at as usize + open + after] = Some(at);
             }
         }
     }

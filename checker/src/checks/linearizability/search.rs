@@ -132,16 +132,16 @@ impl Limiter {
 
 /// Searches for a linearization within the given limits.
 pub fn search<M: Model>(prepared: &Entries<'_, M>, limits: Limits) -> SearchResult {
-    let at_once = |outcome: SearchOutcome| SearchResult {
+    let without_search = |outcome: SearchOutcome| SearchResult {
         near: prepared.contradiction.clone(),
         ..outcome.into()
     };
     if let Some(outcome) = &prepared.outcome {
-        return at_once(outcome.clone());
+        return without_search(outcome.clone());
     }
     let base_memory = prepared.memory();
     if base_memory > limits.memory {
-        return at_once(SearchOutcome::OutOf(Limit::Memory));
+        return without_search(SearchOutcome::OutOf(Limit::Memory));
     }
     let schedule = &prepared.schedule;
     let mut states = States::new(&prepared.classes);

@@ -26,7 +26,7 @@ use super::slots::{Mask, Slots, Span};
 use super::states::Transitions;
 
 /// Maximum number of deadlines in the first window.
-const FIRST: u32 = 8;
+const FIRST_WINDOW_LEN: u32 = 8;
 /// Factor by which each further window grows.
 const GROWTH_FACTOR: u32 = 4;
 
@@ -49,7 +49,7 @@ pub fn refutes(
         .map(|at| schedule.item(*at).call)
         .collect();
     calls.sort_unstable();
-    let mut length = FIRST;
+    let mut length = FIRST_WINDOW_LEN;
     let mut spent = 0;
     // A window over the whole history would duplicate the other strategies.
     while length < stuck {
@@ -108,9 +108,9 @@ pub fn cut_out(
         .iter()
         .filter_map(|entry| {
             let certain = entry.deadline <= end && (first == 0 || entry.call > cut);
-            let gone = (first > 0 && entry.deadline <= cut) || entry.call >= end;
+            let is_outside = (first > 0 && entry.deadline <= cut) || entry.call >= end;
             let optional = !certain && !entry.operation.op().is_read_only();
-            match (gone, certain, optional) {
+            match (is_outside, certain, optional) {
                 (true, ..) | (_, false, false) => None,
                 (_, true, _) => Some(entry.clone()),
                 (..) => Some(Entry {
@@ -137,16 +137,16 @@ pub fn possible<S: Slots>(
 ) -> Result<bool, Limit> {
     let values = window.values.as_ref();
     let observes = |class: u32| values.and_then(|values| values.effects[class as usize].observes);
-    let mut begins: Vec<u32> = window
+    let mut start_states: Vec<u32> = window
         .items
         .iter()
         .filter_map(|item| observes(item.class))
         .collect();
     // Add an id that matches no value, to represent all unobserved states.
-    begins.push(values.map_or(0, |values| values.count));
-    begins.sort_unstable();
-    begins.dedup();
-    let roots = begins.into_iter().map(Configuration::first);
+    start_states.push(values.map_or(0, |values| values.count));
+    start_states.sort_unstable();
+    start_states.dedup();
+    let roots = start_states.into_iter().map(Configuration::first);
     let mut moves = Moves::new(window, states, false);
     Breadth::<S>::new(&mut moves, roots, false, usize::MAX, limiter).advance(window.len())
 }

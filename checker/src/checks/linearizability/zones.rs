@@ -71,8 +71,8 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values, unique: &[bool]) ->
     backward.iter().find_map(|zone| {
         // Forward zones do not overlap, so only the last one that starts before this zone can contain it.
         let before = forward.partition_point(|other| other.earliest_deadline < zone.latest_call);
-        let around = before.checked_sub(1).map(|last| forward[last])?;
-        let within = zone.earliest_deadline < around.latest_call;
-        within.then(|| vec![zone.latest, around.latest])
+        let enclosing = before.checked_sub(1).map(|last| forward[last])?;
+        let within = zone.earliest_deadline < enclosing.latest_call;
+        within.then(|| vec![zone.latest, enclosing.latest])
     })
 }

@@ -95,28 +95,28 @@ fn by_time(operations: &[Operation<'_>], observations: &[Observation<'_>], order
         let found = observations.binary_search_by_key(&at, |observation| observation.at);
         found.ok().map(|number| number as u32)
     };
-    let mut ended: Option<u32> = None;
+    let mut last_instant: Option<u32> = None;
     let mut any_invoked = false;
     for moment in moments(operations) {
         match moment {
             Moment::Done(at) => {
                 let Some(read) = number(at) else { continue };
-                let now = match ended.filter(|_| !any_invoked) {
+                let now = match last_instant.filter(|_| !any_invoked) {
                     Some(now) => now,
                     None => {
                         let now = order.node();
-                        if let Some(earlier) = ended {
+                        if let Some(earlier) = last_instant {
                             order.before(earlier, now);
                         }
                         now
                     }
                 };
                 order.before(read, now);
-                (ended, any_invoked) = (Some(now), false);
+                (last_instant, any_invoked) = (Some(now), false);
             }
             Moment::Invoked(at) => {
-                if let (Some(read), Some(ended)) = (number(at), ended) {
-                    order.before(ended, read);
+                if let (Some(read), Some(last_instant)) = (number(at), last_instant) {
+                    order.before(last_instant, read);
                     any_invoked = true;
                 }
             }
@@ -129,19 +129,19 @@ fn describe_cycle<'a>(operations: &'a [Operation<'a>], reads: &[&Observation<'a>
     let mut reasons = Vec::new();
     for (at, first) in reads.iter().enumerate() {
         let second = reads[(at + 1) % reads.len()];
-        let grown = first.seen.iter().find_map(|(key, less)| {
-            let more = second
+        let increase = first.seen.iter().find_map(|(key, smaller)| {
+            let larger = second
                 .seen
                 .iter()
-                .find(|(other_key, more)| other_key == key && more.cmp_numeric(less).is_gt())?;
-            Some((key, less, more.1))
+                .find(|(other_key, larger)| other_key == key && larger.cmp_numeric(smaller).is_gt())?;
+            Some((key, smaller, larger.1))
         });
-        let (one, other) = (who(operation(first)), who(operation(second)));
-        reasons.push(match grown {
-            Some((key, less, more)) => {
-                format!("{one} read {less} in key {key} and {other} read {more}")
+        let (first_reader, second_reader) = (who(operation(first)), who(operation(second)));
+        reasons.push(match increase {
+            Some((key, smaller, larger)) => {
+                format!("{first_reader} read {smaller} in key {key} and {second_reader} read {larger}")
             }
-            None => format!("{one} completed before {other} began"),
+            None => format!("{first_reader} completed before {second_reader} began"),
         });
     }
     let text = format!(

@@ -80,12 +80,12 @@ impl Checker for Monotonic {
                 let seen = observed(operation);
                 meter.work(1 + seen.len())?;
                 let process = operation.invocation.process;
-                let whose = |key| (key, self.per_process.then_some(process));
+                let peak_key = |key| (key, self.per_process.then_some(process));
                 if seen.is_empty() {
                     continue;
                 }
                 if let Moment::Invoked(_) = moment {
-                    let known = seen.iter().map(|&(key, _)| peaks.get(&whose(key)).copied());
+                    let known = seen.iter().map(|&(key, _)| peaks.get(&peak_key(key)).copied());
                     before.insert(i, known.collect());
                     continue;
                 }
@@ -106,10 +106,10 @@ impl Checker for Monotonic {
                         known.filter(|(peak, _)| peak.cmp_numeric(value).is_gt())
                     {
                         findings.add_weighted("went_back", distance(peak, value), || {
-                            went_back(key, (peak, &operations[by]), (value, operation))
+                            describe_decrease(key, (peak, &operations[by]), (value, operation))
                         });
                     }
-                    let peak = peaks.entry(whose(key)).or_insert((value, i));
+                    let peak = peaks.entry(peak_key(key)).or_insert((value, i));
                     if value.cmp_numeric(peak.0).is_gt() {
                         *peak = (value, i);
                     }
@@ -138,7 +138,7 @@ fn distance(peak: &Value, value: &Value) -> u128 {
     }
 }
 
-fn went_back<'a>(
+fn describe_decrease<'a>(
     key: &Key,
     (peak, earlier): (&Value, &'a Operation<'a>),
     (value, later): (&Value, &'a Operation<'a>),

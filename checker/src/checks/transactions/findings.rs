@@ -145,19 +145,19 @@ impl Findings {
         if self.ambiguities.count > 0 {
             verdict = verdict.with("doubts", self.ambiguities.count);
         }
-        let not = Isolation::excluded_by(&names);
-        let weakest = Isolation::weakest(&not);
-        let also: Vec<Isolation> = not
+        let violated = Isolation::excluded_by(&names);
+        let weakest = Isolation::weakest(&violated);
+        let also_violated: Vec<Isolation> = violated
             .iter()
             .filter(|model| !weakest.contains(model))
             .copied()
             .collect();
         let possible: Vec<Isolation> = Isolation::all()
-            .filter(|model| !not.contains(model))
+            .filter(|model| !violated.contains(model))
             .collect();
         verdict
             .with("not", json!(weakest))
-            .with("also_not", json!(also))
+            .with("also_not", json!(also_violated))
             .with("may_be", json!(Isolation::strongest(&possible)))
     }
 
@@ -186,7 +186,7 @@ fn collect_indices(steps: &[AnomalyStep], indices: &mut Vec<u64>) {
 
 /// Returns the names under which models without a total version order forbid a cycle of data dependencies.
 pub(super) fn special_cases(kinds: &[Kinds]) -> Vec<AnomalyKind> {
-    let count = |wanted: Kinds| kinds.iter().filter(|kind| **kind == wanted).count();
+    let count = |edge_kind: Kinds| kinds.iter().filter(|kind| **kind == edge_kind).count();
     let (ww, wr, rw) = (count(WW), count(WR), count(RW));
     if ww + wr + rw < kinds.len() || rw == 0 {
         return Vec::new();
@@ -216,25 +216,25 @@ mod tests {
 
     #[test]
     fn cycles_map_to_the_anomalies_of_weaker_models() {
-        let collect_indices = special_cases;
+        let anomalies_for = special_cases;
         assert_eq!(
-            collect_indices(&[WR, RW]),
+            anomalies_for(&[WR, RW]),
             [AnomalyKind::FracturedRead, AnomalyKind::LongFork]
         );
         assert_eq!(
-            collect_indices(&[WR, WR, RW]),
+            anomalies_for(&[WR, WR, RW]),
             [AnomalyKind::CausalityViolation, AnomalyKind::LongFork]
         );
-        assert_eq!(collect_indices(&[RW, WW]), [AnomalyKind::StaleOverwrite]);
-        assert_eq!(collect_indices(&[WR, RW, WR, RW]), [AnomalyKind::LongFork]);
-        assert_eq!(collect_indices(&[RW, WW, WR]), [AnomalyKind::LongFork]);
-        assert_eq!(collect_indices(&[WR, WW, RW]), []);
-        assert_eq!(collect_indices(&[RW, RW]), []);
+        assert_eq!(anomalies_for(&[RW, WW]), [AnomalyKind::StaleOverwrite]);
+        assert_eq!(anomalies_for(&[WR, RW, WR, RW]), [AnomalyKind::LongFork]);
+        assert_eq!(anomalies_for(&[RW, WW, WR]), [AnomalyKind::LongFork]);
+        assert_eq!(anomalies_for(&[WR, WW, RW]), []);
+        assert_eq!(anomalies_for(&[RW, RW]), []);
         let name = AnomalyKind::Cycle(CycleClass::GSingle, Scope::Data);
         assert!(
-            collect_indices(&[WR, RW])
+            anomalies_for(&[WR, RW])
                 .iter()
-                .any(|one| one.implies(name))
+                .any(|anomaly_kind| anomaly_kind.implies(name))
         );
     }
 }

@@ -180,13 +180,13 @@ struct Uses {
 impl Uses {
     fn new(ops: &[Mop], seen: Option<&[MopResult]>) -> Self {
         let seen = seen.unwrap_or_default();
-        let holds =
+        let is_register_value =
             |seen: &MopResult| matches!(seen, MopResult::Value(value) if *value != Value::Nil);
         Self {
             lists: ops.iter().any(|op| matches!(op, Mop::Append { .. }))
                 || seen.iter().any(|seen| matches!(seen, MopResult::List(_))),
             registers: ops.iter().any(|op| matches!(op, Mop::Write { .. }))
-                || seen.iter().any(holds),
+                || seen.iter().any(is_register_value),
         }
     }
 

@@ -112,15 +112,15 @@ pub(super) fn classify(kinds: &[Kinds]) -> AnomalyKind {
 impl CycleSearch<'_> {
     fn within(&mut self, scope: Scope, meter: &mut Meter) -> Result<(), Exhausted> {
         let graph = self.graph;
-        let (more, rw) = scope.kinds();
+        let (scope_kinds, rw) = scope.kinds();
         let only = |kinds: Kinds| Restricted {
             graph,
-            kinds: kinds | more,
+            kinds: kinds | scope_kinds,
         };
         let ww = only(WW);
         let parts = components(&ww, meter)?;
         meter.stage("looking for G0 cycles")?;
-        self.through(
+        self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::G0, scope),
             (WW, &parts),
             |paths, from, to, meter| {
@@ -131,7 +131,7 @@ impl CycleSearch<'_> {
         let base = only(WW | WR);
         let parts = components(&base, meter)?;
         meter.stage("looking for G1c cycles")?;
-        self.through(
+        self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::G1c, scope),
             (WR, &parts),
             |paths, from, to, meter| {
@@ -142,7 +142,7 @@ impl CycleSearch<'_> {
         let full = only(WW | WR | rw);
         let all = components(&full, meter)?;
         meter.stage("looking for G-single cycles")?;
-        self.through(
+        self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::GSingle, scope),
             (rw, &all),
             |paths, from, to, meter| {
@@ -158,34 +158,34 @@ impl CycleSearch<'_> {
             },
             meter,
         )?;
-        let apart = NonadjacentRw {
+        let nonadjacent = NonadjacentRw {
             graph,
-            kinds: WW | WR | more,
+            kinds: WW | WR | scope_kinds,
             rw,
         };
-        let apart_parts = components(&apart, meter)?;
-        let is_apart = |from: Node, to: Node| apart_parts.together(2 * from, 2 * to + 1);
+        let nonadjacent_parts = components(&nonadjacent, meter)?;
+        let has_nonadjacent_cycle = |from: Node, to: Node| nonadjacent_parts.together(2 * from, 2 * to + 1);
         meter.stage("looking for G-nonadjacent cycles")?;
-        self.through(
+        self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::GNonadjacent, scope),
             (rw, &all),
             |paths, from, to, meter| {
-                if !is_apart(from, to) {
+                if !has_nonadjacent_cycle(from, to) {
                     return Ok(None);
                 }
-                let allowed = |node: u32| apart_parts.together(node, 2 * from);
-                let back = paths.shortest(&apart, 2 * to + 1, 2 * from, allowed, meter)?;
+                let allowed = |node: u32| nonadjacent_parts.together(node, 2 * from);
+                let return_path = paths.shortest(&nonadjacent, 2 * to + 1, 2 * from, allowed, meter)?;
                 let halve = |(node, edge)| (node / 2, edge);
-                Ok(back.map(|path| path.into_iter().map(halve).collect()))
+                Ok(return_path.map(|path| path.into_iter().map(halve).collect()))
             },
             meter,
         )?;
         meter.stage("looking for G2-item cycles")?;
-        self.through(
+        self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::G2Item, scope),
             (rw, &all),
             |paths, from, to, meter| {
-                if is_apart(from, to) {
+                if has_nonadjacent_cycle(from, to) {
                     Ok(None)
                 } else {
                     paths.shortest(&full, to, from, |node| all.together(node, from), meter)
@@ -205,13 +205,13 @@ impl CycleSearch<'_> {
         names.any(|found| scope(*found) != scope(name) && found.implies(name))
     }
 
-    /// Searches for cycles of class `name` through each edge of `kind` that lies within a component. `back` finds a
-    /// path from the edge's target back to its source.
-    fn through(
+    /// Searches for cycles of class `name` through each edge of `kind` that lies within a component. `return_path`
+    /// finds a path from the edge's target back to its source.
+    fn search_through_edges(
         &mut self,
         name: AnomalyKind,
         (kind, parts): (Kinds, &Components),
-        mut back: impl FnMut(&mut Paths, Node, Node, &mut Meter) -> Result<Option<Path>, Exhausted>,
+        mut return_path: impl FnMut(&mut Paths, Node, Node, &mut Meter) -> Result<Option<Path>, Exhausted>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         if self.is_implied(name) {
@@ -239,7 +239,7 @@ impl CycleSearch<'_> {
                     is_complete = false;
                     break 'nodes;
                 }
-                let Some(path) = back(&mut self.paths, from, to, meter)? else {
+                let Some(path) = return_path(&mut self.paths, from, to, meter)? else {
                     continue;
                 };
                 let cycle = self.cycle(from, first, &path);
@@ -275,10 +275,10 @@ impl CycleSearch<'_> {
     }
 
     /// Builds the cycle formed by an edge and a path back to its source, omitting junction nodes.
-    fn cycle(&self, from: Node, first: Kinds, back: &[(Node, usize)]) -> Cycle {
+    fn cycle(&self, from: Node, first: Kinds, return_path: &[(Node, usize)]) -> Cycle {
         let name = |node: Node| TxnId(self.names[node as usize]);
         let mut cycle = vec![(name(from), first)];
-        for (node, edge) in back {
+        for (node, edge) in return_path {
             let (_, kind) = self.graph.edge(*edge);
             debug_assert_eq!(self.graph.is_transaction(*node), kind != VIA);
             if self.graph.is_transaction(*node) {
@@ -393,7 +393,7 @@ mod tests {
                     }
                 }
                 let AnomalyKind::Cycle(shape, _) = name else {
-                    panic!("{name} is no cycle");
+                    panic!("{name} is not a cycle");
                 };
                 let is_exact = matches!(
                     shape,

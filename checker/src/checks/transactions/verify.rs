@@ -84,7 +84,7 @@ pub(crate) fn look_up(
     kind: Datatype,
     steps: &[AnomalyStep],
 ) -> Result<Vec<Edges>, VerifyError> {
-    let indices = operations.iter().map(|one| one.invocation.index);
+    let indices = operations.iter().map(|operation| operation.invocation.index);
     let verifier = Verifier {
         kind,
         operations,
@@ -135,7 +135,7 @@ pub(crate) fn is_a(edges: &Edges, anomaly: AnomalyKind) -> bool {
     is.implies(severe)
         || special_cases(&kinds)
             .iter()
-            .any(|verifier| verifier.implies(anomaly))
+            .any(|special_case| special_case.implies(anomaly))
 }
 
 fn scope_of(name: AnomalyKind) -> Option<Scope> {
@@ -241,13 +241,13 @@ impl<'o, 'a> Verifier<'o, 'a> {
     /// Returns the dependencies that would hold if the given ww or rw dependency did not.
     fn opposite(&self, from: &Operation<'a>, to: &Operation<'a>, kind: EdgeKind) -> Assumptions {
         let (first, second) = (from.invoked_at, to.invoked_at);
-        let share = |one: &Operation<'a>, other: &Operation<'a>| {
+        let share_written_key = |one: &Operation<'a>, other: &Operation<'a>| {
             let other = written_keys(other);
             written_keys(one).iter().any(|key| other.contains(key))
         };
         let all = self.operations.iter();
         match kind {
-            EdgeKind::Ww if share(from, to) => all
+            EdgeKind::Ww if share_written_key(from, to) => all
                 .filter(|reader| self.overwrites(reader, to, from))
                 .map(|reader| (reader.invoked_at, first, EdgeKind::Rw))
                 .chain([(second, first, EdgeKind::Ww)])
@@ -281,18 +281,18 @@ impl<'o, 'a> Verifier<'o, 'a> {
 
     /// Returns the objects for which `to` read the version that `from` wrote.
     fn last_read_from(&self, from: &Operation<'a>, to: &Operation<'a>) -> Vec<&'a Key> {
-        let own = accesses(to);
+        let reader_accesses = accesses(to);
         let is_last = |key: &Key, list: &[i64]| {
             let mut others = list.iter().rev().filter(|value| {
                 let is_own = |append| append == **value;
-                !appends(&own, key).any(is_own)
+                !appends(&reader_accesses, key).any(is_own)
             });
             let last = others.next();
             last.is_some_and(|last| appends(&accesses(from), key).any(|append| append == *last))
         };
         let mut keys = self.read_from(from, to);
         keys.retain(|key| {
-            own.iter().any(|(other_key, read)| match read {
+            reader_accesses.iter().any(|(other_key, read)| match read {
                 Access::Read(list) => other_key == key && is_last(key, list),
                 Access::Get(_) => other_key == key,
                 _ => false,
@@ -343,7 +343,7 @@ impl<'o, 'a> Verifier<'o, 'a> {
     /// Returns the objects in which `to` observed a write of `from`.
     fn read_from(&self, from: &Operation<'a>, to: &Operation<'a>) -> Vec<&'a Key> {
         let written = accesses(from);
-        let shows = |(key, read): &(&'a Key, Access<'a>)| {
+        let observes_write = |(key, read): &(&'a Key, Access<'a>)| {
             match read {
             Access::Read(list) => written.iter().any(|(other_key, write)| {
                 matches!(write, Access::Append(value) if other_key == key && list.contains(value))
@@ -356,7 +356,7 @@ impl<'o, 'a> Verifier<'o, 'a> {
         }
         };
         let reads = accesses(to).into_iter();
-        reads.filter(shows).map(|(key, _)| key).collect()
+        reads.filter(observes_write).map(|(key, _)| key).collect()
     }
 
     /// Lists only grow, so an element of a read precedes both the later elements and all appends that the read lacks.
@@ -390,10 +390,10 @@ impl<'o, 'a> Verifier<'o, 'a> {
             let Access::Get(value) = read else {
                 return None;
             };
-            let written_keys = |(other_key, accesses): &(&Key, Access<'_>)| {
-                *other_key == key && matches!(accesses, Access::Set(_))
+            let is_write = |(other_key, access): &(&Key, Access<'_>)| {
+                *other_key == key && matches!(access, Access::Set(_))
             };
-            let set_at = second.iter().position(written_keys)?;
+            let set_at = second.iter().position(is_write)?;
             let writers = self.writers(key, value);
             if *value == Value::Nil {
                 return writers.is_empty().then_some(Scope::Data);
@@ -401,8 +401,8 @@ impl<'o, 'a> Verifier<'o, 'a> {
             let [writer] = writers[..] else {
                 return None;
             };
-            let read_too = second[..set_at].iter().any(|(other_key, accesses)| {
-                *other_key == key && matches!(accesses, Access::Get(got) if *got == value)
+            let read_too = second[..set_at].iter().any(|(other_key, access)| {
+                *other_key == key && matches!(access, Access::Get(read_value) if *read_value == value)
             });
             if read_too {
                 return Some(Scope::Data);
@@ -418,8 +418,8 @@ impl<'o, 'a> Verifier<'o, 'a> {
         let all = self.operations.iter();
         all.filter(|operation| operation.failure().is_none())
             .filter(|operation| {
-                accesses(operation).iter().any(|(other_key, accesses)| {
-                    *other_key == key && matches!(accesses, Access::Set(set) if *set == value)
+                accesses(operation).iter().any(|(other_key, access)| {
+                    *other_key == key && matches!(access, Access::Set(set) if *set == value)
                 })
             })
             .collect()
@@ -435,7 +435,7 @@ impl<'o, 'a> Verifier<'o, 'a> {
 fn written_keys<'a>(operation: &Operation<'a>) -> Vec<&'a Key> {
     let writes = accesses(operation).into_iter();
     writes
-        .filter(|(_, accesses)| matches!(accesses, Access::Set(_) | Access::Append(_)))
+        .filter(|(_, access)| matches!(access, Access::Set(_) | Access::Append(_)))
         .map(|(key, _)| key)
         .collect()
 }
@@ -446,7 +446,7 @@ fn appends<'s, 'a>(
 ) -> impl Iterator<Item = i64> + 's {
     steps
         .iter()
-        .filter_map(move |(other_key, accesses)| match accesses {
+        .filter_map(move |(other_key, access)| match access {
             Access::Append(value) if *other_key == key => Some(*value),
             _ => None,
         })

@@ -51,11 +51,11 @@ impl<M: Model + 'static> Sequential<M> {
         deadline: Instant,
         memory: usize,
     ) -> Verdict {
-        let left = deadline.saturating_duration_since(Instant::now());
+        let time_left = deadline.saturating_duration_since(Instant::now());
         let linearizable = Linearizable::new(self.initial.clone(), |_| true);
         // Reserve half of the time for the search.
         let budget = Budget {
-            time: left / 2,
+            time: time_left / 2,
             memory,
         };
         if linearizable.decide_operations(operations, budget) == Validity::Valid {
@@ -185,12 +185,12 @@ impl<'a> OrderSearch<'a> {
             untried,
         }];
         while let Some(frame) = path.last_mut() {
-            let taken: usize = self.progress(&frame.cursors);
-            if taken == total {
+            let ordered: usize = self.progress(&frame.cursors);
+            if ordered == total {
                 return Verdict::valid();
             }
-            if taken >= best.0 {
-                best = (taken, Some((frame.cursors.clone(), frame.state.clone())));
+            if ordered >= best.0 {
+                best = (ordered, Some((frame.cursors.clone(), frame.state.clone())));
             }
             let Some(step) = frame.untried.pop() else {
                 path.pop();
@@ -228,8 +228,8 @@ impl<'a> OrderSearch<'a> {
     }
 
     fn progress(&self, cursors: &[u32]) -> usize {
-        let taken = cursors[..self.processes.len()].iter();
-        taken.map(|cursor| *cursor as usize).sum()
+        let ordered = cursors[..self.processes.len()].iter();
+        ordered.map(|cursor| *cursor as usize).sum()
     }
 
     fn head(&self, cursors: &[u32], process: usize) -> Option<&Operation<'a>> {
@@ -283,7 +283,7 @@ impl<'a> OrderSearch<'a> {
 
     fn take<M: Model>(&self, frame: &Frame<M>, step: usize) -> (Progress, M) {
         let mut cursors = frame.cursors.clone();
-        let taken = match step.checked_sub(self.processes.len()) {
+        let ordered = match step.checked_sub(self.processes.len()) {
             None => {
                 let head = self
                     .head(&cursors, step)
@@ -296,13 +296,13 @@ impl<'a> OrderSearch<'a> {
                 &self.optional[number].1
             }
         };
-        let state = frame.state.step(taken.op(), taken.ret());
+        let state = frame.state.step(ordered.op(), ordered.ret());
         (cursors, state.expect("only possible steps are tried"))
     }
 
     /// Builds the verdict after all orders have failed.
     fn refuted<M: Model>(&self, best: &(usize, Option<(Progress, M)>)) -> Verdict {
-        let (taken, Some((cursors, state))) = best else {
+        let (ordered, Some((cursors, state))) = best else {
             return Verdict::invalid("no order explains the results");
         };
         let stuck = (0..self.processes.len()).filter_map(|process| self.head(cursors, process));
@@ -320,7 +320,7 @@ impl<'a> OrderSearch<'a> {
             .collect();
         let indexes: Vec<u64> = stuck.iter().map(|step| step.invocation.index).collect();
         Verdict::invalid(format!(
-            "no order that respects process order explains all results; the longest valid prefix has length {taken} and ends in state {}, after which none of these can follow: {}",
+            "no order that respects process order explains all results; the longest valid prefix has length {ordered} and ends in state {}, after which none of these can follow: {}",
             state.describe(),
             named.join(", ")
         ))

@@ -57,7 +57,7 @@ pub fn add_all<'n>(
         let drawn = Explanation::from_verdict(verdict).map_or(Vec::new(), |found| found.operations);
         let nodes: BTreeMap<String, &str> = drawn
             .iter()
-            .filter_map(|one| Some((one.process.to_string(), node_of(one.index)?)))
+            .filter_map(|operation| Some((operation.process.to_string(), node_of(operation.index)?)))
             .collect();
         if !nodes.is_empty() {
             verdict.details.insert(NODES_DETAIL.into(), json!(nodes));
@@ -112,7 +112,7 @@ fn compose<'n>(
 ) -> String {
     let indices = BTreeSet::from_iter(hints(verdict, operations).operations);
     let named = operations.iter();
-    let named = Vec::from_iter(named.filter(|one| indices.contains(&one.invocation.index)));
+    let named = Vec::from_iter(named.filter(|operation| indices.contains(&operation.invocation.index)));
     let (violation, witnesses) = match (checker.object(), culprit(verdict, operations)) {
         (Some(object), Some(culprit)) => {
             let recognized = reads::recognize(object, operations, culprit);
@@ -123,7 +123,7 @@ fn compose<'n>(
     };
 
     let nodes = witnesses.iter();
-    let nodes = BTreeSet::from_iter(nodes.filter_map(|one| node_of(one.invocation.index)));
+    let nodes = BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
     let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
     let statement = format!(
         "{}{location}: {}",
@@ -131,9 +131,9 @@ fn compose<'n>(
         violation.description
     );
 
-    let last = witnesses.iter().max_by_key(|one| end_time(one));
+    let last = witnesses.iter().max_by_key(|operation| end_time(operation));
     let context = last.and_then(|last| {
-        let begins = named.iter().chain([last]).map(|one| one.invocation.time);
+        let begins = named.iter().chain([last]).map(|operation| operation.invocation.time);
         let during = last.invocation.time..=end_time(last);
         fault_context(history, begins.min()?, during)
     });
@@ -147,13 +147,13 @@ fn culprit<'o, 'h>(
 ) -> Option<&'o Operation<'h>> {
     let index = verdict.details.get("operation")?.get("index")?.as_u64()?;
     let mut operations = operations.iter();
-    operations.find(|one| one.completion.is_some_and(|event| event.index == index))
+    operations.find(|operation| operation.completion.is_some_and(|event| event.index == index))
 }
 
-/// Returns those of the named operations whose results show the violation: the reads, if there are any. No single
-/// transaction of a dependency cycle does.
+/// Returns the operations in `named` whose results show the violation: the reads, if there are any. For a dependency
+/// cycle it returns all of them, because no single transaction shows the violation.
 fn witnesses<'o, 'h>(verdict: &Verdict, named: &[&'o Operation<'h>]) -> Vec<&'o Operation<'h>> {
-    let reads = Vec::from_iter(named.iter().copied().filter(|one| one.op().is_read_only()));
+    let reads = Vec::from_iter(named.iter().copied().filter(|operation| operation.op().is_read_only()));
     if reads.is_empty() || verdict.details.contains_key("anomalies") {
         named.to_vec()
     } else {
@@ -182,7 +182,7 @@ fn from_reason(checker: &dyn Checker, verdict: &Verdict) -> Violation {
     let mut parts = reason.split_once(": ").unwrap_or((&unnamed, reason));
     // The checkers of transactions name the isolation level first, and then the anomaly.
     let listed = verdict.details.get("anomalies").and_then(Json::as_array);
-    let is_listed = |name: &str| listed.into_iter().flatten().any(|one| one["name"] == name);
+    let is_listed = |name: &str| listed.into_iter().flatten().any(|anomaly| anomaly["name"] == name);
     if let Some(inner) = parts.1.split_once(": ").filter(|(name, _)| is_listed(name)) {
         parts = inner;
     }
@@ -197,11 +197,11 @@ fn from_reason(checker: &dyn Checker, verdict: &Verdict) -> Violation {
     }
 }
 
-/// Names the faults that were in force `during` the observation. Without any, it names the first that was in force since
-/// the earliest operation involved, which began at `since`, or else the last one before that.
+/// Describes the faults that were active `during` the observation. If there were none, it describes the first fault
+/// that was active after `since`, the start of the earliest operation involved, or else the last fault before that.
 fn fault_context(history: &History, since: u64, during: RangeInclusive<u64>) -> Option<String> {
     let mut faults = faults::all(history);
-    // Other tools do not number their faults, and the ends of theirs cannot be identified reliably.
+    // Ignore faults recorded by other tools: they have no ids, so their end events cannot be matched reliably.
     faults.retain(|fault| fault.id.is_u64() && fault.span.from <= *during.end());
     let name = |fault: &faults::Fault| match fault.targets.as_slice() {
         [] => format!("{} ({})", fault.id, fault.span.kind),
@@ -212,18 +212,18 @@ fn fault_context(history: &History, since: u64, during: RangeInclusive<u64>) -> 
             targets.join(", ")
         ),
     };
-    let lasted_until = |time: u64| {
+    let still_active_at = |time: u64| {
         let faults = faults.iter();
         Vec::from_iter(faults.filter(|fault| fault.span.to.is_none_or(|to| to >= time)))
     };
-    let in_force = lasted_until(*during.start());
+    let in_force = still_active_at(*during.start());
     if let Some(names) = join(in_force.iter().map(|fault| name(fault))) {
         return Some(match in_force.len() {
             1 => format!("Fault {names} was in force"),
             _ => format!("Faults {names} were in force"),
         });
     }
-    let between = lasted_until(since);
+    let between = still_active_at(since);
     let fault = between.first().copied().or(faults.last())?;
     let (name, healed) = (name(fault), time(fault.span.to?, 2));
     Some(match between.len() {

@@ -1,7 +1,7 @@
 //! Recognizes the anomalies of a read that is not linearizable: a stale value, or one that no write can have stored.
 //!
-//! Each is established from its definition, against all operations on the object. A read that fits none of them gets no
-//! name.
+//! Each anomaly is checked by its definition, against all operations on the object. A read that matches no definition
+//! is left unclassified.
 
 use super::{Violation, completed};
 use crate::explain::sequential::Sequential;
@@ -20,15 +20,15 @@ pub(super) fn recognize(
     let key = read.op().key()?;
     let partition = object.partition(read.op());
     // An operation without a key, such as a transaction, may access this one.
-    let may_access = |one: &&Operation<'_>| {
-        let op = one.op();
+    let may_access = |operation: &&Operation<'_>| {
+        let op = operation.op();
         op.key().is_none_or(|other| other == key)
             && object.owns(op)
             && object.partition(op) == partition
     };
-    let began_in_time = |one: &&Operation<'_>| Some(one.invoked_at) < read.completed_at;
-    let operations = Vec::from_iter(all.iter().take_while(began_in_time).filter(may_access));
-    let only = |known: fn(&Op) -> bool| operations.iter().all(|one| known(one.op()));
+    let precedes_read_completion = |operation: &&Operation<'_>| Some(operation.invoked_at) < read.completed_at;
+    let operations = Vec::from_iter(all.iter().take_while(precedes_read_completion).filter(may_access));
+    let only = |known: fn(&Op) -> bool| operations.iter().all(|operation| known(operation.op()));
     match (read.op(), read.ret()?) {
         (Op::Read { .. }, Ret::Value(value)) if only(is_on_register) => {
             register(object, &operations, read, (key, value))
@@ -61,9 +61,9 @@ fn register(
     (key, value): (&Key, &Value),
 ) -> Option<Violation> {
     let writes = operations.iter().copied();
-    let writes = writes.filter(|one| stored(one) == Some(value));
+    let writes = writes.filter(|operation| stored(operation) == Some(value));
     let (failed, sources): (Vec<&Operation<'_>>, Vec<_>) =
-        writes.partition(|one| one.failure().is_some());
+        writes.partition(|operation| operation.failure().is_some());
     if sources.is_empty() && !is_initial(object, read) {
         let (anomaly, why) = if failed.is_empty() {
             ("read of an unwritten value", "it had not been written")
@@ -81,15 +81,15 @@ fn register(
     let ends = sources.iter().map(|source| source.succeeded_at());
     let last_written = ends.collect::<Option<Vec<_>>>()?.into_iter().max();
     let between = operations.iter().copied();
-    let between = between.filter(|one| last_written < Some(one.invoked_at) && one.precedes(read));
-    let newer = between.filter_map(|one| match (stored(one), one.ret()) {
-        (Some(newer), _) => Some((one, newer, true)),
-        (None, Some(Ret::Value(newer))) => Some((one, newer, false)),
+    let between = between.filter(|operation| last_written < Some(operation.invoked_at) && operation.precedes(read));
+    let newer = between.filter_map(|operation| match (stored(operation), operation.ret()) {
+        (Some(newer), _) => Some((operation, newer, true)),
+        (None, Some(Ret::Value(newer))) => Some((operation, newer, false)),
         _ => None,
     });
     let (evidence, newer, is_write) = newer
         .filter(|(_, newer, _)| *newer != value)
-        .max_by_key(|(one, _, is_write)| (*is_write, one.completed_at))?;
+        .max_by_key(|(operation, _, is_write)| (*is_write, operation.completed_at))?;
     let event = match evidence.op() {
         Op::Delete { .. } => "its deletion had been acknowledged".to_owned(),
         _ if is_write => format!("{newer} had been acknowledged"),
@@ -109,19 +109,19 @@ fn collection(
     read: &Operation<'_>,
     (key, items): (&Key, &[i64]),
 ) -> Option<Violation> {
-    let removed = operations.iter().filter_map(|one| match one.op() {
+    let removed = operations.iter().filter_map(|operation| match operation.op() {
         Op::Remove { value, .. } => Some(*value),
         _ => None,
     });
     let accounted_for: HashSet<i64> = items.iter().copied().chain(removed).collect();
-    operations.iter().find_map(|one| match one.op() {
+    operations.iter().find_map(|operation| match operation.op() {
         Op::Append { value, .. } | Op::Add { value, .. }
-            if one.precedes(read) && !accounted_for.contains(value) =>
+            if operation.precedes(read) && !accounted_for.contains(value) =>
         {
             Some(stale(
                 read,
                 &format!("key {key} was read without {value}"),
-                one,
+                operation,
                 "that element had been acknowledged",
             ))
         }

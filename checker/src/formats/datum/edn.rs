@@ -5,7 +5,7 @@ use crate::history::data::canonical_number;
 
 impl Scanner<'_, '_> {
     pub fn edn(mut self) -> Result<usize, SyntaxError> {
-        if self.significant(0)?.is_some() {
+        if self.skip_ignored(0)?.is_some() {
             self.datum(0)?;
         }
         Ok(self.at)
@@ -28,7 +28,7 @@ impl Scanner<'_, '_> {
     }
 
     /// Skips whitespace, comments and values discarded by `#_`, and returns the next byte.
-    fn significant(&mut self, depth: usize) -> Result<Option<u8>, SyntaxError> {
+    fn skip_ignored(&mut self, depth: usize) -> Result<Option<u8>, SyntaxError> {
         loop {
             match self.rest() {
                 [b';', rest @ ..] => {
@@ -51,7 +51,7 @@ impl Scanner<'_, '_> {
         if depth > MAX_DEPTH {
             return self.error(self.at, format!("nested deeper than {MAX_DEPTH}"));
         }
-        self.significant(depth)?.ok_or_else(|| self.cut())?;
+        self.skip_ignored(depth)?.ok_or_else(|| self.cut())?;
         let start = self.at;
         match self.rest() {
             [b'[', ..] => self.collection(1, b']', Token::List, depth),
@@ -90,8 +90,8 @@ impl Scanner<'_, '_> {
             }
             _ => {
                 let word = self.word();
-                let part = self.atom(start, word);
-                self.add(part);
+                let token = self.atom(start, word);
+                self.add(token);
                 Ok(())
             }
         }
@@ -109,7 +109,7 @@ impl Scanner<'_, '_> {
         let opened = self.open();
         let mut count = 0;
         loop {
-            match self.significant(depth + 1)?.ok_or_else(|| self.cut())? {
+            match self.skip_ignored(depth + 1)?.ok_or_else(|| self.cut())? {
                 byte if byte == close => break,
                 other @ (b']' | b')' | b'}') => {
                     let (other, close) = (char::from(other), char::from(close));
@@ -130,11 +130,11 @@ impl Scanner<'_, '_> {
     /// Scans a keyword, symbol, number or character up to the next delimiter.
     fn word(&mut self) -> Span {
         let start = self.at;
-        let ends = |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte);
+        let is_delimiter = |byte: &u8| byte.is_ascii_whitespace() || b",;\"[](){}".contains(byte);
         // In a character literal, the byte after the backslash is never a delimiter.
         let first = 2 * usize::from(self.rest().starts_with(b"\\"));
         let first = first.min(self.rest().len());
-        let length = self.rest()[first..].iter().position(ends);
+        let length = self.rest()[first..].iter().position(is_delimiter);
         self.at = length.map_or(self.text.len(), |length| start + first + length);
         self.span(start)
     }

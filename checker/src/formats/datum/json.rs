@@ -37,8 +37,8 @@ impl Scanner<'_, '_> {
         if let open @ (b'[' | b'{') = self.peek()? {
             return self.items(open, depth);
         }
-        let part = self.scalar()?;
-        self.add(part);
+        let token = self.scalar()?;
+        self.add(token);
         Some(())
     }
 
@@ -145,8 +145,8 @@ impl Scanner<'_, '_> {
     #[cold]
     fn number_slow(&mut self) -> Option<Token> {
         let start = self.at;
-        let is_part = |byte: &&u8| byte.is_ascii_digit() || b".eE+-".contains(byte);
-        self.at += self.rest().iter().take_while(is_part).count();
+        let is_number_byte = |byte: &&u8| byte.is_ascii_digit() || b".eE+-".contains(byte);
+        self.at += self.rest().iter().take_while(is_number_byte).count();
         let text = &self.text[start..self.at];
         let number: Number = serde_json::from_str(text).ok()?;
         if let Some(number) = number.as_i64() {
@@ -197,8 +197,8 @@ fn syntax_error(text: &str) -> SyntaxError {
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();
     let rest = text.get(offset..).unwrap_or_default();
-    let ends = |sign: char| sign.is_ascii_whitespace() || ",}]".contains(sign);
-    let word = rest.split(ends).next().unwrap_or_default();
+    let is_delimiter = |character: char| character.is_ascii_whitespace() || ",}]".contains(character);
+    let word = rest.split(is_delimiter).next().unwrap_or_default();
     let problem = if message == "expected value" && (1..=20).contains(&word.len()) {
         format!("invalid JSON: expected a value, found {word}")
     } else {

@@ -109,13 +109,13 @@ mod tests {
         for (at, field) in FIELDS.iter().enumerate() {
             for value in usual.iter().chain(&others) {
                 let text = format!("{{\"{field}\": {value}}}");
-                let [mut quick, mut whole] = [Notation::Json; 2].map(Tape::new);
+                let [mut fast_tape, mut full_tape] = [Notation::Json; 2].map(Tape::new);
                 let mut fields = Fields::default();
-                let is_taken = quick.fields(&text, &mut fields).is_some();
-                assert_eq!(is_taken, usual.contains(value), "{text}");
-                if is_taken {
-                    whole.scan(&text).unwrap();
-                    let expected = whole.values().next().unwrap().get(field).unwrap();
+                let used_fast_path = fast_tape.fields(&text, &mut fields).is_some();
+                assert_eq!(used_fast_path, usual.contains(value), "{text}");
+                if used_fast_path {
+                    full_tape.scan(&text).unwrap();
+                    let expected = full_tape.values().next().unwrap().get(field).unwrap();
                     assert_eq!(fields[at].unwrap().to_string(), expected.to_string());
                 }
             }

@@ -49,8 +49,8 @@ pub fn involved<'o, 'a>(
             };
             involved.note = Some(format!("{value} had not been {verb}"));
         }
-        let takes = matches!(culprit.op(), Op::Dequeue { .. } | Op::Pop { .. });
-        if takes && Some(value) == seen && *value != Value::Nil {
+        let is_removal = matches!(culprit.op(), Op::Dequeue { .. } | Op::Pop { .. });
+        if is_removal && Some(value) == seen && *value != Value::Nil {
             let same = |operation: &&Operation<'_>| {
                 operation.op() == culprit.op() && operation.ret() == culprit.ret()
             };
@@ -98,11 +98,11 @@ fn involved_in_list<'o, 'a>(
         Op::Remove { value, .. } => Some(*value),
         _ => None,
     });
-    let there_or_removed: HashSet<i64> = removed.chain(items.iter().copied()).collect();
+    let present_or_removed: HashSet<i64> = removed.chain(items.iter().copied()).collect();
     let missing = others.iter().find(|operation| {
         operation.is_ok()
             && operation.completed_at < Some(culprit.invoked_at)
-            && element(operation).is_some_and(|value| !there_or_removed.contains(&value))
+            && element(operation).is_some_and(|value| !present_or_removed.contains(&value))
     });
     involved.operations.extend(missing);
     let possible = others.iter().filter(|other| other.failure().is_none());
@@ -118,10 +118,10 @@ fn involved_in_list<'o, 'a>(
 /// Returns whether the operation stores this value.
 fn stores(op: &Op, value: &Value) -> bool {
     match op {
-        Op::Write { value: left, .. }
-        | Op::Cas { to: left, .. }
-        | Op::Enqueue { value: left, .. }
-        | Op::Push { value: left, .. } => left == value,
+        Op::Write { value: stored, .. }
+        | Op::Cas { to: stored, .. }
+        | Op::Enqueue { value: stored, .. }
+        | Op::Push { value: stored, .. } => stored == value,
         _ => false,
     }
 }

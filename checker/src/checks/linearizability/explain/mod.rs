@@ -105,7 +105,7 @@ impl<M: Model> Linearizable<M> {
         suspect: Option<u32>,
         limits: Limits,
     ) -> Option<Verdict> {
-        let (culprit, order) = self.first_bad(part, suspect, limits)?;
+        let (culprit, order) = self.find_culprit(part, suspect, limits)?;
         let culprit = &part.operations[culprit];
         let possible = match (self.initial.value(), traces) {
             (Some(_), None) => self.possible_values(object, culprit, limits),
@@ -155,9 +155,9 @@ impl<M: Model> Linearizable<M> {
         let known: Vec<usize> = involved
             .operations
             .iter()
-            .map(|one| one.invoked_at)
+            .map(|operation| operation.invoked_at)
             .collect();
-        near.retain(|one| one.invoked_at != culprit.invoked_at && !known.contains(&one.invoked_at));
+        near.retain(|operation| operation.invoked_at != culprit.invoked_at && !known.contains(&operation.invoked_at));
         involved.operations.extend(near);
         refuted(object, culprit, &Possible::default(), &involved)
     }
@@ -179,7 +179,7 @@ impl<M: Model> Linearizable<M> {
         let objects = objects::<M>(operations, |op| (self.owns)(op));
         let results = self.check_objects(&objects, budget.deadline(Instant::now()), budget.memory);
         let any =
-            |wanted: fn(&SearchOutcome) -> bool| results.iter().any(|found| wanted(&found.outcome));
+            |predicate: fn(&SearchOutcome) -> bool| results.iter().any(|found| predicate(&found.outcome));
         if any(|outcome| *outcome == SearchOutcome::NotLinearizable) {
             Validity::Invalid
         } else if !any_succeeded(&objects)
@@ -193,7 +193,7 @@ impl<M: Model> Linearizable<M> {
 
     /// Finds the first operation whose completion makes the history non-linearizable. Returns it with a linearization
     /// of the prefix before that completion.
-    fn first_bad(
+    fn find_culprit(
         &self,
         object: &Object<'_>,
         suspect: Option<u32>,
@@ -292,7 +292,7 @@ fn counter_range(object: &Object<'_>, culprit: &Operation<'_>) -> Option<String>
     let is_added_to = object
         .operations
         .iter()
-        .any(|one| matches!(one.op(), Op::Add { .. }));
+        .any(|operation| matches!(operation.op(), Op::Add { .. }));
     let (lower, upper) = bounds(culprit, &object.operations);
     let outside = !(lower..=upper).contains(&i128::from(*seen));
     (is_added_to && outside).then(|| {

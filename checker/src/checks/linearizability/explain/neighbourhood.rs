@@ -47,12 +47,12 @@ impl<M: Model> Linearizable<M> {
             .filter_map(|suspect| self.counterexample(all, traces, *suspect, limits))
             .next();
         let around = || {
-            RADII.iter().find_map(|reach| {
+            RADII.iter().find_map(|radius| {
                 let mut members: BTreeSet<u32> = BTreeSet::new();
                 for suspect in near {
                     let suspect = *suspect as usize;
-                    let end = all.len().min(suspect + reach);
-                    members.extend(suspect.saturating_sub(*reach) as u32..end as u32);
+                    let end = all.len().min(suspect + radius);
+                    members.extend(suspect.saturating_sub(*radius) as u32..end as u32);
                 }
                 let members: Vec<u32> = members.into_iter().collect();
                 let members = traces.open(&members, MAX_PART)?;

@@ -29,7 +29,7 @@ pub struct Possible {
     /// Whether there may be further possibilities.
     more: bool,
     /// Whether the actual result is possible in one of the states, in which case the contradiction lies elsewhere.
-    fits: bool,
+    allows_actual_result: bool,
 }
 
 /// A possible linearization point of an operation, and the state of the object at that point.
@@ -51,7 +51,7 @@ impl Possible {
     /// Formats the alternatives as a clause for the verdict, or returns `None` if there is nothing to report.
     pub fn instead(&self, culprit: &Operation<'_>) -> Option<String> {
         let more = if self.more { " among others" } else { "" };
-        if self.fits || (self.values.is_empty() && self.states.is_empty()) {
+        if self.allows_actual_result || (self.values.is_empty() && self.states.is_empty()) {
             return None;
         }
         if self.values.is_empty() {
@@ -72,17 +72,17 @@ impl Possible {
             Op::Cas { .. } => ("succeeded from", None),
             _ => ("returned", None),
         };
-        let filled: Vec<String> = self
+        let value_texts: Vec<String> = self
             .values
             .iter()
             .filter(|value| empty.is_none() || **value != Value::Nil)
             .map(Value::to_string)
             .collect();
         let mut alternatives: Vec<String> = Vec::new();
-        if !filled.is_empty() {
-            alternatives.push(format!("{verb} {}", filled.join(" or ")));
+        if !value_texts.is_empty() {
+            alternatives.push(format!("{verb} {}", value_texts.join(" or ")));
         }
-        if filled.len() < self.values.len() {
+        if value_texts.len() < self.values.len() {
             alternatives.extend(empty.map(str::to_owned));
         }
         Some(format!(
@@ -171,7 +171,7 @@ impl<M: Model> Linearizable<M> {
                 values.push(value);
             }
         }
-        let fits = |ret| {
+        let allows_actual_result = |ret| {
             found
                 .iter()
                 .any(|placement| placement.allows(culprit.op(), ret))
@@ -192,7 +192,7 @@ impl<M: Model> Linearizable<M> {
                 .map(|placement| placement.state.describe())
                 .collect(),
             more: !complete,
-            fits: culprit.ret().is_some_and(fits),
+            allows_actual_result: culprit.ret().is_some_and(allows_actual_result),
         }
     }
 
@@ -233,13 +233,13 @@ impl<M: Model> Linearizable<M> {
     }
 
     /// Enumerates the states in which the probe at index `probe_index` can be linearized. The configurations used are
-    /// deducted from `left`.
+    /// deducted from `remaining`.
     fn probe_placements(
         &self,
         operations: &[Operation<'_>],
         probe_index: usize,
         max_states: usize,
-        left: &mut Limits,
+        remaining: &mut Limits,
     ) -> (Vec<Placement<M>>, bool) {
         let end = operations[probe_index].completed_at.unwrap_or_default() as u32 + 1;
         let mut found: Vec<Placement<M>> = Vec::new();
@@ -250,8 +250,8 @@ impl<M: Model> Linearizable<M> {
                 known: Arc::new(known.collect()),
             };
             let prepared = Entries::prepare(operations, end, initial, true);
-            let searched = search(&prepared, *left);
-            left.configurations = left.configurations.saturating_sub(searched.configurations);
+            let searched = search(&prepared, *remaining);
+            remaining.configurations = remaining.configurations.saturating_sub(searched.configurations);
             let order = match searched.outcome {
                 SearchOutcome::Linearizable(order) => order,
                 SearchOutcome::NotLinearizable => return (found, true),

@@ -88,12 +88,12 @@ impl<M: Model> OnlineLinearizable<M> {
             return self.invoke(event);
         }
         let Some((slot, invocation)) = self.open.remove(&event.process) else {
-            return self.not_a_history(event, "completes an operation that it did not invoke");
+            return self.report_malformed(event, "completes an operation that it did not invoke");
         };
         self.succeeded |= matches!(event.phase, Phase::Ok(_));
         let stream = &mut self.streams[slot].1;
         if !stream.complete(invocation, event, self.events) {
-            return self.not_a_history(
+            return self.report_malformed(
                 event,
                 "completes a different operation from the one it invoked",
             );
@@ -158,7 +158,7 @@ impl<M: Model> OnlineLinearizable<M> {
         };
         let before = self.open.insert(event.process, (slot, self.events));
         if before.is_some() {
-            return self.not_a_history(
+            return self.report_malformed(
                 event,
                 "invokes an operation while its previous one is still pending",
             );
@@ -170,7 +170,7 @@ impl<M: Model> OnlineLinearizable<M> {
         self.buffered = self.buffered + stream.buffered() - buffered;
     }
 
-    fn not_a_history(&mut self, event: &Event, why: &str) {
+    fn report_malformed(&mut self, event: &Event, why: &str) {
         self.end = Some(Verdict::unknown(format!(
             "not a history: process {} {why} (index {})",
             event.process, event.index

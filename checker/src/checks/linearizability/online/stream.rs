@@ -37,17 +37,17 @@ struct SavedConfiguration<M> {
 
 /// The possible configurations of one object, and its unchecked operations.
 pub struct Stream<M> {
-    /// The configurations that are possible at time `passed`.
+    /// The configurations that are possible at time `checked_until`.
     frontier: Vec<SavedConfiguration<M>>,
-    passed: u64,
-    /// The operations carried over to the next segment: those that were open at `passed` and are not linearized in
-    /// every configuration, and indeterminate ones that are linearized in only some.
+    checked_until: u64,
+    /// The operations carried over to the next segment: those that were open at `checked_until` and are not
+    /// linearized in every configuration, and indeterminate ones that are linearized in only some.
     carried: Vec<BufferedOp>,
     /// For single-value objects, the indeterminate operations that have not taken effect, keyed by the value that they
     /// install. They matter only once that value is observed.
     parked: HashMap<Value, Vec<BufferedOp>>,
     parked_count: usize,
-    /// The operations invoked at `passed` or later.
+    /// The operations invoked at `checked_until` or later.
     unchecked: VecDeque<BufferedOp>,
     completed: usize,
     /// Whether any configuration was discarded because of [`MAX_ALTERNATIVES`].
@@ -126,7 +126,7 @@ impl<M: Model> Stream<M> {
                 state: initial,
                 done: Vec::new(),
             }],
-            passed: 0,
+            checked_until: 0,
             carried: Vec::new(),
             parked: HashMap::new(),
             parked_count: 0,
@@ -208,24 +208,24 @@ impl<M: Model> Stream<M> {
         }
         self.unpark(&mut segment);
         segment.sort_unstable_by_key(|buffered| buffered.invoked_at);
-        let passed = match self.pass(&segment, until, budget, configurations) {
-            Ok(passed) => passed,
+        let outcome = match self.search_segment(&segment, until, budget, configurations) {
+            Ok(outcome) => outcome,
             Err(Limit::Memory) => return self.abandon("memory ran out", &segment),
             Err(_) => return self.abandon("time ran out", &segment),
         };
-        match passed {
-            Passed::Refuted(culprit) => {
+        match outcome {
+            SegmentOutcome::Refuted(culprit) => {
                 Advance::Refuted(Culprit(Box::new(segment.swap_remove(culprit))))
             }
-            Passed::Inconclusive => self.abandon(
+            SegmentOutcome::Inconclusive => self.abandon(
                 "there are too many combinations of indeterminate writes",
                 &segment,
             ),
-            Passed::To(frontier, discarded) => {
+            SegmentOutcome::To(frontier, discarded) => {
                 self.frontier = frontier;
                 self.discarded |= discarded;
-                self.passed = until;
-                self.keep(segment);
+                self.checked_until = until;
+                self.carry_over(segment);
                 Advance::Done
             }
         }
@@ -272,18 +272,18 @@ impl<M: Model> Stream<M> {
     }
 
     /// Keeps the operations that later segments still need, and drops the rest.
-    fn keep(&mut self, segment: Vec<BufferedOp>) {
+    fn carry_over(&mut self, segment: Vec<BufferedOp>) {
         let mut settled: Vec<u64> = Vec::with_capacity(segment.len());
         for buffered in segment {
             let done = |saved: &SavedConfiguration<M>| {
                 saved.done.binary_search(&buffered.invoked_at).is_ok()
             };
-            let past = buffered.is_ok()
+            let is_completed = buffered.is_ok()
                 && buffered
                     .completion
                     .as_ref()
-                    .is_some_and(|(at, _)| *at < self.passed);
-            if past || self.frontier.iter().all(done) {
+                    .is_some_and(|(at, _)| *at < self.checked_until);
+            if is_completed || self.frontier.iter().all(done) {
                 settled.push(buffered.invoked_at);
                 continue;
             }
@@ -305,16 +305,16 @@ impl<M: Model> Stream<M> {
     }
 
     /// Searches a segment through all deadlines before time `until`.
-    fn pass(
+    fn search_segment(
         &self,
         segment: &[BufferedOp],
         until: u64,
         budget: Budget,
         configurations: &mut u64,
-    ) -> Result<Passed<M>, Limit> {
+    ) -> Result<SegmentOutcome<M>, Limit> {
         let operations: Vec<Operation<'_>> = segment
             .iter()
-            .map(|buffered| buffered.operation(self.passed))
+            .map(|buffered| buffered.operation(self.checked_until))
             .collect();
         let states: Vec<M> = self
             .frontier
@@ -323,10 +323,10 @@ impl<M: Model> Stream<M> {
             .collect();
         let prepared = Entries::prepare_segment(&operations, &states);
         let schedule = &prepared.entries.schedule;
-        let pass = match schedule.width.max(schedule.optional_width) {
-            0..=64 => Self::pass_with::<Mask<1>>,
-            65..=256 => Self::pass_with::<Mask<4>>,
-            _ => Self::pass_with::<Span>,
+        let search_segment = match schedule.width.max(schedule.optional_width) {
+            0..=64 => Self::search_segment_with::<Mask<1>>,
+            65..=256 => Self::search_segment_with::<Mask<4>>,
+            _ => Self::search_segment_with::<Span>,
         };
         let limits = Limits {
             deadline: budget.deadline(Instant::now()),
@@ -335,19 +335,19 @@ impl<M: Model> Stream<M> {
             tried: 0,
         };
         let mut limiter = Limiter::new(limits, prepared.entries.memory());
-        let until = until.saturating_sub(self.passed) + 1;
-        let passed = pass(self, segment, &prepared, until, &mut limiter);
+        let until = until.saturating_sub(self.checked_until) + 1;
+        let outcome = search_segment(self, segment, &prepared, until, &mut limiter);
         *configurations += limiter.configurations();
-        passed
+        outcome
     }
 
-    fn pass_with<S: Slots>(
+    fn search_segment_with<S: Slots>(
         &self,
         segment: &[BufferedOp],
         prepared: &Segment<'_, M>,
         until: u64,
         limiter: &mut Limiter,
-    ) -> Result<Passed<M>, Limit> {
+    ) -> Result<SegmentOutcome<M>, Limit> {
         let schedule = &prepared.entries.schedule;
         let mut states = States::new(&prepared.entries.classes);
         let numbers = match schedule.values {
@@ -381,15 +381,15 @@ impl<M: Model> Stream<M> {
         let mut breadth = Breadth::new(&mut moves, roots, false, MAX_ALTERNATIVES, limiter);
         if !breadth.advance(end)? {
             if self.discarded || breadth.discarded() {
-                return Ok(Passed::Inconclusive);
+                return Ok(SegmentOutcome::Inconclusive);
             }
             let culprit = schedule.order[breadth.reached() as usize];
-            return Ok(Passed::Refuted(culprit as usize));
+            return Ok(SegmentOutcome::Refuted(culprit as usize));
         }
         let discarded = breadth.discarded();
         let configurations = breadth.into_configurations();
         let reached: Vec<M> = match &schedule.values {
-            Some(values) => holding(
+            Some(values) => reconstruct_states(
                 self.frontier.iter().map(|saved| &saved.state),
                 prepared,
                 values,
@@ -420,13 +420,13 @@ impl<M: Model> Stream<M> {
                 done.sort_unstable();
                 SavedConfiguration { state, done }
             });
-        Ok(Passed::To(frontier.collect(), discarded))
+        Ok(SegmentOutcome::To(frontier.collect(), discarded))
     }
 }
 
 /// Reconstructs the model state of each configuration of a single-value object, from the previous states and the
 /// operations of the segment.
-fn holding<'m, M: Model + 'm, S>(
+fn reconstruct_states<'m, M: Model + 'm, S>(
     before: impl Iterator<Item = &'m M>,
     prepared: &Segment<'_, M>,
     values: &Values,
@@ -465,7 +465,7 @@ fn holding<'m, M: Model + 'm, S>(
         .collect()
 }
 
-enum Passed<M> {
+enum SegmentOutcome<M> {
     /// The configurations after the segment, and whether any were discarded.
     To(Vec<SavedConfiguration<M>>, bool),
     /// No kept configuration survived, but a discarded one might have.

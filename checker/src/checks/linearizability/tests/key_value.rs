@@ -58,12 +58,12 @@ impl Model for Store {
 
 /// Converts a register event into an event on one key of a store. Zero becomes nil, and writing zero becomes a delete.
 fn on_key(key: i64, event: Event) -> Event {
-    let nothing = |value: Value| match value {
+    let zero_to_nil = |value: Value| match value {
         Value::Int(0) => Value::Nil,
         other => other,
     };
     let op = match event.op {
-        Op::Write { value, .. } if nothing(value.clone()) == Value::Nil => {
+        Op::Write { value, .. } if zero_to_nil(value.clone()) == Value::Nil => {
             Op::Delete { key: key.into() }
         }
         Op::Write { value, .. } => Op::Write {
@@ -72,13 +72,13 @@ fn on_key(key: i64, event: Event) -> Event {
         },
         Op::Cas { from, to, .. } => Op::Cas {
             key: key.into(),
-            from: nothing(from),
-            to: nothing(to),
+            from: zero_to_nil(from),
+            to: zero_to_nil(to),
         },
         _ => Op::Read { key: key.into() },
     };
     let phase = match event.phase {
-        Phase::Ok(Ret::Value(value)) => Phase::Ok(Ret::Value(nothing(value))),
+        Phase::Ok(Ret::Value(value)) => Phase::Ok(Ret::Value(zero_to_nil(value))),
         other => other,
     };
     Event {

@@ -109,10 +109,10 @@ fn check_witness<M: Model>(initial: M, prepared: &Entries<'_, M>, order: &[u32])
         }
         latest_call = latest_call.max(operation.invoked_at);
     }
-    let taken: HashSet<u32> = order.iter().copied().collect();
-    assert_eq!(taken.len(), order.len());
+    let linearized: HashSet<u32> = order.iter().copied().collect();
+    assert_eq!(linearized.len(), order.len());
     for (at, entry) in prepared.entries.iter().enumerate() {
-        assert!(!entry.operation.is_ok() || taken.contains(&(at as u32)));
+        assert!(!entry.operation.is_ok() || linearized.contains(&(at as u32)));
     }
 }
 
@@ -133,8 +133,8 @@ fn refuted_by_a_window<M: Model>(initial: &M, operations: &[Operation<'_>]) -> b
 }
 
 fn compare(shape: Shape) {
-    let wanted = std::env::var("SHAKEDOWN_HISTORIES");
-    let cases: u64 = wanted.map_or(500, |wanted| wanted.parse().unwrap());
+    let case_count = std::env::var("SHAKEDOWN_HISTORIES");
+    let cases: u64 = case_count.map_or(500, |case_count| case_count.parse().unwrap());
     let (mut good, mut bad) = (0, 0);
     for seed in 0..cases {
         let mut rng = Pcg64::seed_from_u64(seed);

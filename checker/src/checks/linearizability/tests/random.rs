@@ -55,7 +55,7 @@ impl Shape {
 
 /// Generates a history of an atomic object that sometimes returns a wrong result.
 pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
-    struct Open {
+    struct PendingOp {
         process: u64,
         op: Op,
         ret: Option<Ret>,
@@ -72,24 +72,24 @@ pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
             op: op.clone(),
         });
     };
-    let mut held = shape.initial();
+    let mut stored = shape.initial();
     let mut list: Vec<i64> = Vec::new();
-    let mut fresh = 0;
+    let mut last_unique_value = 0;
     let mut next_process = shape.processes;
     let mut processes: Vec<u64> = (0..shape.processes).collect();
-    let mut open: Vec<Open> = Vec::new();
+    let mut pending: Vec<PendingOp> = Vec::new();
     let mut invoked = 0;
-    while invoked < shape.operations || !open.is_empty() {
+    while invoked < shape.operations || !pending.is_empty() {
         let mut value = |rng: &mut Pcg64| match shape.values {
             Some(count) => Value::Int(rng.random_range(0..count)),
             None => {
-                fresh += 1;
-                Value::Int(fresh)
+                last_unique_value += 1;
+                Value::Int(last_unique_value)
             }
         };
         if invoked < shape.operations
             && !processes.is_empty()
-            && (open.is_empty() || rng.random_bool(0.5))
+            && (pending.is_empty() || rng.random_bool(0.5))
         {
             let process = processes.remove(rng.random_range(0..processes.len()));
             let key = key.clone();
@@ -104,7 +104,7 @@ pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
                 }
             } else if rng.random_range(0..100) < shape.cas {
                 let from = if rng.random_bool(0.7) {
-                    held.clone()
+                    stored.clone()
                 } else {
                     Value::Int(rng.random_range(0..3))
                 };
@@ -122,7 +122,7 @@ pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
                 Op::Read { key }
             };
             record(process, Phase::Invoke, &op);
-            open.push(Open {
+            pending.push(PendingOp {
                 process,
                 op,
                 ret: None,
@@ -130,18 +130,18 @@ pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
             invoked += 1;
             continue;
         }
-        let at = rng.random_range(0..open.len());
-        if open[at].ret.is_none() && rng.random_bool(0.6) {
+        let at = rng.random_range(0..pending.len());
+        if pending[at].ret.is_none() && rng.random_bool(0.6) {
             let wrong = rng.random_range(0..100) < shape.wrong;
-            open[at].ret = match open[at].op.clone() {
+            pending[at].ret = match pending[at].op.clone() {
                 Op::Read { .. } if wrong => Some(Ret::Value(Value::Int(rng.random_range(0..3)))),
-                Op::Read { .. } => Some(Ret::Value(held.clone())),
+                Op::Read { .. } => Some(Ret::Value(stored.clone())),
                 Op::Write { value, .. } => {
-                    held = value;
+                    stored = value;
                     Some(Ret::Done)
                 }
-                Op::Cas { from, to, .. } if from == held || wrong => {
-                    held = to;
+                Op::Cas { from, to, .. } if from == stored || wrong => {
+                    stored = to;
                     Some(Ret::Done)
                 }
                 Op::Cas { .. } => None,
@@ -155,7 +155,7 @@ pub fn random_history(rng: &mut Pcg64, shape: Shape) -> History {
             };
             continue;
         }
-        let Open { process, op, ret } = open.remove(at);
+        let PendingOp { process, op, ret } = pending.remove(at);
         if rng.random_range(0..100) < shape.info {
             if rng.random_bool(0.5) {
                 record(process, Phase::Info(Reason::new("timeout")), &op);

@@ -53,7 +53,7 @@ impl<M: Model> Model for Counted<M> {
 
 /// Returns the number of model steps needed to check and explain a history with a violation in the middle.
 fn steps<M: Model + 'static>(model: M, kind: Kind, planted: Planted, operations: usize) -> u64 {
-    let wanted = generate::History {
+    let parameters = generate::History {
         model: kind,
         operations,
         processes: 20,
@@ -62,7 +62,7 @@ fn steps<M: Model + 'static>(model: M, kind: Kind, planted: Planted, operations:
         seed: 3,
         ..generate::History::default()
     };
-    let history = wanted.generate().unwrap();
+    let history = parameters.generate().unwrap();
     let steps = Arc::new(AtomicU64::new(0));
     let counted = Counted {
         state: model,
@@ -88,7 +88,7 @@ fn an_explanation_takes_a_few_steps_per_operation() {
     ];
     let max_steps = 10_000 + 100 * operations as u64;
     assert!(
-        all.into_iter().all(|one| one < max_steps),
+        all.into_iter().all(|step_count| step_count < max_steps),
         "{operations}: {all:?}"
     );
 }

@@ -44,7 +44,7 @@ struct Constraint {
     key: u32,
 }
 
-type Done = Result<(), Exhausted>;
+type EmitResult = Result<(), Exhausted>;
 
 /// Number of sessions whose vector clocks are computed in one pass. This keeps memory use independent of the number of
 /// sessions.
@@ -105,7 +105,7 @@ impl Accesses {
         let graph = loop {
             // Vector clocks are expensive, and those of a few sessions may be enough to reveal a cycle.
             let end = match (4 * done).max(BLOCK as u32) {
-                some if level == CommitOrder::Causal && 3 * some < all => some,
+                partial_end if level == CommitOrder::Causal && 3 * partial_end < all => partial_end,
                 _ => all,
             };
             self.constraints(
@@ -168,11 +168,11 @@ impl Accesses {
         causes: &Graph,
         order: &[u32],
         meter: &mut Meter,
-        take: impl FnMut(Constraint, &mut Meter) -> Done,
-    ) -> Done {
+        emit: impl FnMut(Constraint, &mut Meter) -> EmitResult,
+    ) -> EmitResult {
         match level {
-            CommitOrder::Causal => self.causal_constraints(sessions, causes, order, meter, take),
-            level => self.reads_from_constraints(level == CommitOrder::ReadAtomic, meter, take),
+            CommitOrder::Causal => self.causal_constraints(sessions, causes, order, meter, emit),
+            level => self.reads_from_constraints(level == CommitOrder::ReadAtomic, meter, emit),
         }
     }
 
@@ -184,8 +184,8 @@ impl Accesses {
         &self,
         atomic: bool,
         meter: &mut Meter,
-        mut take: impl FnMut(Constraint, &mut Meter) -> Done,
-    ) -> Done {
+        mut emit: impl FnMut(Constraint, &mut Meter) -> EmitResult,
+    ) -> EmitResult {
         const NONE: u32 = u32::MAX;
         // For each register: its last writer and that writer's session, and its position among the current reader's
         // reads.
@@ -204,38 +204,38 @@ impl Accesses {
                     seen[position].clear();
                     seen[position].extend((atomic && writer_session == session).then_some(writer));
                 }
-                let mut see = |source: u32, seen: &mut [Vec<u32>], meter: &mut Meter| {
+                let mut observe_writer = |source: u32, seen: &mut [Vec<u32>], meter: &mut Meter| {
                     if std::mem::replace(&mut seen_by[source as usize], reader) == reader {
                         return Ok(());
                     }
                     let writes = self.writes.row(source);
-                    let note = |key: &u32| {
+                    let record_writer = |key: &u32| {
                         if let Some(seen) = seen.get_mut(positions[*key as usize] as usize) {
                             seen.push(source);
                         }
                     };
                     // Iterate over the smaller set: a single transaction may write, or read, every register.
                     if writes.len() <= 4 * reads.len() {
-                        writes.iter().for_each(note);
+                        writes.iter().for_each(record_writer);
                     } else {
                         reads
                             .iter()
                             .map(|(key, _)| key)
                             .filter(|key| writes.binary_search(key).is_ok())
-                            .for_each(note);
+                            .for_each(record_writer);
                     }
                     meter.work(1 + writes.len().min(reads.len()))
                 };
                 if atomic {
                     reads
                         .iter()
-                        .try_for_each(|(_, source)| see(*source, &mut seen, meter))?;
+                        .try_for_each(|(_, source)| observe_writer(*source, &mut seen, meter))?;
                 }
                 for &(key, second) in reads {
-                    see(second, &mut seen, meter)?;
+                    observe_writer(second, &mut seen, meter)?;
                     let seen = &mut seen[positions[key as usize] as usize];
                     for first in seen.drain(..).filter(|first| *first != second) {
-                        take(
+                        emit(
                             Constraint {
                                 first,
                                 second,
@@ -268,8 +268,8 @@ impl Accesses {
         causes: &Graph,
         order: &[u32],
         meter: &mut Meter,
-        mut take: impl FnMut(Constraint, &mut Meter) -> Done,
-    ) -> Done {
+        mut emit: impl FnMut(Constraint, &mut Meter) -> EmitResult,
+    ) -> EmitResult {
         let reads = order.iter().flat_map(|&txn| {
             self.reads
                 .row(txn)
@@ -295,14 +295,14 @@ impl Accesses {
                 }
             }
             writes.sort_unstable();
-            let with_itself = |mut clock: [u32; BLOCK], txn: u32| {
+            let including_self = |mut clock: [u32; BLOCK], txn: u32| {
                 if let Some(own) = clock.get_mut(usize::from(lanes[txn as usize])) {
                     *own = txn + 1;
                 }
                 clock
             };
             for &cause in order {
-                let clock = with_itself(clocks[cause as usize], cause);
+                let clock = including_self(clocks[cause as usize], cause);
                 for &(effect, ()) in causes.row(cause) {
                     clocks[effect as usize] = join(clocks[effect as usize], clock);
                 }
@@ -315,7 +315,7 @@ impl Accesses {
                 for readers in reads.row(key).chunk_by(|a, b| a.0 == b.0) {
                     let second = readers[0].0;
                     // Everything that the source observed already commits before it.
-                    let known = with_itself(clocks[second as usize], second);
+                    let known = including_self(clocks[second as usize], second);
                     let seen = readers
                         .iter()
                         .map(|(_, reader)| clocks[*reader as usize])
@@ -325,13 +325,13 @@ impl Accesses {
                         // Only the last writer of a session matters, since the earlier ones commit before it.
                         if seen[lane] > known[lane]
                             && let Some(&(_, _, first)) =
-                                writers[..writers.partition_point(|one| one.2 < seen[lane])].last()
+                                writers[..writers.partition_point(|write| write.2 < seen[lane])].last()
                             && first >= known[lane]
                             && let Some(&(_, reader)) = readers
                                 .iter()
-                                .rfind(|(_, one)| clocks[*one as usize][lane] > first)
+                                .rfind(|(_, reader)| clocks[*reader as usize][lane] > first)
                         {
-                            take(
+                            emit(
                                 Constraint {
                                     first,
                                     second,
@@ -391,7 +391,8 @@ impl Accesses {
                 (Some(&Constraint { reader, key, .. }), _) => {
                     named.insert(reader);
                     if explanations.len() < MAX_PATHS {
-                        // Within a session, what lies between two transactions adds nothing.
+                        // Name only the ends of write-read edges: the intermediate transactions of a session add no
+                        // information.
                         let steps = shortest(causes, first, reader)
                             .into_iter()
                             .map(|(txn, edge)| [txn, causes.all()[edge].0]);
@@ -401,13 +402,13 @@ impl Accesses {
                                 .flatten(),
                         );
                     }
-                    let so = if second == self.initial() {
+                    let conclusion = if second == self.initial() {
                         String::new()
                     } else {
                         format!(", so {} is before {}", name(first), name(second))
                     };
                     format!(
-                        "{} read {} having seen {}, which wrote {} there{so}",
+                        "{} read {} having seen {}, which wrote {} there{conclusion}",
                         name(reader),
                         version(second, key),
                         name(first),

@@ -98,7 +98,7 @@ fn wrong_read(transactions: &Transactions<'_>, detected: &Detected) -> Option<Vi
     if let Some(anomaly) = detected
         .shown
         .iter()
-        .find(|one| forbidden.contains(&one.name))
+        .find(|anomaly| forbidden.contains(&anomaly.name))
     {
         let indices = anomaly.steps.iter().map(|step| step.index).collect();
         return Some((format!("{}: {}", anomaly.name, anomaly.why), indices));

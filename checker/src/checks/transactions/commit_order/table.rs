@@ -8,7 +8,7 @@ use crate::meter::Meter;
 use crate::{Budget, Verdict};
 use rustc_hash::FxHashMap;
 
-struct Named {
+struct TableNames {
     /// The invocation index and the session of each transaction.
     transactions: Vec<(u64, u32)>,
     keys: Vec<i64>,
@@ -16,7 +16,7 @@ struct Named {
     final_writes: Rows<(u32, i64)>,
 }
 
-impl Names for Named {
+impl Names for TableNames {
     fn index(&self, txn: u32) -> u64 {
         self.transactions[txn as usize].0
     }
@@ -61,7 +61,7 @@ impl CommitOrder {
     }
 }
 
-fn accesses(table: Table) -> Option<(Accesses, Named)> {
+fn accesses(table: Table) -> Option<(Accesses, TableNames)> {
     let initial = table.transactions.len() as u32;
     let mut writers: FxHashMap<(u32, i64), u32> = FxHashMap::default();
     writers.extend(
@@ -71,12 +71,12 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
             .map(|step| ((step.key, step.value), HIDDEN)),
     );
     // The last writer of each register, and the value it wrote.
-    let mut own = vec![(HIDDEN, 0); table.keys.len()];
+    let mut last_write = vec![(HIDDEN, 0); table.keys.len()];
     let mut final_writes = Rows::new();
     for txn in 0..initial {
         for &Step { key, value, .. } in table.steps(txn).iter().rev().filter(|step| step.is_write())
         {
-            let is_last = std::mem::replace(&mut own[key as usize].0, txn) != txn;
+            let is_last = std::mem::replace(&mut last_write[key as usize].0, txn) != txn;
             if writers
                 .insert((key, value), if is_last { txn } else { HIDDEN })
                 .is_some()
@@ -90,17 +90,17 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
         final_writes.end_row();
     }
     final_writes.sort_each();
-    own.fill((HIDDEN, 0));
+    last_write.fill((HIDDEN, 0));
     let mut reads = Rows::new();
     for txn in 0..initial {
         for step in table.steps(txn) {
-            let (Step { key, value, .. }, own) = (*step, &mut own[step.key as usize]);
+            let (Step { key, value, .. }, last_write) = (*step, &mut last_write[step.key as usize]);
             if step.is_write() {
-                *own = (txn, value);
-            } else if *own != (txn, value) {
+                *last_write = (txn, value);
+            } else if *last_write != (txn, value) {
                 let unwritten = (table.zero_is_nil && value == 0).then_some(initial);
                 let source = writers.get(&(key, value)).copied().or(unwritten)?;
-                if own.0 == txn || source == txn || source == HIDDEN {
+                if last_write.0 == txn || source == txn || source == HIDDEN {
                     return None;
                 }
                 reads.push((key, source));
@@ -112,7 +112,7 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
     drop(writers);
     let sessions = (0..)
         .zip(&table.transactions)
-        .map(|(txn, one)| (one.session, txn));
+        .map(|(txn, transaction)| (transaction.session, txn));
     let writes = (0..initial).flat_map(|txn| {
         final_writes
             .row(txn)
@@ -127,12 +127,12 @@ fn accesses(table: Table) -> Option<(Accesses, Named)> {
     };
     let (mut transactions, mut index) = (Vec::new(), table.aborted.len() as u64);
     for round in table.rounds() {
-        transactions.extend((index..).zip(round.iter().map(|one| one.session)));
+        transactions.extend((index..).zip(round.iter().map(|transaction| transaction.session)));
         index += 2 * round.len() as u64;
     }
     Some((
         accesses,
-        Named {
+        TableNames {
             transactions,
             keys: table.keys,
             final_writes,

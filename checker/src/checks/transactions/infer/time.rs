@@ -42,7 +42,7 @@ pub(in super::super) struct Ends<F, G> {
 pub(in super::super) fn add_for(
     scope: Scope,
     transactions: &Transactions<'_>,
-    some: impl Iterator<Item = TxnId> + Clone,
+    txn_ids: impl Iterator<Item = TxnId> + Clone,
     graph: &mut Builder,
     ends: &Ends<impl Fn(TxnId) -> Node, impl Fn(TxnId) -> Node>,
     meter: &mut Meter,
@@ -50,9 +50,9 @@ pub(in super::super) fn add_for(
     match scope {
         Scope::Data => Ok(()),
         Scope::Realtime if transactions.has_time => {
-            add_real_time(transactions, some, graph, ends, meter)
+            add_real_time(transactions, txn_ids, graph, ends, meter)
         }
-        _ => add_processes(transactions, some, graph, ends, meter),
+        _ => add_processes(transactions, txn_ids, graph, ends, meter),
     }
 }
 
@@ -66,13 +66,13 @@ pub(in super::super) fn happened(
 
 fn add_processes(
     transactions: &Transactions<'_>,
-    some: impl Iterator<Item = TxnId>,
+    txn_ids: impl Iterator<Item = TxnId>,
     graph: &mut Builder,
     ends: &Ends<impl Fn(TxnId) -> Node, impl Fn(TxnId) -> Node>,
     meter: &mut Meter,
 ) -> Result<(), Exhausted> {
     let mut last: FxHashMap<ProcessId, TxnId> = FxHashMap::default();
-    for id in some {
+    for id in txn_ids {
         meter.work(1)?;
         let process = transactions.get(id).operation.invocation.process;
         if let Some(before) = last.insert(process, id) {
@@ -84,18 +84,18 @@ fn add_processes(
 
 fn add_real_time(
     transactions: &Transactions<'_>,
-    some: impl Iterator<Item = TxnId> + Clone,
+    txn_ids: impl Iterator<Item = TxnId> + Clone,
     graph: &mut Builder,
     ends: &Ends<impl Fn(TxnId) -> Node, impl Fn(TxnId) -> Node>,
     meter: &mut Meter,
 ) -> Result<(), Exhausted> {
-    let completions = completions(transactions, some.clone());
+    let completions = completions(transactions, txn_ids.clone());
     let count = completions.len();
     meter.reserve::<(usize, TxnId)>(count)?;
     let mut completions = completions.into_iter().peekable();
     let mut instant: Option<Node> = None;
     let mut is_followed = false;
-    for id in some {
+    for id in txn_ids {
         meter.work(1)?;
         let invoked_at = transactions.get(id).operation.invoked_at;
         while let Some((_, before)) = completions.next_if(|(at, _)| *at < invoked_at) {
@@ -126,9 +126,9 @@ fn add_real_time(
 /// precedes nothing in real time.
 pub(in super::super) fn completions(
     transactions: &Transactions<'_>,
-    some: impl Iterator<Item = TxnId>,
+    txn_ids: impl Iterator<Item = TxnId>,
 ) -> Vec<(usize, TxnId)> {
-    let mut completions: Vec<(usize, TxnId)> = some
+    let mut completions: Vec<(usize, TxnId)> = txn_ids
         .filter_map(|id| Some((transactions.get(id).operation.succeeded_at()?, id)))
         .collect();
     completions.sort_unstable();

@@ -18,7 +18,7 @@ struct ObjectState {
     /// The last writer, as a 1-based index into the object's writers. 0 is the initial state.
     last_writer: usize,
     /// The number of pending reads of each writer's version, indexed like `last_writer`.
-    to_read: Vec<u32>,
+    pending_reads: Vec<u32>,
     /// The transaction that has taken its snapshot and will write this object.
     writing: Option<u32>,
     /// The time points that are blocked on this object.
@@ -52,13 +52,13 @@ impl Subproblem {
         }
         let targets = Rows::from_pairs(points, edges.iter().map(|edge| (edge.from, edge.to)));
         let mut arrangement = Arrangement::new(self);
-        let mark_ready = (0..points as u32).filter(|point| in_degree[*point as usize] == 0);
-        arrangement.mark_ready(mark_ready);
+        let roots = (0..points as u32).filter(|point| in_degree[*point as usize] == 0);
+        arrangement.mark_ready(roots);
         let mut order = vec![0; points];
         for index in 0..points as u32 {
             let point = arrangement.next(meter)?;
             order[point as usize] = index;
-            arrangement.pass(point);
+            arrangement.place_point(point);
             for to in targets.row(point) {
                 in_degree[*to as usize] -= 1;
                 if in_degree[*to as usize] == 0 {
@@ -99,8 +99,8 @@ impl Subproblem {
                     at(ended) > at(began)
                 });
                 if let Some(pair) = overlap {
-                    let ((one, other), (late, early)) = (ends(pair), ends(&[pair[1], pair[0]]));
-                    return Ok(Some([(one, other, WW), (late, early, WW)]));
+                    let ((first_commit, second_snapshot), (second_commit, first_snapshot)) = (ends(pair), ends(&[pair[1], pair[0]]));
+                    return Ok(Some([(first_commit, second_snapshot, WW), (second_commit, first_snapshot, WW)]));
                 }
             }
             for reading in &object.readings {
@@ -135,7 +135,7 @@ impl<'p> Arrangement<'p> {
         uses.resize_with(subproblem.members.len() + 1, Uses::default);
         let mut state = Vec::with_capacity(subproblem.objects.len());
         for (index, object) in subproblem.objects.iter().enumerate() {
-            let mut to_read = vec![0; object.writers.len() + 1];
+            let mut pending_reads = vec![0; object.writers.len() + 1];
             for writer in &object.writers {
                 uses[*writer as usize].written.push(index);
             }
@@ -145,10 +145,10 @@ impl<'p> Arrangement<'p> {
                 uses[reading.reader as usize]
                     .read
                     .push((index, last_writer));
-                to_read[last_writer] += 1;
+                pending_reads[last_writer] += 1;
             }
             state.push(ObjectState {
-                to_read,
+                pending_reads,
                 ..ObjectState::default()
             });
         }
@@ -199,7 +199,7 @@ impl<'p> Arrangement<'p> {
             let state = &self.state[**index];
             let own = uses.read.contains(&(**index, state.last_writer));
             let has_read = points != TimePoints::One;
-            let others = state.to_read[state.last_writer] - u32::from(own && !has_read);
+            let others = state.pending_reads[state.last_writer] - u32::from(own && !has_read);
             let is_written = state.writing.is_some_and(|writer| writer != member);
             (point == points.writing(member) && others > 0)
                 || (point == points.reading(member) && is_written)
@@ -207,7 +207,7 @@ impl<'p> Arrangement<'p> {
         uses.written.iter().find(blocks).copied()
     }
 
-    fn pass(&mut self, point: u32) {
+    fn place_point(&mut self, point: u32) {
         let points = self.subproblem.constraints.points;
         let member = points.transaction(point);
         let uses = std::mem::take(&mut self.uses[member as usize]);
@@ -215,7 +215,7 @@ impl<'p> Arrangement<'p> {
         if point == points.reading(member) {
             for (index, last_writer) in &uses.read {
                 let state = &mut self.state[*index];
-                state.to_read[*last_writer] -= 1;
+                state.pending_reads[*last_writer] -= 1;
                 let waiting = std::mem::take(&mut state.waiting);
                 self.mark_ready(waiting);
             }

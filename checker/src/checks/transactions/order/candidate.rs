@@ -30,7 +30,7 @@ impl Selection<'_, '_> {
     pub fn count(&self) -> usize {
         match self {
             Selection::All(transactions) => transactions.all.len(),
-            Selection::Some(some) => some.len(),
+            Selection::Some(selected) => selected.len(),
         }
     }
 
@@ -38,14 +38,14 @@ impl Selection<'_, '_> {
     pub fn position(&self, id: TxnId) -> Option<u32> {
         match self {
             Selection::All(_) => Some(id.0),
-            Selection::Some(some) => some.binary_search(&id).ok().map(|position| position as u32),
+            Selection::Some(selected) => selected.binary_search(&id).ok().map(|position| position as u32),
         }
     }
 
     pub fn id(&self, position: u32) -> TxnId {
         match self {
             Selection::All(_) => TxnId(position),
-            Selection::Some(some) => some[position as usize],
+            Selection::Some(selected) => selected[position as usize],
         }
     }
 }
@@ -81,12 +81,12 @@ impl<'v> CandidateOrder<'v> {
 
     /// Returns the successor of a version. The successor of `INITIAL` is the object's first version.
     fn next(&self, key: KeyId, version: VersionId) -> Option<VersionId> {
-        let of_key = self.order.range(key.0);
+        let key_range = self.order.range(key.0);
         let position = match version {
-            INITIAL => of_key.start,
+            INITIAL => key_range.start,
             version => self.positions[version as usize] as usize + 1,
         };
-        (position < of_key.end).then(|| self.order.all()[position])
+        (position < key_range.end).then(|| self.order.all()[position])
     }
 
     /// Permutes the versions written by the members of a subproblem so that they follow its solution `order`.
@@ -104,7 +104,7 @@ impl<'v> CandidateOrder<'v> {
             let found: Vec<VersionId> = writers.iter().filter_map(version).collect();
             let mut positions: Vec<u32> = found
                 .iter()
-                .map(|one| self.positions[*one as usize])
+                .map(|version| self.positions[*version as usize])
                 .collect();
             positions.sort_unstable();
             for (version, position) in found.into_iter().zip(positions) {
@@ -133,10 +133,10 @@ impl<'v> CandidateOrder<'v> {
                 &mut graph,
                 meter,
             )?,
-            Selection::Some(some) => self.add_data(
+            Selection::Some(selected) => self.add_data(
                 constraints,
                 selection,
-                some.iter().copied(),
+                selected.iter().copied(),
                 &mut graph,
                 meter,
             )?,
@@ -153,9 +153,9 @@ impl<'v> CandidateOrder<'v> {
                 let all = time::happened(all);
                 time::add_for(scope, transactions, all, &mut graph, &ends, meter)?;
             }
-            Selection::Some(some) => {
-                let some = some.iter().copied();
-                time::add_for(scope, transactions, some, &mut graph, &ends, meter)?;
+            Selection::Some(selected) => {
+                let selected = selected.iter().copied();
+                time::add_for(scope, transactions, selected, &mut graph, &ends, meter)?;
             }
         }
         graph.build(meter)
@@ -179,23 +179,23 @@ impl<'v> CandidateOrder<'v> {
             |version: VersionId| selection.position(self.versions.writer(version)?);
         for id in ids {
             meter.work(2)?;
-            let Some(own) = selection.position(id) else {
+            let Some(member) = selection.position(id) else {
                 continue;
             };
-            edge(points.reading(own), points.writing(own), VIA);
+            edge(points.reading(member), points.writing(member), VIA);
             for read in self.versions.reads(id) {
                 if let Some(writer) = writer_position(read.version) {
-                    edge(points.writing(writer), points.reading(own), WR);
+                    edge(points.writing(writer), points.reading(member), WR);
                 }
                 let next = self.next(read.key, read.version);
                 if let Some(next) = next.and_then(writer_position) {
-                    edge(points.reading(own), points.writing(next), RW);
+                    edge(points.reading(member), points.writing(next), RW);
                 }
             }
             for (version, key) in self.versions.written(id) {
                 let next = self.next(key, version);
                 if let Some(next) = next.and_then(writer_position) {
-                    edge(points.writing(own), points.succeeding(next), WW);
+                    edge(points.writing(member), points.succeeding(next), WW);
                 }
             }
         }

@@ -44,7 +44,7 @@ pub(super) enum Visibility {
     Sources,
     /// The writers that the reader had read from before this read.
     EarlierSources,
-    /// The [`Sources`](Held::Sources), plus the preceding writers that have a write conflict with the reader.
+    /// The [`Sources`](Visibility::Sources), plus the preceding writers that have a write conflict with the reader.
     SourcesAndConflicts,
     /// All writers that precede the reader, if the reader also wrote the object.
     Conflicts,

@@ -26,7 +26,7 @@ const MAX_DEPTH: usize = 12;
 const MAX_REASONS: usize = 4;
 
 /// Returns the members that a refutation mentions.
-fn named(subproblem: &Subproblem, refutation: &Refutation) -> Vec<TxnId> {
+fn mentioned_members(subproblem: &Subproblem, refutation: &Refutation) -> Vec<TxnId> {
     let mut is_named = vec![false; subproblem.members.len() + 1];
     let mut todo: Vec<(&Refutation, Vec<u32>)> = vec![(refutation, refutation.cycle.clone())];
     while let Some((refutation, mut indices)) = todo.pop() {
@@ -72,7 +72,7 @@ pub(super) fn explain(
     versions: &Versions,
     meter: &mut Meter,
 ) -> Result<Anomaly, Exhausted> {
-    let mut core = named(subproblem, refutation);
+    let mut core = mentioned_members(subproblem, refutation);
     let refuted = |members: &[TxnId], meter: &mut Meter| {
         let subproblem = Subproblem::new(
             subproblem.constraints,
@@ -92,10 +92,10 @@ pub(super) fn explain(
     let mut at = core.len().min(MAX_REMOVALS);
     while at > 0 {
         at -= 1;
-        let mut less = core.clone();
-        less.remove(at);
-        if let Some(smaller) = refuted(&less, meter)? {
-            core = named(&smaller.0, &smaller.1);
+        let mut reduced = core.clone();
+        reduced.remove(at);
+        if let Some(smaller) = refuted(&reduced, meter)? {
+            core = mentioned_members(&smaller.0, &smaller.1);
             at = at.min(core.len());
             smallest = smaller;
         }
@@ -131,7 +131,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
 
     fn anomaly(mut self, refutation: &Refutation) -> Anomaly {
         let links = self.links(refutation, &refutation.cycle, 0);
-        self.closed(&links, None);
+        self.record_cycle_class(&links, None);
         let name = name(self.subproblem.constraints, self.least_severe);
         let sentences: Vec<&str> = links.iter().map(|link| link.why.as_str()).collect();
         Anomaly {
@@ -142,9 +142,9 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         }
     }
 
-    /// Records the class of the cycle formed by `links` and the optional closing edge `more`.
-    fn closed(&mut self, links: &[Link], more: Option<Kinds>) {
-        let kinds: Vec<Kinds> = links.iter().map(|link| link.kind).chain(more).collect();
+    /// Records the class of the cycle formed by `links` and the optional `closing_edge`.
+    fn record_cycle_class(&mut self, links: &[Link], closing_edge: Option<Kinds>) {
+        let kinds: Vec<Kinds> = links.iter().map(|link| link.kind).chain(closing_edge).collect();
         if let AnomalyKind::Cycle(shape, scope) = classify(&kinds) {
             self.least_severe = (
                 self.least_severe.0.max(shape),
@@ -274,7 +274,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
                 // The closing edge is either the later write (ww) or the read that missed it (rw).
                 let is_ww =
                     kind == RW || self.subproblem.constraints.points.transaction(*after) == to;
-                self.closed(&because, Some(if is_ww { WW } else { RW }));
+                self.record_cycle_class(&because, Some(if is_ww { WW } else { RW }));
                 (
                     self.derived(kind, (from, to), (*before, *after), &because),
                     because,
@@ -286,7 +286,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
                 } else {
                     Vec::new()
                 };
-                self.closed(&because, None);
+                self.record_cycle_class(&because, None);
                 let why = format!(
                     "{} comes before {}, because the opposite order forms another cycle",
                     self.name(from),
@@ -334,25 +334,25 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         let reasons: Vec<&str> = because
             .iter()
             .take(MAX_REASONS)
-            .map(|one| &*one.why)
+            .map(|link| &*link.why)
             .collect();
         let more = match because.len().checked_sub(MAX_REASONS) {
             Some(more @ 1..) => format!("; and {}", more_steps(more)),
             _ => String::new(),
         };
-        let short = format!(" ({}{more})", reasons.join("; "));
+        let premises = format!(" ({}{more})", reasons.join("; "));
         let (first, second) = (self.name(from), self.name(to));
         for object in &self.subproblem.objects {
             let name = self.data.transactions().keys[object.key.at()];
             let has_read = |reader: u32, source: u32| {
                 let same =
-                    |one: &super::subproblem::Reading| (one.reader, one.source) == (reader, source);
+                    |reading: &super::subproblem::Reading| (reading.reader, reading.source) == (reader, source);
                 object.readings.iter().any(same)
             };
             let writes = |member: u32| object.writers.contains(&member);
             if kind == WW && to != after && writes(from) && has_read(after, to) {
                 return format!(
-                    "{first} wrote {} to {name} before {second} wrote {}, which {} read after {first}{short}",
+                    "{first} wrote {} to {name} before {second} wrote {}, which {} read after {first}{premises}",
                     wrote(from, object.key),
                     wrote(to, object.key),
                     self.name(after),
@@ -360,7 +360,7 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
             }
             if kind == RW && writes(to) && has_read(from, before) {
                 return format!(
-                    "{first} read {} in {name}, which {} wrote, and {second} wrote {} there after that{short}",
+                    "{first} read {} in {name}, which {} wrote, and {second} wrote {} there after that{premises}",
                     wrote(before, object.key),
                     self.name(before),
                     wrote(to, object.key),
@@ -368,11 +368,11 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
             }
             if kind == WW && to == after && writes(from) && writes(to) {
                 return format!(
-                    "{first} and {second} both wrote {name}, and {second} had not yet committed when {first} began{short}"
+                    "{first} and {second} both wrote {name}, and {second} had not yet committed when {first} began{premises}"
                 );
             }
         }
-        format!("{first} comes before {second}{short}")
+        format!("{first} comes before {second}{premises}")
     }
 
     /// Converts links into steps. If `is_path` is set, the target of the last link gets a step of its own.

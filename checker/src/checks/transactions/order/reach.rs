@@ -64,7 +64,7 @@ impl Reach {
         Ok(Ok(reach))
     }
 
-    pub fn give_back(&self, meter: &mut Meter) {
+    pub fn release_memory(&self, meter: &mut Meter) {
         meter.release::<u64>(self.rows.len());
     }
 

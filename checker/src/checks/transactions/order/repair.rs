@@ -160,9 +160,9 @@ impl Repair<'_> {
         Ok(Ok(list))
     }
 
-    /// Returns the transactions close to any of `some` in the initial order, sorted by id.
-    fn near(&self, some: &BTreeSet<TxnId>, order: &[TxnId]) -> Vec<TxnId> {
-        let mut positions: Vec<usize> = some
+    /// Returns the transactions close to any of `reordered` in the initial order, sorted by id.
+    fn near(&self, reordered: &BTreeSet<TxnId>, order: &[TxnId]) -> Vec<TxnId> {
+        let mut positions: Vec<usize> = reordered
             .iter()
             .filter_map(|id| (self.positions[id.at()] as usize).checked_sub(1))
             .collect();
@@ -231,18 +231,18 @@ fn short_cycle(
     meter: &mut Meter,
 ) -> Result<Vec<Node>, Exhausted> {
     let mut shortest: Option<Vec<Node>> = None;
-    let guessed = nodes.iter().flat_map(|from| {
+    let candidate_edges = nodes.iter().flat_map(|from| {
         let out = graph.graph.out(*from).iter();
         let inside = out.filter(|(to, kind)| kind & (WW | RW) != 0 && parts.together(*from, *to));
         inside.map(|(to, _)| (*from, *to))
     });
-    let guessed: Vec<(Node, Node)> = guessed.collect();
-    let stride = guessed.len().div_ceil(MAX_START_EDGES).max(1);
-    for (from, to) in guessed.into_iter().step_by(stride) {
-        let back = paths.shortest(graph, to, from, |node| parts.together(node, from), meter)?;
-        let cycle = back.map(|back| {
-            let back = back.into_iter().map(|(node, _)| node);
-            [from].into_iter().chain(back).collect()
+    let candidate_edges: Vec<(Node, Node)> = candidate_edges.collect();
+    let stride = candidate_edges.len().div_ceil(MAX_START_EDGES).max(1);
+    for (from, to) in candidate_edges.into_iter().step_by(stride) {
+        let return_path = paths.shortest(graph, to, from, |node| parts.together(node, from), meter)?;
+        let cycle = return_path.map(|return_path| {
+            let return_path = return_path.into_iter().map(|(node, _)| node);
+            [from].into_iter().chain(return_path).collect()
         });
         keep_shorter(&mut shortest, cycle);
     }

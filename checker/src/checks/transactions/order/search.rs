@@ -64,7 +64,7 @@ impl OrderSearch<'_, '_> {
         };
         let order = self.subproblem.arrange(&edges, self.meter)?;
         let choice = self.subproblem.contradicted(&order, &reach, self.meter)?;
-        reach.give_back(self.meter);
+        reach.release_memory(self.meter);
         drop(reach);
         let Some([first, second]) = choice else {
             return Ok(Solution::Order(order));
@@ -104,7 +104,7 @@ impl OrderSearch<'_, '_> {
             if edges.len() == known {
                 return Ok(Derived::All(reach));
             }
-            reach.give_back(self.meter);
+            reach.release_memory(self.meter);
             if edges.len() > MAX_EDGES {
                 return Ok(Derived::TooMany);
             }
@@ -238,8 +238,8 @@ impl Rules<'_> {
 impl Object {
     /// Returns the reads of the version that `source` wrote.
     fn readings_of(&self, source: u32) -> &[Reading] {
-        let start = self.readings.partition_point(|one| one.source < source);
-        let end = self.readings.partition_point(|one| one.source <= source);
+        let start = self.readings.partition_point(|reading| reading.source < source);
+        let end = self.readings.partition_point(|reading| reading.source <= source);
         &self.readings[start..end]
     }
 }

@@ -90,13 +90,13 @@ pub(super) fn sweep(
     for id in transactions.ids().filter(|id| transactions.happened(*id)) {
         meter.work(4)?;
         let invoked_at = transactions.get(id).operation.invoked_at;
-        while let Some((_, ended)) = completions.next_if(|(at, _)| *at < invoked_at) {
-            sweep.execute(ended, 0);
+        while let Some((_, completed_txn)) = completions.next_if(|(at, _)| *at < invoked_at) {
+            sweep.execute(completed_txn, 0);
         }
         sweep.begin(id);
     }
-    for (_, ended) in completions {
-        sweep.execute(ended, 0);
+    for (_, completed_txn) in completions {
+        sweep.execute(completed_txn, 0);
     }
     for id in transactions.ids().filter(|id| transactions.happened(*id)) {
         sweep.execute(id, 0);
@@ -131,9 +131,9 @@ impl Sweep<'_> {
             return;
         }
         self.states[id.at()] = State::InProgress;
-        self.execute_first(depth, |sweep| sweep.sources_of(id));
-        self.execute_first(depth, |sweep| sweep.writers_before(id));
-        self.execute_first(depth, |sweep| sweep.readers_before(id));
+        self.execute_first(depth, |sweep| sweep.schedule_sources(id));
+        self.execute_first(depth, |sweep| sweep.schedule_earlier_writers(id));
+        self.execute_first(depth, |sweep| sweep.schedule_earlier_readers(id));
         self.take_effect(id);
     }
 
@@ -148,7 +148,7 @@ impl Sweep<'_> {
     }
 
     /// Schedules the writers of the versions that a transaction read.
-    fn sources_of(&mut self, id: TxnId) {
+    fn schedule_sources(&mut self, id: TxnId) {
         let versions = self.versions;
         let sources = versions.reads(id).iter();
         let sources = sources.filter_map(|read| versions.writer(read.version));
@@ -159,7 +159,7 @@ impl Sweep<'_> {
 
     /// Schedules the other writers of the same objects that were due before the last reader of this transaction's
     /// version began.
-    fn writers_before(&mut self, id: TxnId) {
+    fn schedule_earlier_writers(&mut self, id: TxnId) {
         let versions = self.versions;
         for (version, key) in versions.written(id) {
             let until = self.read_until[version as usize];
@@ -173,7 +173,7 @@ impl Sweep<'_> {
     }
 
     /// Schedules the readers of the versions that a transaction overwrites.
-    fn readers_before(&mut self, id: TxnId) {
+    fn schedule_earlier_readers(&mut self, id: TxnId) {
         let versions = self.versions;
         for (_, key) in versions.written(id) {
             let current = self.current[key.at()];

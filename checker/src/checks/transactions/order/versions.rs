@@ -75,17 +75,17 @@ impl Versions {
             keys,
             certain: Vec::new(),
         };
-        let mut own = Vec::new();
+        let mut txn_reads = Vec::new();
         for id in (0..transactions as u32).map(TxnId) {
             versions.read_from.push(versions.reads.len() as u32);
-            reads(id, &mut own);
-            meter.work(1 + own.len())?;
+            reads(id, &mut txn_reads);
+            meter.work(1 + txn_reads.len())?;
             // Repeated reads of the same version count once.
-            if own.len() > 1 {
-                own.sort_unstable();
-                own.dedup();
+            if txn_reads.len() > 1 {
+                txn_reads.sort_unstable();
+                txn_reads.dedup();
             }
-            versions.reads.append(&mut own);
+            versions.reads.append(&mut txn_reads);
         }
         versions.read_from.push(versions.reads.len() as u32);
         meter.reserve::<Read>(versions.reads.capacity())?;

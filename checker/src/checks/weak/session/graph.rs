@@ -73,9 +73,9 @@ impl Digraph for CycleView<'_> {
     fn follow(&self, node: u32, edge: usize) -> Option<u32> {
         let (to, number) = self.leaving.all()[edge];
         let is_other = to < self.graph.versions && to != self.version;
-        let is_wrong = node & 1 == 1 || is_other || self.graph.arrows[number as usize].newer;
-        let is_back = self.parts.together(to, self.version);
-        is_back.then_some(2 * to + u32::from(is_wrong))
+        let is_violating = node & 1 == 1 || is_other || self.graph.arrows[number as usize].newer;
+        let in_same_component = self.parts.together(to, self.version);
+        in_same_component.then_some(2 * to + u32::from(is_violating))
     }
 
     /// Edges out of points add no length, so that paths are measured in versions.
@@ -121,11 +121,11 @@ impl Graph {
         for version in 0..self.versions {
             versions_in[part_of(version)] += 1;
         }
-        let mut is_bad: Vec<bool> = versions_in.iter().map(|count| *count > 1).collect();
+        let mut has_violation: Vec<bool> = versions_in.iter().map(|count| *count > 1).collect();
         for arrow in self.arrows.iter().filter(|arrow| arrow.newer) {
-            is_bad[part_of(arrow.from)] |= parts.together(arrow.from, arrow.to);
+            has_violation[part_of(arrow.from)] |= parts.together(arrow.from, arrow.to);
         }
-        let candidates = (0..self.versions).filter(|version| is_bad[part_of(*version)]);
+        let candidates = (0..self.versions).filter(|version| has_violation[part_of(*version)]);
         let mut paths = Paths::new(2 * leaving.count(), meter)?;
         let mut shortest: Option<Path> = None;
         for version in candidates.take(MAX_START_VERSIONS) {

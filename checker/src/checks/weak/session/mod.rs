@@ -112,7 +112,7 @@ impl FromStr for Guarantee {
     type Err = UnknownGuarantee;
 
     fn from_str(text: &str) -> Result<Self, UnknownGuarantee> {
-        let found = Guarantee::ALL.into_iter().find(|one| one.name() == text);
+        let found = Guarantee::ALL.into_iter().find(|guarantee| guarantee.name() == text);
         found.ok_or_else(|| UnknownGuarantee(text.to_owned()))
     }
 }
@@ -192,10 +192,10 @@ impl Session {
             let process = operations[access.at].invocation.process.0;
             let points = latest.entry(process).or_default();
             for first in [AccessKind::Write, AccessKind::Read] {
-                let wanted = self
+                let is_guaranteed = self
                     .guarantees
                     .contains(&Guarantee::between(first, access.kind));
-                if let (Some(point), true) = (points[first as usize], wanted) {
+                if let (Some(point), true) = (points[first as usize], is_guaranteed) {
                     let newer = access.kind == AccessKind::Write;
                     graph.constraint(point, access.version, newer, Edge::Leave(number));
                 }
@@ -267,7 +267,7 @@ impl Checker for Session {
 impl Contradiction {
     /// Builds the verdict for the register with the given name.
     fn verdict(self, name: &str) -> Verdict {
-        let names: Vec<&str> = self.broken.iter().map(|one| one.name()).collect();
+        let names: Vec<&str> = self.broken.iter().map(|guarantee| guarantee.name()).collect();
         let guarantees = if names.is_empty() {
             "the session guarantees".to_owned()
         } else {
@@ -302,7 +302,7 @@ fn explain(
                 let (a, b) = (&operations[first.at], &operations[second.at]);
                 let guarantee = Guarantee::between(first.kind, second.kind);
                 broken.push(guarantee);
-                sentences.push(format!("{}, then {}", describe(a), act(b)));
+                sentences.push(format!("{}, then {}", describe(a), describe_action(b)));
                 named.extend([a.invocation.index, b.invocation.index]);
             }
         }
@@ -323,10 +323,10 @@ fn explain(
 
 fn describe(operation: &Operation<'_>) -> String {
     let process = operation.invocation.process;
-    format!("process {process} {}", act(operation))
+    format!("process {process} {}", describe_action(operation))
 }
 
-fn act(operation: &Operation<'_>) -> String {
+fn describe_action(operation: &Operation<'_>) -> String {
     format!(
         "{} (index {})",
         action(operation),

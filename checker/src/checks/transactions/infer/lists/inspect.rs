@@ -13,12 +13,12 @@ struct Slot<'a> {
     /// The result of the latest read.
     read: Option<&'a [i64]>,
     /// The values appended since the latest read.
-    own: Vec<i64>,
+    own_appends: Vec<i64>,
     /// The result of the first read, if it came before any append.
     base: Option<&'a [i64]>,
     wrote: bool,
     /// Whether a contradiction was already reported. Later ones add no information.
-    is_broken: bool,
+    is_reported: bool,
 }
 
 /// A transaction that read a list and then appended to it: (list, length read, transaction).
@@ -29,19 +29,19 @@ impl<'a> Slot<'a> {
         Slot {
             key,
             read: None,
-            own: Vec::new(),
+            own_appends: Vec::new(),
             base: None,
             wrote: false,
-            is_broken: false,
+            is_reported: false,
         }
     }
 
     /// Returns whether reading `list` is consistent with the transaction's earlier reads and appends.
     fn allows(&self, list: &[i64]) -> bool {
-        let whole = self
+        let extends_last_read = self
             .read
-            .is_none_or(|read| list.len() == read.len() + self.own.len() && list.starts_with(read));
-        whole && list.ends_with(&self.own)
+            .is_none_or(|read| list.len() == read.len() + self.own_appends.len() && list.starts_with(read));
+        extends_last_read && list.ends_with(&self.own_appends)
     }
 }
 
@@ -100,12 +100,12 @@ impl<'a> Lists<'_, 'a> {
             meter.work(read.len())?;
             let mut sorted = read.to_vec();
             sorted.sort_unstable();
-            if let Some(twice) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
+            if let Some(duplicate) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
                 detected.add(AnomalyKind::DuplicateElements, transactions, &[reader], || {
                     format!(
                         "{} read {} more than once in {name}, where it was appended at most once",
                         subject(),
-                        twice[0]
+                        duplicate[0]
                     )
                 });
             }
@@ -221,28 +221,28 @@ impl<'a> Lists<'_, 'a> {
             let slot = &mut slots[known];
             match step.action {
                 Action::Append(value) => {
-                    slot.own.push(value);
+                    slot.own_appends.push(value);
                     slot.wrote = true;
                 }
                 Action::ReadList(list) => {
                     meter.work(steps.len() - at)?;
                     let future = steps[at + 1..].iter().find_map(|later| match later.action {
                         Action::Append(value) if later.key == step.key => {
-                            self.shows(step.key, list, value).then_some(value)
+                            self.read_contains(step.key, list, value).then_some(value)
                         }
                         _ => None,
                     });
                     let name = transactions.keys[step.key.at()];
                     if let Some(value) = future {
-                        slot.is_broken = true;
+                        slot.is_reported = true;
                         detected.add(AnomalyKind::FutureRead, transactions, &[id], || {
                             let subject = transactions.name(id);
                             format!(
                                 "{subject} read {value} in {name} before appending that value itself"
                             )
                         });
-                    } else if !slot.allows(list) && !slot.is_broken {
-                        slot.is_broken = true;
+                    } else if !slot.allows(list) && !slot.is_reported {
+                        slot.is_reported = true;
                         detected.add(AnomalyKind::Internal, transactions, &[id], || {
                             format!(
                                 "{} read a value of {name} that contradicts its own earlier reads and appends",
@@ -253,12 +253,12 @@ impl<'a> Lists<'_, 'a> {
                         slot.base = Some(list);
                     }
                     slot.read = Some(list);
-                    slot.own.clear();
+                    slot.own_appends.clear();
                 }
                 _ => {}
             }
         }
-        for slot in slots.iter().filter(|slot| slot.wrote && !slot.is_broken) {
+        for slot in slots.iter().filter(|slot| slot.wrote && !slot.is_reported) {
             let list = self.list(slot.key);
             if let Some(base) = slot.base
                 && base.len() <= list.prefix_len
@@ -271,7 +271,7 @@ impl<'a> Lists<'_, 'a> {
     }
 
     /// Returns whether a read contains a value.
-    fn shows(&self, key: KeyId, read: &[i64], value: i64) -> bool {
+    fn read_contains(&self, key: KeyId, read: &[i64], value: i64) -> bool {
         let list = self.list(key);
         if list.is_ambiguous {
             return false;

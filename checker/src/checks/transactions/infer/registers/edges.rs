@@ -178,16 +178,16 @@ impl<'a> Registers<'_, 'a> {
             let sources: Vec<(TxnId, Kinds)> = readers.iter().map(|(.., id)| (*id, RW)).collect();
             let targets: Vec<TxnId> = if read == Version::Initial {
                 let start = writers.partition_point(|(other, _)| *other < key);
-                let of_key = writers[start..]
+                let key_writers = writers[start..]
                     .iter()
                     .take_while(|(other, _)| *other == key);
-                of_key.map(|(_, id)| *id).collect()
+                key_writers.map(|(_, id)| *id).collect()
             } else {
                 let start =
                     read_modify_writes.partition_point(|reading| version(reading) < (key, read));
                 let same = |reading: &&Reading| version(reading) == (key, read);
-                let of_version = read_modify_writes[start..].iter().take_while(same);
-                of_version.map(|(.., id)| *id).collect()
+                let overwriters = read_modify_writes[start..].iter().take_while(same);
+                overwriters.map(|(.., id)| *id).collect()
             };
             meter.work(sources.len() + targets.len())?;
             graph.fan(&sources, &targets);
@@ -205,11 +205,11 @@ impl<'a> Registers<'_, 'a> {
         graph: &mut Builder,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
-        let mut of_keys = writers.chunk_by(|a, b| a.0 == b.0).peekable();
+        let mut writers_by_key = writers.chunk_by(|a, b| a.0 == b.0).peekable();
         for readings in readings.chunk_by(|a, b| a.0 == b.0) {
             let key = readings[0].0;
-            while of_keys.next_if(|group| group[0].0 < key).is_some() {}
-            let Some(writers) = of_keys.next_if(|group| group[0].0 == key) else {
+            while writers_by_key.next_if(|group| group[0].0 < key).is_some() {}
+            let Some(writers) = writers_by_key.next_if(|group| group[0].0 == key) else {
                 continue;
             };
             meter.work(writers.len() + readings.len())?;
@@ -232,8 +232,8 @@ impl<'a> Registers<'_, 'a> {
                 let first = writers.partition_point(|(_, id)| {
                     self.transactions.get(*id).operation.invoked_at < completed_at
                 });
-                let own = writers[first..].binary_search_by_key(reader, |(_, id)| *id);
-                let Ok(own) = own.map(|at| first + at) else {
+                let reader_position = writers[first..].binary_search_by_key(reader, |(_, id)| *id);
+                let Ok(reader_position) = reader_position.map(|at| first + at) else {
                     if let Some(junction) = chain.get(first) {
                         graph.edge(reader.0, *junction, LATE_RW);
                     }
@@ -241,11 +241,11 @@ impl<'a> Registers<'_, 'a> {
                 };
                 // The chain would lead back to the reader, so enter it just after the reader. The skipped writers get
                 // direct edges, unless another skipped writer precedes them in real time.
-                if let Some(junction) = chain.get(own + 1) {
+                if let Some(junction) = chain.get(reader_position + 1) {
                     graph.edge(reader.0, *junction, LATE_RW);
                 }
                 let mut completed_first = usize::MAX;
-                for at in (first..own).take(MAX_LATE_EDGES) {
+                for at in (first..reader_position).take(MAX_LATE_EDGES) {
                     meter.work(1)?;
                     if operation(at).invoked_at > completed_first {
                         break;

@@ -10,8 +10,8 @@ use crate::transactions::intern::{Action, KeyId, TransactionStatus, TxnId, TxnSt
 /// The value that one transaction last read from or wrote to a register.
 struct Slot<'a> {
     key: KeyId,
-    holds: &'a Value,
-    is_broken: bool,
+    last_value: &'a Value,
+    is_reported: bool,
 }
 
 impl<'a> Registers<'_, 'a> {
@@ -65,7 +65,7 @@ impl<'a> Registers<'_, 'a> {
                 let is_this_write = |later: &TxnStep<'_>| {
                     later.key == step.key && later.action == Action::Write(value)
                 };
-                let is_own = known.is_some_and(|known| slots[known].holds == value);
+                let is_own = known.is_some_and(|known| slots[known].last_value == value);
                 let version = self.seen(id)[at].unwrap_or(Version::Unknown);
                 is_future = !is_own
                     && matches!(version, Version::Written(write) if self.write(write).writer == id)
@@ -84,18 +84,18 @@ impl<'a> Registers<'_, 'a> {
             let Some(known) = known else {
                 slots.push(Slot {
                     key: step.key,
-                    holds: value,
-                    is_broken: is_future,
+                    last_value: value,
+                    is_reported: is_future,
                 });
                 continue;
             };
             let slot = &mut slots[known];
-            let holds = std::mem::replace(&mut slot.holds, value);
-            if is_read && holds != value && !is_future && !slot.is_broken {
-                slot.is_broken = true;
+            let last_value = std::mem::replace(&mut slot.last_value, value);
+            if is_read && last_value != value && !is_future && !slot.is_reported {
+                slot.is_reported = true;
                 detected.add(AnomalyKind::Internal, transactions, &[id], || {
                     format!(
-                        "{} read {value} in {}, where it had last read or written {holds}",
+                        "{} read {value} in {}, where it had last read or written {last_value}",
                         transactions.name(id),
                         transactions.keys[step.key.at()]
                     )
