@@ -131,11 +131,11 @@ impl<L: Copy + Default> Digraph for Rows<(u32, L)> {
     }
 }
 
-/// Sorts the nodes topologically (Kahn 1962). Nodes that are on a cycle or reachable from one are omitted. `pass` is
+/// Sorts the nodes topologically (Kahn 1962). Nodes that are on a cycle or reachable from one are omitted. `visit_edge` is
 /// called for each edge, after all edges into its source.
 pub(crate) fn topological_order(
     graph: &impl Digraph,
-    mut pass: impl FnMut(u32, u32, &mut Meter) -> Result<(), Exhausted>,
+    mut visit_edge: impl FnMut(u32, u32, &mut Meter) -> Result<(), Exhausted>,
     meter: &mut Meter,
 ) -> Result<Vec<u32>, Exhausted> {
     let nodes = graph.nodes() as u32;
@@ -154,7 +154,7 @@ pub(crate) fn topological_order(
         done += 1;
         meter.work(1)?;
         for to in next(node) {
-            pass(node, to, meter)?;
+            visit_edge(node, to, meter)?;
             in_degree[to as usize] -= 1;
             if in_degree[to as usize] == 0 {
                 order.push(to);
@@ -183,35 +183,35 @@ impl Components {
     }
 }
 
-const UNSEEN: u32 = u32::MAX;
+const UNVISITED: u32 = u32::MAX;
 
 /// Finds the strongly connected components (Tarjan 1972).
 pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Components, Exhausted> {
     let nodes = graph.nodes();
     // Words per node: component, lowlink, node stack, DFS stack (two words), and size.
-    let room = 6 * nodes;
-    meter.reserve::<u32>(room)?;
-    let mut by_node = vec![UNSEEN; nodes];
+    let reserved_words = 6 * nodes;
+    meter.reserve::<u32>(reserved_words)?;
+    let mut by_node = vec![UNVISITED; nodes];
     // The lowlink of each node. A node whose component is known has left the stack.
-    let mut low = vec![UNSEEN; nodes];
+    let mut lowlink = vec![UNVISITED; nodes];
     let mut sizes = Vec::new();
     let mut stack: Vec<u32> = Vec::new();
     // The DFS stack: each entry is a node, its next edge, and its discovery index.
-    let mut walk: Vec<(u32, u32, u32)> = Vec::new();
+    let mut dfs_stack: Vec<(u32, u32, u32)> = Vec::new();
     let mut order = 0;
     for root in 0..nodes as u32 {
-        if low[root as usize] != UNSEEN {
+        if lowlink[root as usize] != UNVISITED {
             continue;
         }
         let mut entered = Some(root);
         loop {
             if let Some(node) = entered.take() {
-                walk.push((node, graph.edges_of(node).start as u32, order));
-                low[node as usize] = order;
+                dfs_stack.push((node, graph.edges_of(node).start as u32, order));
+                lowlink[node as usize] = order;
                 stack.push(node);
                 order += 1;
             }
-            let Some((node, next, own)) = walk.last_mut() else {
+            let Some((node, next, discovery_index)) = dfs_stack.last_mut() else {
                 break;
             };
             let (node, end) = (*node, graph.edges_of(*node).end as u32);
@@ -222,25 +222,25 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
                 let Some(target) = graph.follow(node, edge as usize) else {
                     continue;
                 };
-                let seen = low[target as usize];
-                if seen == UNSEEN {
+                let seen = lowlink[target as usize];
+                if seen == UNVISITED {
                     entered = Some(target);
-                } else if by_node[target as usize] == UNSEEN {
-                    low[node as usize] = low[node as usize].min(seen);
+                } else if by_node[target as usize] == UNVISITED {
+                    lowlink[node as usize] = lowlink[node as usize].min(seen);
                 }
             }
             meter.work((*next - first) as usize + 1)?;
             if entered.is_some() {
                 continue;
             }
-            let own = *own;
-            walk.pop();
-            let reached = low[node as usize];
-            if let Some((parent, ..)) = walk.last() {
-                let low = &mut low[*parent as usize];
-                *low = (*low).min(reached);
+            let discovery_index = *discovery_index;
+            dfs_stack.pop();
+            let reached = lowlink[node as usize];
+            if let Some((parent, ..)) = dfs_stack.last() {
+                let lowlink = &mut lowlink[*parent as usize];
+                *lowlink = (*lowlink).min(reached);
             }
-            if reached == own {
+            if reached == discovery_index {
                 let component = sizes.len() as u32;
                 let mut size = 0;
                 while let Some(member) = stack.pop() {
@@ -254,7 +254,7 @@ pub(crate) fn components(graph: &impl Digraph, meter: &mut Meter) -> Result<Comp
             }
         }
     }
-    meter.release::<u32>(room - nodes - sizes.len().min(nodes));
+    meter.release::<u32>(reserved_words - nodes - sizes.len().min(nodes));
     Ok(Components { by_node, sizes })
 }
 
@@ -268,7 +268,7 @@ pub(crate) struct Paths {
     search: Vec<u32>,
     length: Vec<u32>,
     /// Each node's predecessor and the edge from it.
-    before: Vec<(u32, u32)>,
+    predecessor: Vec<(u32, u32)>,
     searches: u32,
     /// Total number of edges followed in all searches.
     pub followed: usize,
@@ -280,7 +280,7 @@ impl Paths {
         Ok(Self {
             search: vec![0; nodes],
             length: vec![0; nodes],
-            before: vec![(0, 0); nodes],
+            predecessor: vec![(0, 0); nodes],
             searches: 0,
             followed: 0,
         })
@@ -298,14 +298,14 @@ impl Paths {
         self.searches += 1;
         let (mut level, mut next) = (vec![from], Vec::new());
         let mut length = 0;
-        let mut has_begun = false;
+        let mut has_left_start = false;
         // Only a cycle may return to its start.
         if from != to {
             self.reach(from, 0, (from, 0));
         }
         while !level.is_empty() {
             while let Some(node) = level.pop() {
-                if std::mem::replace(&mut has_begun, true) {
+                if std::mem::replace(&mut has_left_start, true) {
                     if self.length[node as usize] < length {
                         continue;
                     }
@@ -338,19 +338,19 @@ impl Paths {
         Ok(None)
     }
 
-    fn reach(&mut self, node: u32, length: u32, before: (u32, u32)) {
+    fn reach(&mut self, node: u32, length: u32, predecessor: (u32, u32)) {
         self.search[node as usize] = self.searches;
         self.length[node as usize] = length;
-        self.before[node as usize] = before;
+        self.predecessor[node as usize] = predecessor;
     }
 
     fn path(&self, from: u32, to: u32) -> Path {
         let mut path = Path::new();
         let mut node = to;
         while path.is_empty() || node != from {
-            let (before, edge) = self.before[node as usize];
-            path.push((before, edge as usize));
-            node = before;
+            let (predecessor, edge) = self.predecessor[node as usize];
+            path.push((predecessor, edge as usize));
+            node = predecessor;
         }
         path.reverse();
         path
@@ -369,15 +369,15 @@ pub(crate) fn short_cycle(
     meter: &mut Meter,
 ) -> Result<Option<Path>, Exhausted> {
     meter.scoped(|meter| {
-        let parts = components(graph, meter)?;
+        let sccs = components(graph, meter)?;
         let mut paths = Paths::new(graph.nodes(), meter)?;
         let mut shortest: Option<Path> = None;
         let nodes = 0..graph.nodes() as u32;
         for node in nodes
-            .filter(|node| parts.is_cyclic(*node))
+            .filter(|node| sccs.is_cyclic(*node))
             .take(MAX_START_NODES)
         {
-            let within = |other| parts.together(node, other);
+            let within = |other| sccs.together(node, other);
             let cycle = paths.shortest(graph, node, node, within, meter)?;
             keep_shorter(&mut shortest, cycle);
             if shortest.as_ref().is_some_and(|cycle| cycle.len() <= 2)

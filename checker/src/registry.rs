@@ -190,16 +190,16 @@ mod tests {
             "invalid argument in model \"semaphore=x\"; semaphore: acquire and release of permits; \
              semaphore=N sets their number (default 1); linearizable"
         );
-        for right in [
+        for valid_name in [
             "semaphore=3",
             "bank=-7",
             "bank=overdrafts",
             "set-full=linearizable",
             "sequential:register",
         ] {
-            assert!(checkers_for(right).is_ok(), "{right}");
+            assert!(checkers_for(valid_name).is_ok(), "{valid_name}");
         }
-        for wrong in [
+        for invalid_name in [
             "semaphore=0",
             "semaphore=x",
             "multi-register=x",
@@ -215,7 +215,7 @@ mod tests {
             "=",
             "",
         ] {
-            assert!(checkers_for(wrong).is_err(), "{wrong}");
+            assert!(checkers_for(invalid_name).is_err(), "{invalid_name}");
         }
     }
 }

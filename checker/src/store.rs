@@ -58,7 +58,7 @@ impl BlockType {
             keys.start / BLOCK <= block && block < keys.end / BLOCK
         }
         match block {
-            // The single numbers are in use. The ranges are reserved for new workloads.
+            // The individually listed blocks are in use. The ranges are reserved for new workloads.
             3 | 8..12 => Self::MultiKeyLists,
             66 | 72 | 73 | 75 | 77 | 128..256 => Self::MultiKeyRegisters,
             _ if is_in(block, LISTS) => Self::Lists,
@@ -121,11 +121,11 @@ pub fn is_stream(key: &Key) -> bool {
 
 /// Returns the initial value of a register.
 pub fn initial_value(key: &Key) -> Value {
-    object_type(key).unwritten()
+    object_type(key).default_value()
 }
 
 impl ObjectType {
-    fn unwritten(self) -> Value {
+    fn default_value(self) -> Value {
         match self {
             ObjectType::Counter => Value::Int(0),
             _ => Value::Nil,
@@ -330,7 +330,7 @@ impl Store {
 
     pub(crate) fn register(&self, key: &Key) -> Value {
         let held = self.registers.get(key).cloned();
-        held.unwrap_or_else(|| self.shape(key).unwritten())
+        held.unwrap_or_else(|| self.shape(key).default_value())
     }
 
     fn set(&mut self, key: &Key, value: Value) {
@@ -478,10 +478,10 @@ mod tests {
                 .unwrap();
             store.apply(&Op::Push { key, value }).unwrap();
         }
-        let mut three = |op: Op| [(); 3].map(|()| describe(&mut store, op.clone())).join(" ");
-        assert_eq!(three(Op::Dequeue { key: key(1) }), "1 2 nil");
-        assert_eq!(three(Op::Pop { key: key(1) }), "2 1 nil");
-        assert_eq!(three(Op::Generate { key: key(1) }), "1 2 3");
+        let mut apply_three_times = |op: Op| [(); 3].map(|()| describe(&mut store, op.clone())).join(" ");
+        assert_eq!(apply_three_times(Op::Dequeue { key: key(1) }), "1 2 nil");
+        assert_eq!(apply_three_times(Op::Pop { key: key(1) }), "2 1 nil");
+        assert_eq!(apply_three_times(Op::Generate { key: key(1) }), "1 2 3");
     }
 
     #[test]

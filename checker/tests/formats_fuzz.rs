@@ -82,9 +82,9 @@ fn no_reader_fails_on_its_corpus_or_on_mutations_of_it() {
                 let mut rng = Pcg64::seed_from_u64(seed << 8 | file as u64);
                 let bytes = mutated(bytes, &mut rng);
                 // Print the input if the parser panics.
-                let shown = PrintOnPanic(&bytes);
+                let guard = PrintOnPanic(&bytes);
                 fuzz::parse(format, &bytes);
-                std::mem::forget(shown);
+                std::mem::forget(guard);
             }
         }
     }
@@ -97,7 +97,7 @@ fn now() -> u64 {
 }
 
 /// Runs `case` with fresh seeds until the time limit.
-fn fresh(case: impl Fn(u64)) {
+fn run_with_fresh_seeds(case: impl Fn(u64)) {
     let number = |name: &str| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
     let seconds = number("SHAKEDOWN_FUZZ_SECONDS").unwrap_or(3);
     let first = number("SHAKEDOWN_FUZZ_SEED").unwrap_or_else(now);
@@ -120,22 +120,22 @@ fn no_reader_fails_on_fresh_mutations() {
             files.into_iter().map(move |bytes| (format, bytes))
         })
         .collect();
-    fresh(|seed| {
+    run_with_fresh_seeds(|seed| {
         let mut rng = Pcg64::seed_from_u64(seed);
         let (format, bytes) = &files[rng.random_range(0..files.len())];
         let mut bytes = bytes.clone();
         for _ in 0..rng.random_range(1..6) {
             bytes = mutated(&bytes, &mut rng);
         }
-        let shown = PrintOnPanic(&bytes);
+        let guard = PrintOnPanic(&bytes);
         fuzz::parse(*format, &bytes);
-        std::mem::forget(shown);
+        std::mem::forget(guard);
     });
 }
 
 #[test]
 fn the_search_matches_brute_force_on_fresh_histories() {
-    fresh(|seed| {
+    run_with_fresh_seeds(|seed| {
         let mut bytes = [0; 40];
         Pcg64::seed_from_u64(seed).fill(&mut bytes[..]);
         fuzz::linearizability(&bytes);

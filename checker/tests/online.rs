@@ -65,13 +65,13 @@ fn memory_does_not_grow_with_the_history() {
             ..SHAPE
         };
         let mut online = Linearizable::cas_register().online(BUDGET);
-        let mut held = 0;
+        let mut peak_buffered = 0;
         for event in Events::new(shape) {
             online.observe(&event);
-            held = held.max(online.buffered());
+            peak_buffered = peak_buffered.max(online.buffered());
         }
         assert_eq!(online.finish().valid, Validity::Valid);
-        held
+        peak_buffered
     };
     let (short, long) = (max_buffered(5_000), max_buffered(40_000));
     // Of the 35,000 additional operations, only some of the 180 with an unknown outcome may be retained.

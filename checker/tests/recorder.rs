@@ -43,17 +43,17 @@ fn threads_on_an_atomic_are_linearizable() {
 fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
     let recorder = Recorder::new();
     let (mut a, mut b) = (recorder.client(), recorder.client());
-    for held in 0..3_000 {
+    for count in 0..3_000 {
         let call = a.invoke(1);
-        b.call(0, || held);
-        if held == 2_000 {
-            b.call(5, || held);
+        b.call(0, || count);
+        if count == 2_000 {
+            b.call(5, || count);
         }
-        call.ok(held);
+        call.ok(count);
     }
     let result = recorder.check_linearizable(Sum(0));
     let explanation = Explanation::from_verdict(&result.verdicts()["linearizable"]).unwrap();
-    let labels = Vec::from_iter(explanation.operations.iter().map(|one| &one.label));
+    let labels = Vec::from_iter(explanation.operations.iter().map(|operation| &operation.label));
     assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{result}");
     assert!(explanation.witness.confirmed && explanation.witness.independent);
     let panic = std::panic::catch_unwind(|| result.assert()).unwrap_err();

@@ -32,10 +32,10 @@ fn data_dir() -> Option<PathBuf> {
 }
 
 /// Maps a model description from `VERDICTS.tsv` to a model name.
-fn model(described: &str) -> &str {
-    let name = described.split([' ', ',']).next().unwrap_or_default();
+fn model(description: &str) -> &str {
+    let name = description.split([' ', ',']).next().unwrap_or_default();
     match name {
-        "cas-register" if described.contains("initially 0") => "cas-register=0",
+        "cas-register" if description.contains("initially 0") => "cas-register=0",
         "kv" => "key-value",
         other => other,
     }
@@ -46,11 +46,11 @@ fn verdicts_match_those_of_other_checkers() {
     let Some(data_dir) = data_dir() else { return };
     let verdicts = fs::read_to_string(data_dir.join("VERDICTS.tsv")).unwrap();
     let mut agreed: BTreeMap<&str, u32> = BTreeMap::new();
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     let mut missing = BTreeSet::new();
     for line in verdicts.lines().skip(1) {
         let fields: Vec<&str> = line.split('\t').collect();
-        let [file, format, described, expected, ..] = fields[..] else {
+        let [file, format, description, expected, ..] = fields[..] else {
             panic!("{line}")
         };
         let options = Options {
@@ -60,7 +60,7 @@ fn verdicts_match_those_of_other_checkers() {
         let reading = formats::read_path(data_dir.join(file), options)
             .unwrap_or_else(|error| panic!("{error}"));
         assert!(!reading.history.truncated, "{file}");
-        let model = model(described);
+        let model = model(description);
         let Ok(checkers) = checkers_for(model) else {
             missing.insert(model);
             continue;
@@ -77,7 +77,7 @@ fn verdicts_match_those_of_other_checkers() {
             "valid" | "invalid" if verdict.valid.to_string() == expected => {
                 *agreed.entry(format).or_default() += 1;
             }
-            "valid" | "invalid" => wrong.push(summary),
+            "valid" | "invalid" => mismatches.push(summary),
             // The source gives no verdict.
             _ => assert_ne!(verdict.valid, Validity::Unknown, "{summary}"),
         }
@@ -86,7 +86,7 @@ fn verdicts_match_those_of_other_checkers() {
         println!("not checked: model {model} is not built in");
     }
     println!("agreed: {agreed:?}");
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
 }
 
 /// The format must be detected from each file's name and first bytes.
@@ -200,7 +200,7 @@ fn inputs_that_were_misread_get_their_exit_codes() {
         tools::skip_unavailable("the shared table inputs/cases.tsv is missing");
         return;
     };
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for row in table.lines().skip(1) {
         let [file, arguments, expected, ..] = row.split('\t').collect::<Vec<_>>()[..] else {
             panic!("{row}")
@@ -227,12 +227,12 @@ fn inputs_that_were_misread_get_their_exit_codes() {
                 }
                 Err(error) => ("254", error.to_string()),
             };
-        let is_untrue = ["got no token", "no read ever succeeded"]
+        let is_misleading = ["got no token", "no read ever succeeded"]
             .iter()
             .any(|phrase| message.contains(phrase));
-        if code != expected || is_untrue || message.len() > 1_000 {
-            wrong.push(format!("{file}: {code}, expected {expected}: {message}"));
+        if code != expected || is_misleading || message.len() > 1_000 {
+            mismatches.push(format!("{file}: {code}, expected {expected}: {message}"));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(mismatches.is_empty(), "{mismatches:#?}");
 }

@@ -15,18 +15,18 @@ const OPERATIONS_MAX: usize = 7;
 pub fn parse(format: Format, bytes: &[u8]) {
     let Ok(history) = read(format, bytes) else {
         if format == Format::Jsonl {
-            assert!(read(format, &unusual(bytes)).is_err());
+            assert!(read(format, &with_unknown_field(bytes)).is_err());
         }
         return;
     };
     history
         .operations()
         .expect("a parsed history is well formed");
-    let again = read(Format::Jsonl, &written(&history)).expect("a written history can be parsed");
+    let again = read(Format::Jsonl, &serialize(&history)).expect("a written history can be parsed");
     assert_eq!(again.events, history.events);
     assert_eq!(again.nemesis.len(), history.nemesis.len());
     if format == Format::Jsonl {
-        let full = read(format, &unusual(bytes)).expect("both readers agree");
+        let full = read(format, &with_unknown_field(bytes)).expect("both readers agree");
         assert_eq!(full.events, history.events);
         assert_eq!(full.truncated, history.truncated);
     }
@@ -58,7 +58,7 @@ fn read(format: Format, bytes: &[u8]) -> Result<History, formats::ReadError> {
     formats::read(bytes, "bytes", options).map(|reading| reading.history)
 }
 
-fn written(history: &History) -> Vec<u8> {
+fn serialize(history: &History) -> Vec<u8> {
     let mut writer = Writer::without_header(Vec::new());
     let mut nemesis = history.nemesis.iter().peekable();
     for event in &history.events {
@@ -74,7 +74,7 @@ fn written(history: &History) -> Vec<u8> {
 }
 
 /// Adds an unknown field to every line, which bypasses the parser's fast path.
-fn unusual(bytes: &[u8]) -> Vec<u8> {
+fn with_unknown_field(bytes: &[u8]) -> Vec<u8> {
     let mut lines = Vec::new();
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
         match line.strip_prefix(b"{") {
@@ -92,7 +92,7 @@ fn unusual(bytes: &[u8]) -> Vec<u8> {
 fn history(bytes: &[u8]) -> History {
     let mut history = History::default();
     let mut open: [Option<Op>; 3] = [const { None }; 3];
-    let mut names = [ProcessId(0), ProcessId(1), ProcessId(2)];
+    let mut process_ids = [ProcessId(0), ProcessId(1), ProcessId(2)];
     let mut invoked = 0;
     for pair in bytes.chunks_exact(2) {
         let worker = usize::from(pair[0] % 3);
@@ -135,12 +135,12 @@ fn history(bytes: &[u8]) -> History {
         history.events.push(Event {
             index: at,
             time: at,
-            process: names[worker],
+            process: process_ids[worker],
             phase,
             op,
         });
         if crashed {
-            names[worker].0 += 3;
+            process_ids[worker].0 += 3;
         }
     }
     history
@@ -148,37 +148,37 @@ fn history(bytes: &[u8]) -> History {
 
 /// Tries all orders that real time allows, with and without the operations whose outcome is unknown.
 fn brute_force(operations: &[Operation<'_>]) -> bool {
-    let happened: Vec<&Operation<'_>> = operations
+    let candidates: Vec<&Operation<'_>> = operations
         .iter()
         .filter(|operation| operation.failure().is_none())
         .collect();
     let mut orders = vec![(0u32, Value::Nil)];
-    while let Some((done, held)) = orders.pop() {
-        let is_left = |at: usize| done & (1 << at) == 0;
-        if (0..happened.len()).all(|at| !is_left(at) || happened[at].is_unknown()) {
+    while let Some((done, state)) = orders.pop() {
+        let is_pending = |at: usize| done & (1 << at) == 0;
+        if (0..candidates.len()).all(|at| !is_pending(at) || candidates[at].is_unknown()) {
             return true;
         }
-        let ended = |operation: &Operation<'_>| {
+        let deadline = |operation: &Operation<'_>| {
             if operation.is_ok() {
                 operation.completed_at.unwrap_or(usize::MAX)
             } else {
                 usize::MAX
             }
         };
-        let first_end = (0..happened.len())
-            .filter(|at| is_left(*at))
-            .map(|at| ended(happened[at]))
+        let min_deadline = (0..candidates.len())
+            .filter(|at| is_pending(*at))
+            .map(|at| deadline(candidates[at]))
             .min()
             .unwrap_or(usize::MAX);
-        for (at, operation) in happened.iter().enumerate() {
-            if !is_left(at) || operation.invoked_at > first_end {
+        for (at, operation) in candidates.iter().enumerate() {
+            if !is_pending(at) || operation.invoked_at > min_deadline {
                 continue;
             }
             let after = match (operation.op(), operation.ret()) {
-                (Op::Read { .. }, Some(Ret::Value(read))) if *read != held => continue,
-                (Op::Cas { from, .. }, _) if *from != held => continue,
+                (Op::Read { .. }, Some(Ret::Value(read))) if *read != state => continue,
+                (Op::Cas { from, .. }, _) if *from != state => continue,
                 (Op::Write { value, .. } | Op::Cas { to: value, .. }, _) => value.clone(),
-                _ => held.clone(),
+                _ => state.clone(),
             };
             orders.push((done | 1 << at, after));
         }

@@ -135,7 +135,7 @@ pub fn check_stream(
         notes: Vec::new(),
         verdicts: BTreeMap::new(),
     };
-    let mut is_over = false;
+    let mut is_final = false;
     for part in parts {
         let History {
             header,
@@ -158,23 +158,23 @@ pub fn check_stream(
         checked.events += events.len();
         events.iter().for_each(|event| stream.observe(event));
         progress(checked.events);
-        is_over = stream.first_unchecked.is_some()
+        is_final = stream.first_unchecked.is_some()
             || stream
                 .online_checkers
                 .iter()
                 .any(|(_, watch)| watch.early().is_some());
-        if is_over {
+        if is_final {
             break;
         }
     }
-    if !is_over {
+    if !is_final {
         reader
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     }
     if let Some(stream) = stream {
         checked.model.clone_from(&stream.model);
-        checked.verdicts = stream.finish(is_over);
+        checked.verdicts = stream.finish(is_final);
     }
     Ok(checked)
 }
@@ -255,13 +255,13 @@ impl Stream {
         }
     }
 
-    fn finish(self, is_early: bool) -> BTreeMap<String, Verdict> {
+    fn finish(self, stopped_early: bool) -> BTreeMap<String, Verdict> {
         let stats = stats::verdict(
             &self.counts.into_iter().collect(),
             BTreeMap::new(),
             self.has_ignored_nil_reads,
         );
-        let why = self
+        let stop_reason = self
             .first_unchecked
             .as_deref()
             .unwrap_or("another check ended the stream");
@@ -269,14 +269,14 @@ impl Stream {
             .online_checkers
             .into_iter()
             .map(|(name, watch)| match watch.finish() {
-                verdict if is_early && verdict.valid == crate::Validity::Valid => {
-                    (name, Verdict::unknown(why))
+                verdict if stopped_early && verdict.valid == crate::Validity::Valid => {
+                    (name, Verdict::unknown(stop_reason))
                 }
                 verdict
                     if self.first_unchecked.is_some()
                         && verdict.valid == crate::Validity::Unknown =>
                 {
-                    (name, Verdict::unknown(why))
+                    (name, Verdict::unknown(stop_reason))
                 }
                 verdict
                     if self.has_ignored_nil_reads

@@ -51,33 +51,33 @@ fn read_events(
         }
         tape.clear();
         let mut fields = Fields::default();
-        let taken = if notation == Notation::Json && tape.fields(text, &mut fields).is_some() {
+        let outcome = if notation == Notation::Json && tape.fields(text, &mut fields).is_some() {
             match Line::new(&fields, Vec::new()) {
                 Ok(ref line) => assembler.take(line, source.line()),
                 Err(field_error) => Err(field_error),
             }
         } else {
             tape.clear();
-            if let Err(wrong) = tape.scan(text) {
-                let spans_lines = wrong.is_cut || wrong.problem.ends_with("trailing characters");
-                if wrong.is_cut && is_last {
+            if let Err(syntax_error) = tape.scan(text) {
+                let spans_lines = syntax_error.is_cut || syntax_error.problem.ends_with("trailing characters");
+                if syntax_error.is_cut && is_last {
                     return Ok(true);
                 }
-                let begins = text.trim_ascii_start().starts_with('{');
-                if one_per_line && assembler.is_empty() && spans_lines && begins {
+                let starts_with_brace = text.trim_ascii_start().starts_with('{');
+                if one_per_line && assembler.is_empty() && spans_lines && starts_with_brace {
                     one_per_line = false;
                     source.expect_events(notation);
                     continue;
                 }
-                return Err(source.error(wrong.offset, wrong.problem));
+                return Err(source.error(syntax_error.offset, syntax_error.problem));
             }
             // A value discarded by `#_` leaves nothing on the tape.
             let Some(event) = tape.values().next() else {
                 continue;
             };
-            take(event, source.line(), empty_is_nil, assembler)
+            record_event(event, source.line(), empty_is_nil, assembler)
         };
-        if let Err(field_error) = taken {
+        if let Err(field_error) = outcome {
             tape.clear();
             let scanned = tape.scan(text);
             let offset = scanned.map_or(0, |_| tape.offset_of(field_error.field));
@@ -86,9 +86,9 @@ fn read_events(
     }
 }
 
-fn take(
+fn record_event(
     event: Datum<'_>,
-    number: u64,
+    line_number: u64,
     empty_is_nil: bool,
     assembler: &mut Assembler,
 ) -> Result<(), FieldError> {
@@ -97,7 +97,7 @@ fn take(
         Err(field_error) if event.is_json() => match header(event) {
             Some(header) => {
                 let (header, unknown) = header?;
-                return assembler.header(header, &unknown, number);
+                return assembler.header(header, &unknown, line_number);
             }
             None => return Err(field_error),
         },
@@ -106,5 +106,5 @@ fn take(
     if empty_is_nil && matches!(line.value, Some(Datum::Text(""))) {
         line.value = Some(Datum::Nil);
     }
-    assembler.take(&line, number)
+    assembler.take(&line, line_number)
 }

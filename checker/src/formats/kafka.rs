@@ -85,8 +85,8 @@ fn invoked_step(step: Datum<'_>) -> Result<Step, FieldError> {
     let f = parts.next().and_then(Datum::word);
     match (f, parts.next(), parts.next(), parts.next()) {
         (Some("poll"), None | Some(Datum::Nil), None, _) => Ok(Step::Poll(None)),
-        (Some("send"), Some(on), Some(value), None) => Ok(Step::Send {
-            key: key(on)?,
+        (Some("send"), Some(raw_key), Some(value), None) => Ok(Step::Send {
+            key: key(raw_key)?,
             value: value.to_value(),
             offset: None,
         }),
@@ -113,12 +113,12 @@ fn completed_step(invoked: &Step, step: Datum<'_>) -> Option<Step> {
         return Some(invoked.clone());
     }
     match invoked {
-        Step::Send { key: to, value, .. } => {
-            let [f, on, result] = step.exactly()?;
+        Step::Send { key: invoked_key, value, .. } => {
+            let [f, raw_key, result] = step.exactly()?;
             let (offset, sent) = record(result)?;
-            let is_same = f.word() == Some("send") && key(on).ok()? == *to && sent == *value;
+            let is_same = f.word() == Some("send") && key(raw_key).ok()? == *invoked_key && sent == *value;
             is_same.then(|| Step::Send {
-                key: to.clone(),
+                key: invoked_key.clone(),
                 value: sent,
                 offset,
             })
@@ -128,13 +128,13 @@ fn completed_step(invoked: &Step, step: Datum<'_>) -> Option<Step> {
                 return None;
             };
             let mut batches: Vec<(Key, Batch)> = Vec::new();
-            while let (Some(on), Some(records)) = (parts.next(), parts.next()) {
+            while let (Some(raw_key), Some(records)) = (parts.next(), parts.next()) {
                 let batch = match records {
                     Datum::Nil => Vec::new(),
                     Datum::List(records) => records.map(record).collect::<Option<_>>()?,
                     _ => return None,
                 };
-                batches.push((key(on).ok()?, batch));
+                batches.push((key(raw_key).ok()?, batch));
             }
             batches.sort_by(|a, b| a.0.cmp(&b.0));
             let has_distinct_keys = batches.windows(2).all(|pair| pair[0].0 != pair[1].0);

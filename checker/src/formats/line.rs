@@ -167,7 +167,7 @@ impl<'t> Line<'t> {
         let missing = |field| FieldError::missing(field, &unknown);
         let who = match non_nil(process).ok_or_else(|| missing("process"))? {
             Datum::Text("nemesis") => Actor::Nemesis,
-            process => match (count(process), process) {
+            process => match (as_u64(process), process) {
                 (Some(number), _) => Actor::Process(number),
                 (None, Datum::Word(name)) => Actor::from_name(name),
                 _ => {
@@ -212,7 +212,7 @@ fn number(field: &'static str, value: Option<Datum<'_>>) -> Result<Option<u64>, 
         None => Ok(None),
         // A negative time precedes the start of the run, and a negative index means that there is none.
         Some(Datum::Int(..0)) => Ok((field == "time").then_some(0)),
-        Some(value) => match count(value) {
+        Some(value) => match as_u64(value) {
             None => Err(FieldError::expected(field, "a non-negative integer", value)),
             number => Ok(number),
         },
@@ -225,7 +225,7 @@ pub fn unknown_kind(kind: &str) -> FieldError {
 }
 
 #[inline]
-fn count(datum: Datum<'_>) -> Option<u64> {
+fn as_u64(datum: Datum<'_>) -> Option<u64> {
     match datum {
         Datum::Int(number) => u64::try_from(number).ok(),
         Datum::Word(digits) => digits.strip_suffix('N').unwrap_or(digits).parse().ok(),
@@ -245,7 +245,7 @@ pub fn header<'t>(event: Datum<'t>) -> Option<Result<(Header, Vec<&'t str>), Fie
             .map(Datum::to_plain_string)
             .unwrap_or_default()
     };
-    let number = count(version).and_then(|version| u32::try_from(version).ok());
+    let number = as_u64(version).and_then(|version| u32::try_from(version).ok());
     Some(match number {
         Some(version) if version <= VERSION => {
             let header = Header {

@@ -23,35 +23,35 @@ pub fn acquired(result: Datum<'_>) -> Ret {
 #[derive(Default)]
 pub struct Owners {
     /// The owner of each operation, by the position of its invocation.
-    of_operation: FxHashMap<usize, Value>,
-    of_process: FxHashMap<ProcessId, Value>,
+    by_operation: FxHashMap<usize, Value>,
+    by_process: FxHashMap<ProcessId, Value>,
 }
 
 impl Owners {
     pub fn record(&mut self, process: ProcessId, invoked_at: usize, result: Datum<'_>) {
         if let Some(owner) = OWNER_FIELDS.iter().find_map(|field| result.get(field)) {
-            self.of_operation.insert(invoked_at, owner.to_value());
-            self.of_process.insert(process, owner.to_value());
+            self.by_operation.insert(invoked_at, owner.to_value());
+            self.by_process.insert(process, owner.to_value());
         }
     }
 
     /// Assigns an owner to each lock operation. If one that may have taken effect has no known owner, all owners become
     /// nil and a warning is returned.
     pub fn settle(&self, history: &mut History) -> Option<String> {
-        if self.of_operation.is_empty() {
+        if self.by_operation.is_empty() {
             return None;
         }
         let mut owners = Vec::new();
-        let mut anonymous = None;
+        let mut first_without_owner = None;
         for operation in history.operations().ok()? {
             if !matches!(operation.op(), Op::Acquire { .. } | Op::Release { .. }) {
                 continue;
             }
-            let owner = self.of_operation.get(&operation.invoked_at);
-            let owner = owner.or_else(|| self.of_process.get(&operation.invocation.process));
+            let owner = self.by_operation.get(&operation.invoked_at);
+            let owner = owner.or_else(|| self.by_process.get(&operation.invocation.process));
             let has_failed = operation.failure().is_some();
             if owner.is_none() && !has_failed {
-                anonymous.get_or_insert(operation.invocation.index);
+                first_without_owner.get_or_insert(operation.invocation.index);
             }
             owners.push((operation.invoked_at, owner));
             owners.extend(operation.completed_at.map(|at| (at, owner)));
@@ -61,11 +61,11 @@ impl Owners {
                 &mut history.events[at].op
             {
                 *owner = client
-                    .filter(|_| anonymous.is_none())
+                    .filter(|_| first_without_owner.is_none())
                     .cloned()
                     .unwrap_or(Value::Nil);
             }
         }
-        anonymous.map(|index| format!("the client of the lock operation at index {index} is not known, so owners are not compared"))
+        first_without_owner.map(|index| format!("the client of the lock operation at index {index} is not known, so owners are not compared"))
     }
 }

@@ -43,7 +43,7 @@ fn message_start(line: &str) -> Option<usize> {
 
 /// Returns the index of the word that is an event type followed by an operation, as in `:invoke :read`. Words inside a
 /// map are ignored.
-fn type_at(text: &str) -> Option<usize> {
+fn event_type_position(text: &str) -> Option<usize> {
     let tokens = || {
         text.split_whitespace()
             .take_while(|word| !word.contains("{:"))
@@ -54,8 +54,8 @@ fn type_at(text: &str) -> Option<usize> {
 }
 
 /// Returns whether a line has the format of `history.txt`.
-fn is_bare(line: &str) -> bool {
-    type_at(line) == Some(1)
+fn is_history_txt_line(line: &str) -> bool {
+    event_type_position(line) == Some(1)
 }
 
 const EXAMPLE: &str = "jepsen.util: 0 :invoke :write 4";
@@ -71,7 +71,7 @@ pub fn begins_like_log(beginning: &str) -> bool {
 
 /// Returns whether a text begins like a Jepsen log. The first operation may come much later.
 fn is_log(beginning: &str) -> bool {
-    is_bare(beginning)
+    is_history_txt_line(beginning)
         || beginning.lines().any(|line| {
             message_start(line).is_some() || (line.contains("INFO") && line.contains(" jepsen."))
         })
@@ -85,9 +85,9 @@ pub fn read(
 ) -> Result<(bool, Option<String>), ReadError> {
     let mut source = Source::new(input, file);
     let mut tape = Tape::new(Notation::Edn);
-    let mut bare = None;
+    let mut is_history_txt = None;
     // The first line of another logger that looks like an operation.
-    let mut similar = None;
+    let mut first_similar_line = None;
     let mut has_operations = false;
     loop {
         let found = source.next_line()?;
@@ -96,7 +96,7 @@ pub fn read(
                 "no operation was found up to the end of the file (line {}); expected lines such as: {EXAMPLE}",
                 source.line()
             );
-            if let Some(line) = similar {
+            if let Some(line) = first_similar_line {
                 note += &format!(
                     "; line {line} looks like one, but is not from {}",
                     LOGGERS.join(" or ")
@@ -115,29 +115,29 @@ pub fn read(
         if text.trim().is_empty() {
             continue;
         }
-        let start = bare.get_or_insert_with(|| is_bare(text)).then_some(0);
+        let start = is_history_txt.get_or_insert_with(|| is_history_txt_line(text)).then_some(0);
         let Some(start) = start.or_else(|| message_start(text)) else {
-            similar = similar.or_else(|| type_at(text).map(|_| source.line()));
+            first_similar_line = first_similar_line.or_else(|| event_type_position(text).map(|_| source.line()));
             continue;
         };
         tape.clear();
-        let taken = line(text, start, &mut tape).and_then(|line| {
+        let outcome = line(text, start, &mut tape).and_then(|line| {
             let Some(mut line) = line else {
                 // Silently skipping this line would change the history.
-                let odd = |_| {
+                let malformed_error = |_| {
                     Err((
                         start,
                         format!("this looks like an operation, but does not have the expected form: {EXAMPLE}"),
                     ))
                 };
-                return type_at(&text[start..]).map_or(Ok(()), odd);
+                return event_type_position(&text[start..]).map_or(Ok(()), malformed_error);
             };
             has_operations = true;
             line.time = clock::time(&text[..start]);
-            let taken = assembler.take(&line, source.line());
-            taken.map_err(|field_error| (start, field_error.problem))
+            let outcome = assembler.take(&line, source.line());
+            outcome.map_err(|field_error| (start, field_error.problem))
         });
-        match taken {
+        match outcome {
             Ok(()) => {}
             Err(_) if is_last => return Ok((true, None)),
             Err((offset, problem)) => return Err(source.error(offset, problem)),
@@ -177,9 +177,9 @@ fn line<'t>(
     let length = tape
         .scan(rest)
         .map_err(|error| invalid_value(&error.problem))?;
-    let more = rest[length..].trim();
+    let trailing_text = rest[length..].trim();
     // The value of a completion may be followed by an error, either as EDN or as a server's message.
-    let is_datum = tape.scan(more).is_ok_and(|length| length == more.len());
+    let is_datum = tape.scan(trailing_text).is_ok_and(|length| length == trailing_text.len());
     let mut values = tape.values();
     let value = values
         .next()
@@ -187,7 +187,7 @@ fn line<'t>(
     let error = if is_datum {
         values.next()
     } else {
-        Some(Datum::Text(more))
+        Some(Datum::Text(trailing_text))
     };
     Ok(Some(Line {
         index: None,

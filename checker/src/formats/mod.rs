@@ -193,11 +193,11 @@ fn read_into(
     model: Option<&str>,
     parts: Option<(SyncSender<ParsedHistory>, usize)>,
 ) -> Result<ParsedHistory, ReadError> {
-    let at = |source: io::Error| ReadError::Io {
+    let io_error = |source: io::Error| ReadError::Io {
         file: file.to_owned(),
         source,
     };
-    let text = Text::new(input).map_err(at)?;
+    let text = Text::new(input).map_err(io_error)?;
     let is_empty = text.is_empty();
     let format = options
         .format
@@ -221,7 +221,7 @@ fn read_into(
         let empty_is_nil = format == Format::PorcupineKv;
         events::read(&mut text, file, notation, empty_is_nil, &mut assembler)
     };
-    let (mut history, unread) = match format {
+    let (mut history, parser_notes) = match format {
         Format::Jsonl => {
             let truncated = events(Notation::Json)?;
             assembler.finish(truncated)
@@ -248,8 +248,8 @@ fn read_into(
             model: String::new(),
         });
     }
-    let is_full = text.limit() == 0;
-    let cut = is_full && !text.into_inner().fill_buf().map_err(at)?.is_empty();
+    let reached_limit = text.limit() == 0;
+    let cut = reached_limit && !text.into_inner().fill_buf().map_err(io_error)?.is_empty();
     history.truncated |= cut;
     let mut notes = if is_empty {
         vec!["the file is empty".to_owned()]
@@ -257,7 +257,7 @@ fn read_into(
         notes(format, &history)
     };
     notes.extend(nil_reads.apply(&mut history));
-    notes.extend(unread);
+    notes.extend(parser_notes);
     Ok(ParsedHistory {
         history,
         format,

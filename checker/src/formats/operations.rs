@@ -74,8 +74,8 @@ fn look_up_name(f: Datum<'_>) -> Result<&'static str, FieldError> {
         f => f.word(),
     };
     let known = word.and_then(|word| {
-        let ours = NAMES.iter().find(|(name, _)| *name == word);
-        ours.or_else(|| NAMES.iter().find(|(_, others)| others.contains(&word)))
+        let canonical = NAMES.iter().find(|(name, _)| *name == word);
+        canonical.or_else(|| NAMES.iter().find(|(_, aliases)| aliases.contains(&word)))
     });
     known.map(|(name, _)| *name).ok_or_else(|| {
         let names = NAMES.map(|(name, _)| name);
@@ -197,17 +197,17 @@ impl Context<'_> {
                 _ if f == "concat" => return Err(FieldError::expected("value", "a string", datum)),
                 _ => Op::Append {
                     key,
-                    value: added(datum)?,
+                    value: parse_element(datum)?,
                 },
             },
             "delete" => Op::Delete { key },
             "add" => Op::Add {
                 key,
-                value: added(datum)?,
+                value: parse_element(datum)?,
             },
             "remove" => Op::Remove {
                 key,
-                value: added(datum)?,
+                value: parse_element(datum)?,
             },
             "enqueue" => Op::Enqueue {
                 key,
@@ -353,7 +353,7 @@ impl Context<'_> {
         if let Op::Add { value, .. } | Op::Remove { value, .. } | Op::Append { value, .. } = op {
             // Other tools may complete these with a status.
             let is_status = !self.exact && !matches!(datum, Datum::Int(_));
-            if is_status || added(datum)? == value {
+            if is_status || parse_element(datum)? == value {
                 return Ok(op);
             }
         }
@@ -482,8 +482,8 @@ impl Context<'_> {
     #[inline]
     fn step(self, datum: Datum<'_>) -> Result<(Mop, MopResult), FieldError> {
         let invalid_step = || FieldError::expected("value", STEPS, datum);
-        let [f, on, what] = datum.exactly().ok_or_else(invalid_step)?;
-        let key = self.key(on)?;
+        let [f, raw_key, what] = datum.exactly().ok_or_else(invalid_step)?;
+        let key = self.key(raw_key)?;
         Ok(match f.word() {
             Some("r" | "read") => {
                 let seen = match what {
@@ -501,7 +501,7 @@ impl Context<'_> {
                 (Mop::Write { key, value }, MopResult::Done)
             }
             Some("append") => {
-                let value = added(what)?;
+                let value = parse_element(what)?;
                 (Mop::Append { key, value }, MopResult::Done)
             }
             _ => return Err(invalid_step()),
@@ -510,13 +510,13 @@ impl Context<'_> {
 
     /// Parses register values from a map or a list of pairs.
     fn pairs(self, datum: Datum<'_>) -> Result<Arc<[(Key, Value)]>, FieldError> {
-        let pair = |on, held: Datum<'_>| Ok((self.key(on)?, held.to_value()));
+        let pair = |raw_key, held: Datum<'_>| Ok((self.key(raw_key)?, held.to_value()));
         if let Datum::Map(mut parts) = datum {
             let parts = std::iter::from_fn(|| Some(pair(parts.next()?, parts.next()?)));
             return parts.collect();
         }
         let pairs = list(datum, PAIRS, |item| match item.exactly() {
-            Some([on, held]) => pair(on, held),
+            Some([raw_key, held]) => pair(raw_key, held),
             None => Err(FieldError::expected("value", PAIRS, datum)),
         });
         pairs.map(Arc::from)
@@ -573,7 +573,7 @@ fn list<'t, T>(
 
 /// Parses the argument of an `add`, `remove` or `append`.
 #[inline]
-fn added(datum: Datum<'_>) -> Result<i64, FieldError> {
+fn parse_element(datum: Datum<'_>) -> Result<i64, FieldError> {
     match datum {
         Datum::Int(number) => Ok(number),
         Datum::Nil => Err(FieldError::expected(

@@ -79,11 +79,11 @@ impl Shapes {
     /// Rewrites the reads of a whole history.
     pub fn settle(&self, history: &mut History) {
         let (expects_lists, expects_values) = (self.expected == Shape::List, self.expects_values());
-        let is_foreign = history.header.is_none();
+        let is_headerless = history.header.is_none();
         let may_have_lists = expects_lists || self.has_broadcasts || self.has_list_operations;
         if !self.reads.is_empty()
             || (self.has_concats && may_have_lists)
-            || (self.has_reads && (expects_lists || (is_foreign && may_have_lists)))
+            || (self.has_reads && (expects_lists || (is_headerless && may_have_lists)))
         {
             for (at, op, ret) in self.changes(history) {
                 let event = &mut history.events[at];
@@ -97,7 +97,7 @@ impl Shapes {
             && (self.steps_use_registers || expects_values)
             && (self.steps_use_lists || self.steps_use_registers)
         {
-            self.settle_steps(history);
+            self.convert_txn_reads(history);
         }
     }
 
@@ -124,7 +124,7 @@ impl Shapes {
             usage: overall,
             writes_add: usages.values().any(|usage| usage.listed && usage.written),
             has_maps: all_accounts.is_some(),
-            is_foreign: history.header.is_none(),
+            is_headerless: history.header.is_none(),
         };
         let mut changes = Vec::new();
         for operation in &operations {
@@ -170,8 +170,8 @@ impl Shapes {
         changes
     }
 
-    /// Classifies an object. `is_misread` is true if some `read` of it returned a collection.
-    fn kind(&self, usage: &Usage, is_misread: bool, overall: &Overall) -> Kind {
+    /// Classifies an object. `read_returned_collection` is true if some `read` of it returned a collection.
+    fn kind(&self, usage: &Usage, read_returned_collection: bool, overall: &Overall) -> Kind {
         let is_list = usage.listed || usage.appended || (usage.added && self.has_broadcasts);
         if usage.replaced || (usage.written && (usage.appended || usage.has_scalars())) {
             return if usage.appended || usage.added {
@@ -180,7 +180,7 @@ impl Shapes {
                 Kind::Register
             };
         }
-        // A history of sets or lists under a model of registers has the wrong model, not wrong results.
+        // If a set or list history is checked against a register model, the model is wrong, not the results.
         if self.expects_values() && !usage.appended {
             let has_lists = overall.usage.added || overall.usage.appended;
             if usage.written || usage.has_scalars() || !has_lists {
@@ -188,14 +188,14 @@ impl Shapes {
             }
         }
         let is_list = if self.expected == Shape::List {
-            // The same holds for counters and strings under a model of lists.
-            let is_other = usage.read_numbers || (usage.concatenated && usage.read_others);
+            // Likewise, do not convert counters or strings just because the model expects lists.
+            let is_other = usage.read_numbers || (usage.concatenated && usage.read_non_numbers);
             is_list
                 || (!is_other
                     && (!usage.written || overall.writes_add)
-                    && (overall.is_foreign || usage.added || usage.concatenated))
-        } else if !overall.is_foreign {
-            is_list && !usage.has_scalars() && (is_misread || usage.concatenated)
+                    && (overall.is_headerless || usage.added || usage.concatenated))
+        } else if !overall.is_headerless {
+            is_list && !usage.has_scalars() && (read_returned_collection || usage.concatenated)
         } else if usage.has_scalars() {
             (usage.appended && usage.listed) || (usage.added && self.has_broadcasts)
         } else {
@@ -210,7 +210,7 @@ impl Shapes {
     }
 
     /// Converts the reads in transactions to match the types of their keys.
-    fn settle_steps(&self, history: &mut History) {
+    fn convert_txn_reads(&self, history: &mut History) {
         let (mut written, mut appended) = (FxHashSet::default(), FxHashSet::default());
         for event in history
             .events
@@ -244,7 +244,7 @@ impl Shapes {
                 continue;
             };
             for (at, step) in ops.iter().enumerate() {
-                let fitting = match &seen[at] {
+                let converted = match &seen[at] {
                     MopResult::List(items) if kind(step.key()) == Kind::Register => {
                         MopResult::Value(as_value(items))
                     }
@@ -255,7 +255,7 @@ impl Shapes {
                     }
                     _ => continue,
                 };
-                std::sync::Arc::make_mut(seen)[at] = fitting;
+                std::sync::Arc::make_mut(seen)[at] = converted;
             }
         }
     }
@@ -284,7 +284,7 @@ struct Usage {
     listed: bool,
     read_numbers: bool,
     /// A read returned a single value that is neither a number nor nil.
-    read_others: bool,
+    read_non_numbers: bool,
 }
 
 /// Facts about the whole history.
@@ -294,7 +294,7 @@ struct Overall {
     writes_add: bool,
     has_maps: bool,
     /// Whether the file has no header. Files with a header always use `list` to read a list.
-    is_foreign: bool,
+    is_headerless: bool,
 }
 
 impl Usage {
@@ -316,13 +316,13 @@ impl Usage {
             (Op::Read { .. }, Some(Ret::Value(value))) if value.is_number() => {
                 &mut self.read_numbers
             }
-            (Op::Read { .. }, Some(Ret::Value(Value::Text(_)))) => &mut self.read_others,
+            (Op::Read { .. }, Some(Ret::Value(Value::Text(_)))) => &mut self.read_non_numbers,
             _ => return,
         } = true;
     }
 
     fn has_scalars(&self) -> bool {
-        self.read_numbers || self.read_others
+        self.read_numbers || self.read_non_numbers
     }
 
     fn is_register(&self) -> bool {

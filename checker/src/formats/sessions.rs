@@ -97,7 +97,7 @@ impl Table {
             start = transaction.steps.end;
         }
         self.transactions
-            .sort_unstable_by_key(|one| (one.round, one.session));
+            .sort_unstable_by_key(|txn| (txn.round, txn.session));
         Self {
             truncated,
             key_numbers: FxHashMap::default(),
@@ -106,10 +106,10 @@ impl Table {
     }
 
     pub fn steps(&self, transaction: u32) -> &[Step] {
-        self.steps_of(&self.transactions[transaction as usize])
+        self.transaction_steps(&self.transactions[transaction as usize])
     }
 
-    fn steps_of(&self, transaction: &Transaction) -> &[Step] {
+    fn transaction_steps(&self, transaction: &Transaction) -> &[Step] {
         &self.steps[transaction.steps.start as usize..transaction.steps.end as usize]
     }
 
@@ -155,14 +155,14 @@ impl Table {
         let aborted = || (self.lengths.len() as u32..).zip(self.aborted.chunks(1));
         aborted().for_each(|(process, step)| push(process, Phase::Invoke, op(step)));
         for round in self.rounds() {
-            let ops = Vec::from_iter(round.iter().map(|one| op(self.steps_of(one))));
-            for (one, op) in round.iter().zip(&ops) {
-                push(one.session, Phase::Invoke, op.clone());
+            let ops = Vec::from_iter(round.iter().map(|txn| op(self.transaction_steps(txn))));
+            for (txn, op) in round.iter().zip(&ops) {
+                push(txn.session, Phase::Invoke, op.clone());
             }
-            for (one, op) in round.iter().zip(ops) {
+            for (txn, op) in round.iter().zip(ops) {
                 push(
-                    one.session,
-                    Phase::Ok(Ret::Txn(self.steps_of(one).iter().map(seen).collect())),
+                    txn.session,
+                    Phase::Ok(Ret::Txn(self.transaction_steps(txn).iter().map(seen).collect())),
                     op,
                 );
             }
@@ -263,11 +263,11 @@ fn number(word: &str, expected: &'static str) -> Result<i64, &'static str> {
     }
 }
 
-/// Calls `take` for each non-blank line, and returns whether the last line was truncated.
+/// Calls `parse_line` for each non-blank line, and returns whether the last line was truncated.
 fn lines(
     input: impl BufRead,
     file: &str,
-    mut take: impl FnMut(&str) -> Result<(), &'static str>,
+    mut parse_line: impl FnMut(&str) -> Result<(), &'static str>,
 ) -> Result<bool, ReadError> {
     let mut source = Source::new(input, file);
     loop {
@@ -282,7 +282,7 @@ fn lines(
         if line.is_empty() {
             continue;
         }
-        match take(line) {
+        match parse_line(line) {
             Ok(()) => {}
             Err(_) if found == Next::Last => return Ok(true),
             Err(problem) => {

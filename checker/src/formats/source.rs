@@ -138,7 +138,7 @@ impl<'r> Source<'r> {
     }
 
     /// Converts an I/O error. An unexpected EOF means that a compressed file was truncated in the middle of a frame.
-    fn failed(&self, error: io::Error) -> Result<Next, ReadError> {
+    fn convert_io_error(&self, error: io::Error) -> Result<Next, ReadError> {
         match error.kind() {
             io::ErrorKind::UnexpectedEof => Ok(Next::Cut),
             _ => Err(ReadError::Io {
@@ -165,15 +165,15 @@ impl<'r> Source<'r> {
             let part = match self.input.fill_buf() {
                 Ok(part) => part,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return self.failed(error),
+                Err(error) => return self.convert_io_error(error),
             };
             let room = self.max_bytes + 1 - self.text.len();
             let part = &part[..part.len().min(room)];
             let end = memchr::memchr(b'\n', part);
-            let taken = end.map_or(part.len(), |end| end + 1);
-            self.text.extend_from_slice(&part[..taken]);
-            self.input.consume(taken);
-            if end.is_some() || taken == 0 || self.text.len() > self.max_bytes {
+            let consumed = end.map_or(part.len(), |end| end + 1);
+            self.text.extend_from_slice(&part[..consumed]);
+            self.input.consume(consumed);
+            if end.is_some() || consumed == 0 || self.text.len() > self.max_bytes {
                 break;
             }
         }
@@ -213,7 +213,7 @@ impl<'r> Source<'r> {
             let part = match self.input.fill_buf() {
                 Ok(part) => part,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return self.failed(error),
+                Err(error) => return self.convert_io_error(error),
             };
             if part.is_empty() {
                 break match (self.text.is_empty(), events.closing_bracket) {
@@ -222,10 +222,10 @@ impl<'r> Source<'r> {
                     (true, Some(_)) => Next::Cut,
                 };
             }
-            let begun = !self.text.is_empty();
-            let (used, start, ended) = events.take(part, &mut self.text);
-            self.input.consume(used);
-            if let Some((line, column)) = start.filter(|_| !begun) {
+            let in_event = !self.text.is_empty();
+            let (bytes_used, start, ended) = events.take(part, &mut self.text);
+            self.input.consume(bytes_used);
+            if let Some((line, column)) = start.filter(|_| !in_event) {
                 (self.line, self.column) = (line, column);
             }
             self.found(Next::Whole)?;
@@ -291,8 +291,8 @@ impl EventSplitter {
         (part.len(), start, false)
     }
 
-    /// Classifies a byte and updates the state. `begun` is true if the event already has some bytes.
-    fn classify(&mut self, byte: u8, begun: bool) -> Byte {
+    /// Classifies a byte and updates the state. `in_event` is true if the event already has some bytes.
+    fn classify(&mut self, byte: u8, in_event: bool) -> Byte {
         let is_edn = self.notation == Notation::Edn;
         match byte {
             _ if self.in_comment => self.in_comment = byte != b'\n',
@@ -303,17 +303,17 @@ impl EventSplitter {
             _ if self.in_string => {}
             b';' if is_edn => self.in_comment = true,
             _ if self.depth == 0 && self.closing_bracket == Some(byte) => {
-                if begun {
+                if in_event {
                     return Byte::After;
                 }
                 self.closing_bracket = None;
                 return Byte::Between;
             }
-            b'[' if !begun && self.closing_bracket.is_none() => {
+            b'[' if !in_event && self.closing_bracket.is_none() => {
                 self.closing_bracket = Some(b']');
                 return Byte::Between;
             }
-            b'(' if is_edn && !begun && self.closing_bracket.is_none() => {
+            b'(' if is_edn && !in_event && self.closing_bracket.is_none() => {
                 self.closing_bracket = Some(b')');
                 return Byte::Between;
             }
@@ -327,7 +327,7 @@ impl EventSplitter {
             _ => {}
         }
         let is_space = byte == b',' || byte.is_ascii_whitespace();
-        if !begun && (is_space || self.in_comment) {
+        if !in_event && (is_space || self.in_comment) {
             Byte::Between
         } else {
             Byte::Inside
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     /// Returns the events with their positions, and how the input ended.
-    fn all(text: &str, buffer: usize, notation: Notation) -> (Vec<String>, Next) {
+    fn split_events(text: &str, buffer: usize, notation: Notation) -> (Vec<String>, Next) {
         let input = io::BufReader::with_capacity(buffer, text.as_bytes());
         let mut source = Source::new(input, "h");
         source.expect_events(notation);
@@ -387,7 +387,7 @@ mod tests {
         let edn = edn.map(|case| (Notation::Edn, case));
         for (notation, (text, expected, end)) in json.into_iter().chain(edn) {
             for buffer in [1, 3, 100] {
-                let (found, last) = all(text, buffer, notation);
+                let (found, last) = split_events(text, buffer, notation);
                 assert_eq!(found, expected, "{text}");
                 assert_eq!(last, end, "{text}");
             }

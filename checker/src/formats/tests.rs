@@ -100,7 +100,7 @@ fn the_result_determines_the_kind_of_read() {
 }
 
 #[test]
-fn a_read_of_nil_is_left_out_unless_nil_is_wanted() {
+fn a_nil_read_in_edn_is_ignored_by_default() {
     let text =
         "{:process 0 :type :invoke :f :read :value nil} {:process 0 :type :ok :f :read :value nil}";
     assert!(matches!(edn(text).events[1].phase, Phase::Fail(_)));
@@ -447,18 +447,18 @@ fn formats_are_recognized_and_named() {
 fn input_beyond_the_limit_is_truncated_and_flagged() {
     let event = |kind| format!("{{:process 0 :type :{kind} :f :write :value 5}}\n");
     let text = event("invoke") + &event("ok");
-    let reading_of = |text_max| {
+    let read_with_limit = |text_max| {
         let options = Options {
             text_max: Some(text_max),
             ..Options::default()
         };
         read(text.as_bytes(), "h.edn", options).unwrap()
     };
-    let whole = reading_of(text.len() as u64);
+    let whole = read_with_limit(text.len() as u64);
     assert!(!whole.cut && !whole.history.truncated);
     assert_eq!(whole.history.events.len(), 2);
     for text_max in event("invoke").len()..text.len() - 1 {
-        let part = reading_of(text_max as u64);
+        let part = read_with_limit(text_max as u64);
         assert!(part.cut && part.history.truncated, "{text_max}");
         assert_eq!(part.history.events.len(), 1, "{text_max}");
     }
@@ -521,12 +521,12 @@ fn misspelled_fields_and_out_of_order_events_in_edn_are_rejected() {
         assert!(error.starts_with(expected), "{error}");
     }
     let text = "{:process 0 :type :invoke :f :read :node \"n1\"}";
-    let noted = read(text.as_bytes(), "h", Options::default())
+    let warnings = read(text.as_bytes(), "h", Options::default())
         .unwrap()
         .notes;
     assert!(
-        noted[0].ends_with("ignored unknown fields: \"node\" (line 1)"),
-        "{noted:?}"
+        warnings[0].ends_with("ignored unknown fields: \"node\" (line 1)"),
+        "{warnings:?}"
     );
 }
 
@@ -678,24 +678,24 @@ fn events_of_jepsen_are_the_same_in_json_and_in_edn() {
             {"process":1,"type":"ok","f":"lock"}"#,
         ),
     ] {
-        let of_edn = read_as(Format::JepsenEdn, edn).unwrap();
-        let of_json = read_as(Format::Jsonl, json).unwrap();
-        let what = |history: &History| -> Vec<_> {
+        let from_edn = read_as(Format::JepsenEdn, edn).unwrap();
+        let from_json = read_as(Format::Jsonl, json).unwrap();
+        let ops_and_phases = |history: &History| -> Vec<_> {
             let events = history.events.iter();
             events
                 .map(|event| (event.op.clone(), event.phase.clone()))
                 .collect()
         };
-        assert_eq!(what(&of_json), what(&of_edn), "{json}");
-        assert_eq!(of_json.events.len(), 2);
+        assert_eq!(ops_and_phases(&from_json), ops_and_phases(&from_edn), "{json}");
+        assert_eq!(from_json.events.len(), 2);
     }
 }
 
 #[test]
-fn a_read_of_nil_can_be_left_out_of_json_too() {
+fn a_nil_read_can_be_ignored_in_json_too() {
     let text = r#"{"process":0,"type":"invoke","f":"read"}
 {"process":0,"type":"ok","f":"read","value":null}"#;
-    for (nil_reads, is_left_out) in [(None, false), (Some(NilReads::Unknown), true)] {
+    for (nil_reads, is_ignored) in [(None, false), (Some(NilReads::Unknown), true)] {
         let options = Options {
             nil_reads,
             ..Options::default()
@@ -703,7 +703,7 @@ fn a_read_of_nil_can_be_left_out_of_json_too() {
         let history = read(text.as_bytes(), "h", options).unwrap().history;
         assert_eq!(
             matches!(history.events[1].phase, Phase::Fail(_)),
-            is_left_out
+            is_ignored
         );
     }
 }

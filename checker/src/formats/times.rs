@@ -22,22 +22,22 @@ const JITTER_DIVISOR: u64 = 100;
 #[derive(Debug, Default)]
 pub struct Times {
     /// Whether the timestamps are wall-clock dates from a single logger that wrote all lines in order.
-    logged: bool,
+    is_from_logger: bool,
     first: Option<u64>,
     latest: u64,
     /// The total amount by which the clock was set back, and the line where that first happened.
     set_back: Option<(u64, u64)>,
     events: u64,
-    last: ByProcess<Last>,
+    last: ByProcess<LastEvent>,
     /// Backward jumps after which no earlier process has appeared yet, each with its event number.
     jumps: Vec<(u64, BackwardJump)>,
     /// The first of these jumps that a delayed thread cannot explain.
-    joined: Option<BackwardJump>,
+    first_unexplained_jump: Option<BackwardJump>,
 }
 
 /// The last event of a process.
 #[derive(Clone, Copy, Debug)]
-struct Last {
+struct LastEvent {
     event: u64,
     time: u64,
     /// The latest time among all events up to this one.
@@ -56,16 +56,16 @@ pub struct BackwardJump {
 }
 
 impl Times {
-    pub fn new(logged: bool) -> Self {
+    pub fn new(is_from_logger: bool) -> Self {
         Self {
-            logged,
+            is_from_logger,
             ..Self::default()
         }
     }
 
     /// Returns the effective time of the last event, which never decreases.
     pub fn latest(&self) -> u64 {
-        self.latest - self.first.filter(|_| self.logged).unwrap_or(0)
+        self.latest - self.first.filter(|_| self.is_from_logger).unwrap_or(0)
     }
 
     /// Records the next event, which is on line `number`. An event without a time is placed `step` after the previous
@@ -76,16 +76,16 @@ impl Times {
             None => self.latest.saturating_add(step),
             // Explicit indices make the order certain.
             Some(time) if line.index.is_some() => time,
-            Some(time) => self.follow(line, number, time)?,
+            Some(time) => self.corrected_time(line, number, time)?,
         };
         self.latest = self.latest.max(time);
         Ok(())
     }
 
     /// Returns an event's time, corrected for the clock being set back.
-    fn follow(&mut self, line: &Line<'_>, number: u64, written: u64) -> Result<u64, BackwardJump> {
+    fn corrected_time(&mut self, line: &Line<'_>, number: u64, recorded_time: u64) -> Result<u64, BackwardJump> {
         let shift = self.set_back.map_or(0, |(by, _)| by);
-        let mut time = written.saturating_add(shift);
+        let mut time = recorded_time.saturating_add(shift);
         let first = *self.first.get_or_insert(time);
         let process = ProcessId(match line.who {
             Actor::Process(process) => process,
@@ -100,29 +100,29 @@ impl Times {
             {}
         }
         self.events += 1;
-        let back = self.latest.saturating_sub(time);
-        let part = self.latest.saturating_sub(first) / JITTER_DIVISOR;
-        if back > MAX_JITTER_NS || (back > part && !self.logged) {
-            let backwards = BackwardJump {
+        let jump_ns = self.latest.saturating_sub(time);
+        let relative_jitter_ns = self.latest.saturating_sub(first) / JITTER_DIVISOR;
+        if jump_ns > MAX_JITTER_NS || (jump_ns > relative_jitter_ns && !self.is_from_logger) {
+            let jump = BackwardJump {
                 line: number,
                 from: self.latest - shift,
-                to: written,
+                to: recorded_time,
             };
-            let completes = line.who != Actor::Nemesis && line.kind != "invoke";
+            let is_completion = line.who != Actor::Nemesis && line.kind != "invoke";
             match last {
-                None => self.jumps.push((self.events, backwards)),
-                Some(last) if time < last.time && (completes || self.logged) => {
-                    self.set_back.get_or_insert((0, number)).0 += back;
+                None => self.jumps.push((self.events, jump)),
+                Some(last) if time < last.time && (is_completion || self.is_from_logger) => {
+                    self.set_back.get_or_insert((0, number)).0 += jump_ns;
                     time = self.latest;
                 }
-                Some(last) if time >= last.latest || self.logged => {}
-                Some(_) => self.joined = Some(self.concatenation_point().ok_or(backwards)?),
+                Some(last) if time >= last.latest || self.is_from_logger => {}
+                Some(_) => self.first_unexplained_jump = Some(self.concatenation_point().ok_or(jump)?),
             }
         }
         let (event, latest) = (self.events, self.latest.max(time));
         self.last.insert(
             process,
-            Last {
+            LastEvent {
                 event,
                 time,
                 latest,
@@ -134,8 +134,8 @@ impl Times {
     /// Returns the jump at which one log was appended to another that overlaps it in time. Call this after the last
     /// event.
     pub fn concatenation_point(&self) -> Option<BackwardJump> {
-        self.joined
-            .or(self.jumps.first().map(|(_, backwards)| *backwards))
+        self.first_unexplained_jump
+            .or(self.jumps.first().map(|(_, jump)| *jump))
     }
 
     pub fn note(&self) -> Option<String> {

@@ -61,16 +61,16 @@ impl World for Bank {
         let Ret::Map(balances) = &before else {
             return false;
         };
-        let rich = balances.iter().position(|(_, held)| *held > Value::Int(0));
-        let Some(rich) = rich else { return false };
-        let (rich, poor) = (key(rich), key((rich + 1) % self.accounts.len()));
+        let source = balances.iter().position(|(_, held)| *held > Value::Int(0));
+        let Some(source) = source else { return false };
+        let (source, destination) = (key(source), key((source + 1) % self.accounts.len()));
         script.ok(self.read(), before);
-        script.change(&add(&rich, -1));
+        script.change(&add(&source, -1));
         let torn = script.change(&self.read());
-        script.change(&add(&poor, 1));
+        script.change(&add(&destination, 1));
         let transfer = Op::Transfer {
-            from: rich,
-            to: poor,
+            from: source,
+            to: destination,
             amount: 1,
         };
         script.both((transfer, Ret::Done), (self.read(), torn));

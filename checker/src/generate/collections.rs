@@ -37,9 +37,9 @@ impl Collections {
     }
 }
 
-fn all(store: &mut Store, key: &Key) -> Vec<i64> {
+fn elements(store: &mut Store, key: &Key) -> Vec<i64> {
     match store.apply(&Op::List { key: key.clone() }) {
-        Ok(Ret::List(all)) => all,
+        Ok(Ret::List(elements)) => elements,
         _ => unreachable!("every collection can be read"),
     }
 }
@@ -67,41 +67,41 @@ impl World for Collections {
         let key = key(script.rng.random_range(0..self.keys));
         let add = |value: i64| self.add(key.clone(), value);
         let (a, b) = (script.values.fresh(), script.values.fresh());
-        let before = all(script.store, &key);
-        let shows = |script: &mut Script<'_>, more: &[i64]| {
+        let before = elements(script.store, &key);
+        let record_read = |script: &mut Script<'_>, suffix: &[i64]| {
             let list = Op::List { key: key.clone() };
-            script.ok(list, Ret::List([&before, more].concat()));
+            script.ok(list, Ret::List([&before, suffix].concat()));
         };
         let retained: &[i64] = match planted {
             Planted::StaleRead => {
                 script.done(add(a));
-                shows(script, &[]);
-                shows(script, &[a]);
+                record_read(script, &[]);
+                record_read(script, &[a]);
                 &[a]
             }
             Planted::LostWrite => {
                 script.done(add(a));
-                shows(script, &[]);
+                record_read(script, &[]);
                 &[]
             }
             Planted::FailedWrite => {
                 script.fail(add(a));
-                shows(script, &[a]);
+                record_read(script, &[a]);
                 &[a]
             }
             Planted::Phantom => {
-                shows(script, &[a]);
+                record_read(script, &[a]);
                 &[a]
             }
             Planted::Duplicate => {
                 script.done(add(a));
-                shows(script, &[a, a]);
+                record_read(script, &[a, a]);
                 &[a, a]
             }
             Planted::Reorder => {
                 script.done(add(a));
                 script.done(add(b));
-                shows(script, &[b, a]);
+                record_read(script, &[b, a]);
                 &[b, a]
             }
             _ => return false,
@@ -135,7 +135,7 @@ pub struct Queues {
 }
 
 /// The length from which removals become more likely than insertions.
-const LENGTH: usize = 12;
+const TARGET_LENGTH: usize = 12;
 
 impl Queues {
     pub fn new(keys: usize, end: End) -> Self {
@@ -164,9 +164,9 @@ impl Queues {
     /// Removes values until a removal finds the collection empty.
     fn drain(&self, at: usize, script: &mut Script<'_>) {
         loop {
-            let taken = script.change(&self.take(at));
-            let is_empty = taken == Ret::Value(Value::Nil);
-            script.ok(self.take(at), taken);
+            let removed = script.change(&self.take(at));
+            let is_empty = removed == Ret::Value(Value::Nil);
+            script.ok(self.take(at), removed);
             if is_empty {
                 return;
             }
@@ -177,11 +177,11 @@ impl Queues {
 impl World for Queues {
     fn next(&mut self, _: u32, store: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
         let at = rng.random_range(0..self.crashed_takes.len());
-        let puts = match store.size(&key(at)) {
-            ..LENGTH => 0.5,
+        let put_probability = match store.size(&key(at)) {
+            ..TARGET_LENGTH => 0.5,
             _ => 0.35,
         };
-        if rng.random_bool(puts) {
+        if rng.random_bool(put_probability) {
             self.put(at, values.draw(rng))
         } else {
             self.take(at)
@@ -207,7 +207,7 @@ impl World for Queues {
             return true;
         }
         self.drain(at, script);
-        let shown: &[i64] = match planted {
+        let returned_values: &[i64] = match planted {
             Planted::FailedWrite => {
                 script.fail(self.put(at, a));
                 &[a]
@@ -227,7 +227,7 @@ impl World for Queues {
             }
             _ => return false,
         };
-        for value in shown {
+        for value in returned_values {
             script.ok(self.take(at), Ret::Value(Value::Int(*value)));
         }
         true

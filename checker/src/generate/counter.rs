@@ -60,11 +60,11 @@ impl World for Counters {
             value: amount,
         };
         let read = Op::Read { key };
-        let shown = |sum: i64| Ret::Value(Value::Int(sum));
+        let read_result = |sum: i64| Ret::Value(Value::Int(sum));
         match planted {
             Planted::StaleRead | Planted::LostWrite => {
                 script.done(add.clone());
-                script.ok(read.clone(), shown(counter.acknowledged));
+                script.ok(read.clone(), read_result(counter.acknowledged));
                 counter.acknowledged += amount;
                 counter.possible += amount;
                 if planted == Planted::StaleRead {
@@ -75,9 +75,9 @@ impl World for Counters {
             }
             Planted::FailedWrite => {
                 script.fail(add);
-                script.ok(read, shown(counter.possible + amount));
+                script.ok(read, read_result(counter.possible + amount));
             }
-            Planted::Phantom => script.ok(read, shown(counter.possible + amount)),
+            Planted::Phantom => script.ok(read, read_result(counter.possible + amount)),
             _ => return false,
         }
         true

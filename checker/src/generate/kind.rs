@@ -52,7 +52,7 @@ const KINDS: [(Kind, &str, &[Planted]); 17] = {
     let register = &[StaleRead, LostWrite, FailedWrite, Phantom];
     let cas = &[StaleRead, LostWrite, SplitBrainCas, FailedWrite, Phantom];
     let lock = &[TooManyHolders, ForeignRelease];
-    let line = &[LostWrite, FailedWrite, Phantom, Duplicate, Reorder];
+    let queue = &[LostWrite, FailedWrite, Phantom, Duplicate, Reorder];
     let log = &[
         StaleRead,
         LostWrite,
@@ -83,8 +83,8 @@ const KINDS: [(Kind, &str, &[Planted]); 17] = {
             "set",
             &[StaleRead, LostWrite, FailedWrite, Phantom, Duplicate],
         ),
-        (Kind::FifoQueue, "fifo-queue", line),
-        (Kind::Stack, "stack", line),
+        (Kind::FifoQueue, "fifo-queue", queue),
+        (Kind::Stack, "stack", queue),
         (Kind::Log, "log", log),
         (Kind::Ledger, "ledger", log),
         (

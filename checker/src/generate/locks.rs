@@ -13,7 +13,7 @@ pub struct Locks {
     fenced: bool,
     locks: Vec<Lock>,
     /// For each worker, the lock that it holds or may hold.
-    believed: Vec<Option<usize>>,
+    maybe_held: Vec<Option<usize>>,
 }
 
 #[derive(Clone, Default)]
@@ -33,7 +33,7 @@ impl Locks {
             permits: permits as usize,
             fenced,
             locks: vec![Lock::default(); keys],
-            believed: vec![None; workers],
+            maybe_held: vec![None; workers],
         }
     }
 
@@ -79,7 +79,7 @@ fn release(at: usize, worker: u32) -> Op {
 
 impl World for Locks {
     fn next(&mut self, worker: u32, _: &mut Store, rng: &mut Pcg64, _: &mut Values) -> Op {
-        match self.believed[worker as usize] {
+        match self.maybe_held[worker as usize] {
             Some(at) => release(at, worker),
             None => acquire(rng.random_range(0..self.locks.len()), worker),
         }
@@ -112,7 +112,7 @@ impl World for Locks {
         // After a crash, a worker keeps releasing until it learns that it holds nothing.
         let holds =
             acquires == (outcome == Completion::Ok) && (acquires || outcome != Completion::Fail);
-        self.believed[worker as usize] = (holds || outcome == Completion::Crashed).then_some(at);
+        self.maybe_held[worker as usize] = (holds || outcome == Completion::Crashed).then_some(at);
         if outcome == Completion::Crashed {
             if acquires {
                 self.locks[at].crashed_acquires.push(worker)
@@ -133,7 +133,7 @@ impl World for Locks {
         // Release all permits first, so that the state of the lock is unambiguous.
         for worker in std::mem::take(&mut self.locks[at].holders) {
             script.ok_by(worker, release(at, worker), Ret::Done);
-            self.believed[worker as usize] = None;
+            self.maybe_held[worker as usize] = None;
         }
         match planted {
             Planted::TooManyHolders => {

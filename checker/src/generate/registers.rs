@@ -57,7 +57,7 @@ impl Registers {
     }
 
     /// Returns the value with the fewest crashed writes, the number of those writes, and a different value.
-    fn pair(&mut self, at: usize, script: &mut Script<'_>) -> Option<(Value, usize, Value)> {
+    fn choose_value_pair(&mut self, at: usize, script: &mut Script<'_>) -> Option<(Value, usize, Value)> {
         if script.values.are_unique() {
             let (a, b) = (script.values.fresh(), script.values.fresh());
             return Some((self.value(a), 0, self.value(b)));
@@ -74,23 +74,23 @@ impl Registers {
 impl World for Registers {
     fn next(&mut self, _: u32, store: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
         let key = key(rng.random_range(0..self.crashed.len()));
-        let dice = rng.random_range(0..100);
+        let roll = rng.random_range(0..100);
         let (write, delete, concat) = match self.used {
             Use::ReadWrite => (100, 100, 100),
             Use::Cas => (70, 70, 70),
             Use::Texts => (75, 78, 88),
         };
-        if dice < 45 {
+        if roll < 45 {
             return Op::Read { key };
         }
-        if dice < write {
+        if roll < write {
             let value = self.draw(rng, values);
             return Op::Write { key, value };
         }
-        if dice < delete {
+        if roll < delete {
             return Op::Delete { key };
         }
-        if dice < concat {
+        if roll < concat {
             let suffix = format!("+{}", values.draw(rng)).into();
             return Op::Concat { key, suffix };
         }
@@ -129,25 +129,25 @@ impl World for Registers {
             script.ok(read(), Ret::Value(fresh));
             return true;
         }
-        let Some((a, crashed_count, b)) = self.pair(at, script) else {
+        let Some((a, crashed_count, b)) = self.choose_value_pair(at, script) else {
             return false;
         };
         script.done(write(&a));
-        let seen = |value: &Value| Ret::Value(value.clone());
-        let held = match planted {
+        let read_result = |value: &Value| Ret::Value(value.clone());
+        let final_value = match planted {
             Planted::StaleRead => {
                 script.done(write(&b));
                 for _ in 0..crashed_count {
-                    script.ok(read(), seen(&a));
-                    script.ok(read(), seen(&b));
+                    script.ok(read(), read_result(&a));
+                    script.ok(read(), read_result(&b));
                 }
-                script.ok(read(), seen(&a));
+                script.ok(read(), read_result(&a));
                 b
             }
             Planted::LostWrite => {
                 for _ in 0..=crashed_count {
                     script.done(write(&b));
-                    script.ok(read(), seen(&a));
+                    script.ok(read(), read_result(&a));
                 }
                 a
             }
@@ -165,7 +165,7 @@ impl World for Registers {
             }
             _ => return false,
         };
-        script.change(&write(&held));
+        script.change(&write(&final_value));
         true
     }
 }

@@ -16,7 +16,7 @@ const MAX_ATTEMPTS: usize = 1_000;
 
 pub struct Run<'h, F> {
     plan: &'h History,
-    take: F,
+    emit: F,
     rng: Pcg64,
     values: Values,
     store: Store,
@@ -25,7 +25,7 @@ pub struct Run<'h, F> {
     processes: Vec<ProcessId>,
     next_process: u64,
     idle: Vec<u32>,
-    busy: Vec<Busy>,
+    pending: Vec<PendingOp>,
     /// Crashed operations that will take effect later.
     delayed: Vec<Op>,
     index: u64,
@@ -33,7 +33,7 @@ pub struct Run<'h, F> {
 }
 
 /// A worker with a pending operation.
-struct Busy {
+struct PendingOp {
     worker: u32,
     op: Op,
     crashes: bool,
@@ -42,12 +42,12 @@ struct Busy {
 }
 
 impl<'h, F: FnMut(Event)> Run<'h, F> {
-    pub fn new(plan: &'h History, take: F) -> Self {
+    pub fn new(plan: &'h History, emit: F) -> Self {
         let processes = plan.processes as u64;
         let (world, store) = world::create(plan);
         Self {
             plan,
-            take,
+            emit,
             rng: Pcg64::seed_from_u64(plan.seed),
             values: Values::new(plan.values),
             store,
@@ -55,7 +55,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
             processes: (0..processes).map(ProcessId).collect(),
             next_process: processes,
             idle: (0..plan.processes as u32).collect(),
-            busy: Vec::with_capacity(plan.processes),
+            pending: Vec::with_capacity(plan.processes),
             delayed: Vec::new(),
             index: 0,
             time: 0,
@@ -72,7 +72,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         let mut invoked = 0;
         loop {
             let plant_due = invoked >= plant_at;
-            if plant_due && self.busy.is_empty() {
+            if plant_due && self.pending.is_empty() {
                 if self.try_plant() {
                     plant_at = usize::MAX;
                     continue;
@@ -85,11 +85,11 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
                 continue;
             }
             let invokes = !plant_due && invoked < self.plan.operations && !self.idle.is_empty();
-            if invokes && (self.busy.is_empty() || self.rng.random_bool(0.5)) {
+            if invokes && (self.pending.is_empty() || self.rng.random_bool(0.5)) {
                 self.invoke();
                 invoked += 1;
-            } else if !self.busy.is_empty() {
-                self.proceed(!invokes);
+            } else if !self.pending.is_empty() {
+                self.advance_pending(!invokes);
             } else {
                 break;
             }
@@ -119,7 +119,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         let op = self.world.next(worker, store, rng, values);
         let crashes = self.plan.crashed > 0.0 && self.rng.random_bool(self.plan.crashed);
         self.record(worker, Phase::Invoke, op.clone());
-        self.busy.push(Busy {
+        self.pending.push(PendingOp {
             worker,
             op,
             crashes,
@@ -127,29 +127,29 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
         });
     }
 
-    /// Applies or completes a random pending operation. Set `gives_up` when nothing more is being invoked: a blocked
+    /// Applies or completes a random pending operation. Set `fail_if_blocked` when nothing more is being invoked: a blocked
     /// operation then fails, because it would otherwise wait forever.
-    fn proceed(&mut self, gives_up: bool) {
-        let at = self.rng.random_range(0..self.busy.len());
-        let busy = &mut self.busy[at];
-        let is_delayed = busy.crashes && busy.result.is_none() && self.rng.random_bool(0.5);
-        if busy.result.is_none() && !is_delayed {
-            busy.result = match self.world.apply(&busy.op, &mut self.store) {
+    fn advance_pending(&mut self, fail_if_blocked: bool) {
+        let at = self.rng.random_range(0..self.pending.len());
+        let pending = &mut self.pending[at];
+        let is_delayed = pending.crashes && pending.result.is_none() && self.rng.random_bool(0.5);
+        if pending.result.is_none() && !is_delayed {
+            pending.result = match self.world.apply(&pending.op, &mut self.store) {
                 Applied::Ok(ret) => Some(Ok(ret)),
                 Applied::Fail(reason) => Some(Err(reason)),
-                Applied::Wait if gives_up || self.rng.random_ratio(1, 8) => {
+                Applied::Wait if fail_if_blocked || self.rng.random_ratio(1, 8) => {
                     Some(Err(Reason::new("busy")))
                 }
                 Applied::Wait => None,
             };
             return;
         }
-        let Busy {
+        let PendingOp {
             worker,
             op,
             crashes,
             result,
-        } = self.busy.swap_remove(at);
+        } = self.pending.swap_remove(at);
         let phase = match result {
             Some(result) if !crashes => match result {
                 Ok(ret) => Phase::Ok(ret),
@@ -202,7 +202,7 @@ impl<'h, F: FnMut(Event)> Run<'h, F> {
 
     fn record(&mut self, worker: u32, phase: Phase, op: Op) {
         self.time += self.rng.random_range(1_000..=20_000);
-        (self.take)(Event {
+        (self.emit)(Event {
             index: self.index,
             time: self.time,
             process: self.processes[worker as usize],

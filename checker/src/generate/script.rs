@@ -83,11 +83,11 @@ impl<'r> Script<'r> {
             self.ok(second.0, second.1);
             return;
         }
-        let (one, other) = (self.turn(), self.turn());
-        self.line(one, Phase::Invoke, first.0.clone());
-        self.line(other, Phase::Invoke, second.0.clone());
-        self.line(one, Phase::Ok(first.1), first.0);
-        self.line(other, Phase::Ok(second.1), second.0);
+        let (first_worker, second_worker) = (self.turn(), self.turn());
+        self.line(first_worker, Phase::Invoke, first.0.clone());
+        self.line(second_worker, Phase::Invoke, second.0.clone());
+        self.line(first_worker, Phase::Ok(first.1), first.0);
+        self.line(second_worker, Phase::Ok(second.1), second.0);
     }
 
     fn line(&mut self, worker: u32, phase: Phase, op: Op) {

@@ -16,7 +16,7 @@ fn small(kind: Kind, seed: u64) -> History {
 }
 
 #[test]
-fn every_kind_gives_a_well_formed_history_of_the_wanted_size() {
+fn every_kind_gives_a_well_formed_history_of_the_requested_size() {
     for kind in Kind::ALL {
         let history = small(kind, 1).generate().unwrap();
         let operations = history.operations().unwrap();
@@ -33,7 +33,7 @@ fn every_kind_gives_a_well_formed_history_of_the_wanted_size() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_history_and_another_gives_another() {
+fn the_seed_determines_the_history() {
     for kind in Kind::ALL {
         let history = small(kind, 7).generate().unwrap();
         assert_eq!(history, small(kind, 7).generate().unwrap(), "{kind}");
@@ -45,11 +45,11 @@ fn the_same_seed_gives_the_same_history_and_another_gives_another() {
 fn every_violation_can_be_planted() {
     for kind in Kind::ALL {
         for planted in kind.plantable() {
-            let wanted = History {
+            let parameters = History {
                 planted: Some(*planted),
                 ..small(kind, 3)
             };
-            let history = wanted.generate().unwrap();
+            let history = parameters.generate().unwrap();
             assert!(history.operations().is_ok(), "{planted} in {kind}");
         }
     }
@@ -60,16 +60,16 @@ fn every_violation_can_be_planted() {
 
 #[test]
 fn invalid_parameters_are_rejected_with_a_reason() {
-    let refused = |wanted: History| wanted.generate().unwrap_err().to_string();
+    let error_message = |parameters: History| parameters.generate().unwrap_err().to_string();
     assert_eq!(
-        refused(History {
+        error_message(History {
             planted: Some(Planted::G0),
             ..small(Kind::Mutex, 0)
         }),
         "cannot plant g0 in a mutex history; choose one of: too-many-holders, foreign-release"
     );
     assert_eq!(
-        refused(History {
+        error_message(History {
             values: 1,
             planted: Some(Planted::StaleRead),
             ..small(Kind::Register, 0)
@@ -92,13 +92,13 @@ fn invalid_parameters_are_rejected_with_a_reason() {
 
 #[test]
 fn zero_distinct_values_makes_every_value_unique() {
-    let wanted = History {
+    let parameters = History {
         values: 0,
         operations: 2_000,
         ..small(Kind::Register, 5)
     };
     let mut written = HashSet::new();
-    for event in wanted.generate().unwrap().events {
+    for event in parameters.generate().unwrap().events {
         if let (Op::Write { value, .. }, Phase::Invoke) = (event.op, event.phase) {
             assert!(written.insert(value));
         }

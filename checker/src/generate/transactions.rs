@@ -21,7 +21,7 @@ fn txn(steps: impl IntoIterator<Item = Mop>) -> Op {
     }
 }
 
-fn seen(steps: impl IntoIterator<Item = MopResult>) -> Ret {
+fn txn_result(steps: impl IntoIterator<Item = MopResult>) -> Ret {
     Ret::Txn(steps.into_iter().collect())
 }
 
@@ -61,7 +61,7 @@ impl Transactions {
     }
 
     /// Returns the result of reading a key after these values were written to it.
-    fn shown(&self, written: &[i64]) -> MopResult {
+    fn read_result(&self, written: &[i64]) -> MopResult {
         if self.lists {
             MopResult::List(written.into())
         } else {
@@ -100,66 +100,66 @@ impl World for Transactions {
         let mut fresh = || script.values.fresh();
         let (a, b, c, d) = (fresh(), fresh(), fresh(), fresh());
         let write = |key: i64, value: i64| self.write(key, value);
-        let shown = |written: &[i64]| self.shown(written);
+        let read_result = |written: &[i64]| self.read_result(written);
         let done = || MopResult::Done;
         match planted {
             Planted::StaleRead => {
-                script.ok(txn([write(x, a)]), seen([done()]));
-                script.ok(txn([read(x)]), seen([shown(&[])]));
+                script.ok(txn([write(x, a)]), txn_result([done()]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[])]));
             }
             Planted::G0 => {
                 script.both(
-                    (txn([write(x, a), write(y, b)]), seen([done(), done()])),
-                    (txn([write(x, c), write(y, d)]), seen([done(), done()])),
+                    (txn([write(x, a), write(y, b)]), txn_result([done(), done()])),
+                    (txn([write(x, c), write(y, d)]), txn_result([done(), done()])),
                 );
-                let both = seen([shown(&[a, c]), shown(&[d, b])]);
+                let both = txn_result([read_result(&[a, c]), read_result(&[d, b])]);
                 script.ok(txn([read(x), read(y)]), both);
             }
             Planted::G1a => {
                 script.fail(txn([write(x, a)]));
-                script.ok(txn([read(x)]), seen([shown(&[a])]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[a])]));
             }
             Planted::G1b => script.both(
-                (txn([write(x, a), write(x, b)]), seen([done(), done()])),
-                (txn([read(x)]), seen([shown(&[a])])),
+                (txn([write(x, a), write(x, b)]), txn_result([done(), done()])),
+                (txn([read(x)]), txn_result([read_result(&[a])])),
             ),
             Planted::G1c => script.both(
-                (txn([write(x, a), read(y)]), seen([done(), shown(&[b])])),
-                (txn([write(y, b), read(x)]), seen([done(), shown(&[a])])),
+                (txn([write(x, a), read(y)]), txn_result([done(), read_result(&[b])])),
+                (txn([write(y, b), read(x)]), txn_result([done(), read_result(&[a])])),
             ),
             Planted::GSingle => script.both(
-                (txn([write(x, a), write(y, b)]), seen([done(), done()])),
-                (txn([read(x), read(y)]), seen([shown(&[]), shown(&[b])])),
+                (txn([write(x, a), write(y, b)]), txn_result([done(), done()])),
+                (txn([read(x), read(y)]), txn_result([read_result(&[]), read_result(&[b])])),
             ),
             Planted::G2Item => {
                 script.both(
-                    (txn([read(x), write(y, a)]), seen([shown(&[]), done()])),
-                    (txn([read(y), write(x, b)]), seen([shown(&[]), done()])),
+                    (txn([read(x), write(y, a)]), txn_result([read_result(&[]), done()])),
+                    (txn([read(y), write(x, b)]), txn_result([read_result(&[]), done()])),
                 );
-                let both = seen([shown(&[b]), shown(&[a])]);
+                let both = txn_result([read_result(&[b]), read_result(&[a])]);
                 script.ok(txn([read(x), read(y)]), both);
             }
             Planted::LostUpdate => {
                 script.both(
-                    (txn([read(x), write(x, a)]), seen([shown(&[]), done()])),
-                    (txn([read(x), write(x, b)]), seen([shown(&[]), done()])),
+                    (txn([read(x), write(x, a)]), txn_result([read_result(&[]), done()])),
+                    (txn([read(x), write(x, b)]), txn_result([read_result(&[]), done()])),
                 );
-                script.ok(txn([read(x)]), seen([shown(&[a, b])]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[a, b])]));
             }
             Planted::Internal => {
-                let ret = seen([done(), shown(&[])]);
+                let ret = txn_result([done(), read_result(&[])]);
                 script.ok(txn([write(x, a), read(x)]), ret);
             }
-            Planted::Phantom => script.ok(txn([read(x)]), seen([shown(&[a])])),
+            Planted::Phantom => script.ok(txn([read(x)]), txn_result([read_result(&[a])])),
             Planted::Duplicate => {
-                script.ok(txn([write(x, a)]), seen([done()]));
-                script.ok(txn([read(x)]), seen([shown(&[a, a])]));
+                script.ok(txn([write(x, a)]), txn_result([done()]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[a, a])]));
             }
             Planted::Reorder => {
-                script.ok(txn([write(x, a)]), seen([done()]));
-                script.ok(txn([write(x, b)]), seen([done()]));
-                script.ok(txn([read(x)]), seen([shown(&[a, b])]));
-                script.ok(txn([read(x)]), seen([shown(&[b, a])]));
+                script.ok(txn([write(x, a)]), txn_result([done()]));
+                script.ok(txn([write(x, b)]), txn_result([done()]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[a, b])]));
+                script.ok(txn([read(x)]), txn_result([read_result(&[b, a])]));
             }
             _ => return false,
         }
@@ -181,11 +181,11 @@ fn write(key: &Key, value: i64) -> Mop {
 
 impl World for MultiRegister {
     fn next(&mut self, _: u32, _: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
-        let drawn = |rng: &mut Pcg64| key(rng.random_range(0..self.keys));
+        let random_key = |rng: &mut Pcg64| key(rng.random_range(0..self.keys));
         match rng.random_range(0..10) {
-            0 => Op::Read { key: drawn(rng) },
+            0 => Op::Read { key: random_key(rng) },
             1 => Op::Write {
-                key: drawn(rng),
+                key: random_key(rng),
                 value: Value::Int(values.draw(rng)),
             },
             2 | 3 => {
@@ -201,9 +201,9 @@ impl World for MultiRegister {
                 let steps: Arc<[Mop]> = steps
                     .map(|_| {
                         if rng.random_bool(0.5) {
-                            Mop::Read { key: drawn(rng) }
+                            Mop::Read { key: random_key(rng) }
                         } else {
-                            write(&drawn(rng), values.draw(rng))
+                            write(&random_key(rng), values.draw(rng))
                         }
                     })
                     .collect();
@@ -219,13 +219,13 @@ impl World for MultiRegister {
         let other = (at + 1) % self.keys;
         let (x, y) = (key(at), key(other));
         let read = |key: &Key| Mop::Read { key: key.clone() };
-        let shown = |value: i64| MopResult::Value(Value::Int(value));
-        let written = || seen([MopResult::Done]);
+        let read_result = |value: i64| MopResult::Value(Value::Int(value));
+        let written = || txn_result([MopResult::Done]);
         match planted {
             Planted::StaleRead | Planted::LostWrite => {
                 script.ok(txn([write(&x, a)]), written());
                 script.ok(txn([write(&x, b)]), written());
-                script.ok(txn([read(&x)]), seen([shown(a)]));
+                script.ok(txn([read(&x)]), txn_result([read_result(a)]));
                 let retained = match planted {
                     Planted::StaleRead => b,
                     _ => a,
@@ -236,19 +236,19 @@ impl World for MultiRegister {
                 if other == at {
                     return false;
                 }
-                let done = || seen([MopResult::Done, MopResult::Done]);
+                let done = || txn_result([MopResult::Done, MopResult::Done]);
                 script.ok(txn([write(&x, a), write(&y, b)]), done());
                 script.both(
                     (txn([write(&x, c), write(&y, d)]), done()),
-                    (txn([read(&x), read(&y)]), seen([shown(c), shown(b)])),
+                    (txn([read(&x), read(&y)]), txn_result([read_result(c), read_result(b)])),
                 );
                 script.change(&txn([write(&x, c), write(&y, d)]));
             }
             Planted::FailedWrite => {
                 script.fail(txn([write(&x, a)]));
-                script.ok(txn([read(&x)]), seen([shown(a)]));
+                script.ok(txn([read(&x)]), txn_result([read_result(a)]));
             }
-            Planted::Phantom => script.ok(txn([read(&x)]), seen([shown(a)])),
+            Planted::Phantom => script.ok(txn([read(&x)]), txn_result([read_result(a)])),
             _ => return false,
         }
         true

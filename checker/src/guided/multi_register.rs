@@ -52,12 +52,12 @@ pub(crate) fn find_order<'a>(
                 key_of.len() as ValueId - 1
             });
             match (
-                written.iter_mut().find(|own| key_of[**own as usize] == key),
+                written.iter_mut().find(|own_write| key_of[**own_write as usize] == key),
                 is_write,
             ) {
-                (Some(own), true) => *own = value,
+                (Some(own_write), true) => *own_write = value,
                 (None, true) => written.push(value),
-                (Some(own), false) if *own != value => return None,
+                (Some(own_write), false) if *own_write != value => return None,
                 (Some(_), false) => {}
                 (None, false) => problem.reads.push(value),
             }

@@ -104,7 +104,7 @@ struct Search<'p> {
     /// The pending transactions with a deadline, as a circular doubly linked list in call order: (previous, next).
     ring: Vec<(Txn, Txn)>,
     is_done: Vec<bool>,
-    holds: Vec<ValueId>,
+    current_values: Vec<ValueId>,
     hash: u64,
     steps: Vec<Step>,
     overwritten: Vec<ValueId>,
@@ -268,7 +268,7 @@ impl<'p> Search<'p> {
             by_deadline: Queues::new(1, due.map(|txn| (0, txn))),
             ring,
             is_done: vec![false; count as usize],
-            holds: (0..problem.keys as ValueId).collect(),
+            current_values: (0..problem.keys as ValueId).collect(),
             hash: 0,
             steps: Vec::with_capacity(by_call.len()),
             overwritten: Vec::new(),
@@ -323,7 +323,7 @@ impl<'p> Search<'p> {
 
     fn missing_value(&self, txn: Txn) -> Option<ValueId> {
         let mut reads = self.problem.reads.row(txn).iter().copied();
-        reads.find(|value| self.holds[self.problem.key(*value) as usize] != *value)
+        reads.find(|value| self.current_values[self.problem.key(*value) as usize] != *value)
     }
 
     fn obstacle(&self, txn: Txn) -> Option<Obstacle> {
@@ -333,7 +333,7 @@ impl<'p> Search<'p> {
         }
         problem.writes.row(txn).iter().find_map(|&value| {
             let key = problem.key(value);
-            let held = self.holds[key as usize];
+            let held = self.current_values[key as usize];
             if held != value
                 && let Some(reader) = self.dependents(held, txn).next()
             {
@@ -360,7 +360,7 @@ impl<'p> Search<'p> {
             };
             self.missing_value(*txn).is_none()
                 && problem.writes.row(*txn).iter().all(|value| {
-                    is_unneeded(*value) && is_unneeded(self.holds[problem.key(*value) as usize])
+                    is_unneeded(*value) && is_unneeded(self.current_values[problem.key(*value) as usize])
                 })
         };
         let found = self.open(problem.deadline(target)).find(is_harmless);
@@ -451,10 +451,10 @@ impl<'p> Search<'p> {
             self.alternatives.truncate(step.alternatives as usize);
             effort.spend(1, 0)?;
             if self.problem.deadline(self.target()?) < self.problem.call(stuck) {
-                let Some(fewer) = extra.checked_sub(1) else {
+                let Some(remaining) = extra.checked_sub(1) else {
                     break;
                 };
-                extra = fewer;
+                extra = remaining;
             }
         }
         Some(())
@@ -506,11 +506,11 @@ impl<'p> Search<'p> {
     }
 
     fn take_alternative(&mut self, start: usize, conflict: Keys) -> bool {
-        let has_one = self.alternatives.len() > start;
-        if has_one && let Some(txn) = self.alternatives.pop() {
+        let has_alternative = self.alternatives.len() > start;
+        if has_alternative && let Some(txn) = self.alternatives.pop() {
             self.take(txn, false, start, Some(conflict));
         }
-        has_one
+        has_alternative
     }
 
     /// Undoes steps until one that wrote a conflicting key has an alternative, and takes that alternative.
@@ -566,7 +566,7 @@ impl<'p> Search<'p> {
     }
 
     fn replace(&mut self, value: ValueId) -> ValueId {
-        let old = std::mem::replace(&mut self.holds[self.problem.key(value) as usize], value);
+        let old = std::mem::replace(&mut self.current_values[self.problem.key(value) as usize], value);
         self.hash ^= mix(old.into()) ^ mix(value.into());
         old
     }

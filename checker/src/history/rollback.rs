@@ -28,18 +28,18 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
         let traits = intended.map(FaultRecord::traits).unwrap_or_default();
         record.step == Step::Effective && traits.takes_back
     });
-    let span = |lost: &FaultRecord| {
-        let earlier = samples.iter().filter(|sample| sample.time <= lost.time);
-        let archived = earlier
+    let span = |fault_record: &FaultRecord| {
+        let earlier = samples.iter().filter(|sample| sample.time <= fault_record.time);
+        let archive_end = earlier
             .filter_map(|sample| Some((sample.time, sample.archive_lag_ms?)))
             .max_by_key(|(time, _)| *time)
             .map(|(time, lag_ms)| time.saturating_sub(lag_ms * 1_000_000 + MAX_SAMPLE_DELAY_NS));
-        let backed_up = lost
+        let backup_start = fault_record
             .proof
             .get(BACKUP_BEGAN)
             .and_then(|began| began.as_u64());
-        let from = backed_up.or(archived)?;
-        let until = find_step(lost.fault, Step::Heal).map_or(u64::MAX, |heal| heal.time);
+        let from = backup_start.or(archive_end)?;
+        let until = find_step(fault_record.fault, Step::Heal).map_or(u64::MAX, |heal| heal.time);
         Some(from..until)
     };
     effective.filter_map(span).collect()
@@ -51,14 +51,14 @@ impl History {
     pub fn with_unknown_outcomes(mut self, spans: &[Range<u64>]) -> Self {
         let highest = self.events.iter().map(|event| event.process.0).max();
         let mut next = highest.map_or(0, |highest| highest + 1);
-        let mut now: HashMap<ProcessId, ProcessId> = HashMap::new();
+        let mut current_ids: HashMap<ProcessId, ProcessId> = HashMap::new();
         for event in &mut self.events {
             let original = event.process;
-            event.process = now.get(&original).copied().unwrap_or(original);
-            let taken_back = spans.iter().any(|span| span.contains(&event.time));
-            if taken_back && matches!(event.phase, Phase::Ok(_)) {
+            event.process = current_ids.get(&original).copied().unwrap_or(original);
+            let is_rolled_back = spans.iter().any(|span| span.contains(&event.time));
+            if is_rolled_back && matches!(event.phase, Phase::Ok(_)) {
                 event.phase = Phase::Info(Reason::new("taken-back"));
-                now.insert(original, ProcessId(next));
+                current_ids.insert(original, ProcessId(next));
                 next += 1;
             }
         }

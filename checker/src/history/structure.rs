@@ -98,7 +98,7 @@ impl<O: Borrow<Op>> ByProcess<Open<O>> {
         &mut self,
         position: usize,
         event: &'e Event,
-        keep: impl Fn(&'e Op) -> O,
+        store_op: impl Fn(&'e Op) -> O,
     ) -> Result<Option<usize>, StructureError> {
         let process = event.process.0;
         if matches!(event.phase, Phase::Invoke) {
@@ -111,7 +111,7 @@ impl<O: Borrow<Op>> ByProcess<Open<O>> {
                 });
             }
             let open = Open {
-                op: keep(&event.op),
+                op: store_op(&event.op),
                 index: event.index,
                 position,
                 crashed: false,
@@ -180,9 +180,9 @@ impl<T> ByProcess<T> {
     }
 
     #[inline]
-    pub fn insert(&mut self, process: ProcessId, what: T) {
+    pub fn insert(&mut self, process: ProcessId, value: T) {
         if process.0 >= MAX_DENSE_ID {
-            self.large.insert(process, what);
+            self.large.insert(process, value);
             return;
         }
         let at = process.0 as usize;
@@ -190,12 +190,12 @@ impl<T> ByProcess<T> {
             self.small
                 .resize_with((at + 1).next_multiple_of(32), || None);
         }
-        self.small[at] = Some(what);
+        self.small[at] = Some(value);
     }
 
     fn remove(&mut self, process: ProcessId) {
         match self.small.get_mut(process.0 as usize) {
-            Some(what) => *what = None,
+            Some(value) => *value = None,
             None => drop(self.large.remove(&process)),
         }
     }

@@ -9,14 +9,14 @@ use crate::{Op, Ret, Value};
 /// nil, and appending treats nil as the empty string. Appending to a number is not possible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyValue {
-    held: Register,
+    register: Register,
 }
 
 impl KeyValue {
     /// Creates a key with the initial value `value`.
     pub fn with_initial(value: Value) -> Self {
         Self {
-            held: Register::with_initial(value),
+            register: Register::with_initial(value),
         }
     }
 }
@@ -25,18 +25,18 @@ impl Model for KeyValue {
     const TRACEABLE: bool = true;
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
-        let held = match (op, ret) {
+        let register = match (op, ret) {
             (Op::Concat { suffix, .. }, None | Some(Ret::Done)) => {
-                Register::with_initial(Value::Text(match self.held.value()? {
+                Register::with_initial(Value::Text(match self.register.value()? {
                     Value::Nil => suffix.clone(),
                     Value::Text(text) => [&*text, &**suffix].concat().into(),
                     Value::Int(_) => return None,
                 }))
             }
             (Op::Delete { .. }, None | Some(Ret::Done)) => Register::with_initial(Value::Nil),
-            _ => self.held.step(op, ret)?,
+            _ => self.register.step(op, ret)?,
         };
-        Some(Self { held })
+        Some(Self { register })
     }
 
     fn footprint(op: &Op, ret: Option<&Ret>) -> Option<Footprint> {
@@ -50,7 +50,7 @@ impl Model for KeyValue {
     }
 
     fn footprints(&self, operations: &[OperationClass<'_>]) -> Option<Vec<Footprint>> {
-        texts::footprints(&self.held.value()?, operations, Self::footprint)
+        texts::footprints(&self.register.value()?, operations, Self::footprint)
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
@@ -67,11 +67,11 @@ impl Model for KeyValue {
     }
 
     fn value(&self) -> Option<Value> {
-        self.held.value()
+        self.register.value()
     }
 
     fn memory(&self) -> usize {
-        let text = match self.held.value() {
+        let text = match self.register.value() {
             Some(Value::Text(text)) => text.len(),
             _ => 0,
         };

@@ -14,7 +14,7 @@ use crate::{Key, Mop, MopResult, Op, Ret, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MultiRegister {
     /// The non-nil values, sorted by key.
-    held: Vec<(Key, Value)>,
+    entries: Vec<(Key, Value)>,
 }
 
 impl MultiRegister {
@@ -29,22 +29,22 @@ impl MultiRegister {
 
     pub(super) fn get(&self, key: &Key) -> &Value {
         let key = &*key.unscoped();
-        match self.held.binary_search_by(|(other, _)| other.cmp(key)) {
-            Ok(at) => &self.held[at].1,
+        match self.entries.binary_search_by(|(other, _)| other.cmp(key)) {
+            Ok(at) => &self.entries[at].1,
             Err(_) => &Value::Nil,
         }
     }
 
     pub(super) fn set(&mut self, key: &Key, value: Value) {
         let key = &*key.unscoped();
-        let found = self.held.binary_search_by(|(other, _)| other.cmp(key));
+        let found = self.entries.binary_search_by(|(other, _)| other.cmp(key));
         match (found, value) {
             (Ok(at), Value::Nil) => {
-                self.held.remove(at);
+                self.entries.remove(at);
             }
-            (Ok(at), value) => self.held[at].1 = value,
+            (Ok(at), value) => self.entries[at].1 = value,
             (Err(_), Value::Nil) => {}
-            (Err(at), value) => self.held.insert(at, (key.clone(), value)),
+            (Err(at), value) => self.entries.insert(at, (key.clone(), value)),
         }
     }
 
@@ -134,14 +134,14 @@ impl Model for MultiRegister {
     }
 
     fn memory(&self) -> usize {
-        size_of::<Self>() + self.held.capacity() * size_of::<(Key, Value)>()
+        size_of::<Self>() + self.entries.capacity() * size_of::<(Key, Value)>()
     }
 
     fn describe(&self) -> String {
-        let held = self
-            .held
+        let entries = self
+            .entries
             .iter()
             .map(|(key, value)| format!("{key}: {value}"));
-        format!("{{{}}}", held.collect::<Vec<_>>().join(", "))
+        format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
     }
 }

@@ -29,8 +29,8 @@ impl Model for Mutex {
 
     fn footprint(op: &Op, ret: Option<&Ret>) -> Option<Footprint> {
         let (observes, installs) = match (op, ret) {
-            (Op::Acquire { owner, .. }, _) => (Value::Nil, held(owner)),
-            (Op::Release { owner, .. }, None | Some(Ret::Done)) => (held(owner), Value::Nil),
+            (Op::Acquire { owner, .. }, _) => (Value::Nil, held_state(owner)),
+            (Op::Release { owner, .. }, None | Some(Ret::Done)) => (held_state(owner), Value::Nil),
             _ => return None,
         };
         Some(Footprint {
@@ -40,7 +40,7 @@ impl Model for Mutex {
     }
 
     fn value(&self) -> Option<Value> {
-        Some(self.holder.as_ref().map_or(Value::Nil, held))
+        Some(self.holder.as_ref().map_or(Value::Nil, held_state))
     }
 
     fn describe(&self) -> String {
@@ -53,7 +53,7 @@ impl Model for Mutex {
 }
 
 /// Encodes a held lock as a value. Nil means free, so the owner nil gets an encoding that no other owner can have.
-fn held(owner: &Value) -> Value {
+fn held_state(owner: &Value) -> Value {
     match owner {
         Value::Nil => Value::Text("held".into()),
         Value::Int(n) => Value::Int(*n),

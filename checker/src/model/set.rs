@@ -9,7 +9,7 @@ use crate::{Op, Ret};
 /// read may list the elements in any order, but without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Set {
-    /// Sorted.
+    /// The elements, in ascending order.
     elements: Vec<i64>,
 }
 

@@ -14,14 +14,14 @@ const MAX_STEPS: usize = 14;
 
 pub(super) fn lanes_title(explanation: &Explanation) -> String {
     let drawn = explanation.operations.iter();
-    let mentioned_only = drawn.filter(|one| one.beside).count();
+    let mentioned_only = drawn.filter(|drawn_op| drawn_op.beside).count();
     let core = explanation.operations.len() - mentioned_only;
     let mut title = match (core, explanation.core.operations) {
         (1, 0) => "The operation mentioned in the verdict".to_owned(),
         (n, 0) => format!("The {n} operations mentioned in the verdict"),
         (1, 1) => "Counterexample with 1 operation".to_owned(),
-        (n, all) if n == all => format!("Counterexample with {n} operations"),
-        (n, all) => format!("Counterexample with {all} operations ({n} shown)"),
+        (n, total) if n == total => format!("Counterexample with {n} operations"),
+        (n, total) => format!("Counterexample with {total} operations ({n} shown)"),
     };
     if mentioned_only > 0 {
         title.push_str(&format!(
@@ -88,8 +88,8 @@ pub(super) fn order(
 ) -> Markup {
     let first = placement.before.saturating_sub(MAX_STEPS);
     let label = |operation: usize| {
-        let one = &explanation.operations[operation];
-        format!("{}: {}", process(one.process, nodes), one.label)
+        let drawn_op = &explanation.operations[operation];
+        format!("{}: {}", process(drawn_op.process, nodes), drawn_op.label)
     };
     let after = placement.order.iter().enumerate().skip(placement.before);
     html! {
@@ -100,12 +100,12 @@ pub(super) fn order(
                 @else if placement.hidden > 0 {
                     tr.faint { td {} td { (placement.hidden) " omitted" } td { (shortened(&placement.initial)) } }
                 } @else { tr.faint { td {} td { "initial state" } td { (shortened(&placement.initial)) } } }
-                @for (at, taken) in placement.order.iter().enumerate().take(placement.before).skip(first) {
-                    tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
+                @for (at, order_step) in placement.order.iter().enumerate().take(placement.before).skip(first) {
+                    tr { td.n { (at + 1) } td { (label(order_step.operation)) } td { (shortened(&order_step.after)) } }
                 }
-                tr.wrong { td.n { "✗" } td { (label(placement.stuck)) } td { "impossible: " (found(placement)) } }
-                @for (at, taken) in after.take(MAX_STEPS) {
-                    tr { td.n { (at + 1) } td { (label(taken.operation)) } td { (shortened(&taken.after)) } }
+                tr.wrong { td.n { "✗" } td { (label(placement.stuck)) } td { "impossible: " (describe_states(placement)) } }
+                @for (at, order_step) in after.take(MAX_STEPS) {
+                    tr { td.n { (at + 1) } td { (label(order_step.operation)) } td { (shortened(&order_step.after)) } }
                 }
             }
         } }
@@ -113,13 +113,13 @@ pub(super) fn order(
 }
 
 /// Describes the states that the offending operation could have observed.
-pub(super) fn found(placement: &LongestOrder) -> String {
-    let only = if placement.complete {
+pub(super) fn describe_states(placement: &LongestOrder) -> String {
+    let qualifier = if placement.complete {
         "can only be"
     } else {
         "may be, among others,"
     };
-    let fits = match placement.fitting.as_slice() {
+    let legal_states_note = match placement.fitting.as_slice() {
         [] => String::new(),
         fitting => format!(
             "it is legal in state {}, but then the remaining operations are not",
@@ -127,13 +127,13 @@ pub(super) fn found(placement: &LongestOrder) -> String {
         ),
     };
     match placement.states.as_slice() {
-        [] if fits.is_empty() => {
+        [] if legal_states_note.is_empty() => {
             "it does not fit into any order of the other operations".to_owned()
         }
-        [] => fits,
-        states if fits.is_empty() => format!("the state here {only} {}", join_alternatives(states)),
+        [] => legal_states_note,
+        states if legal_states_note.is_empty() => format!("the state here {qualifier} {}", join_alternatives(states)),
         states => format!(
-            "the state here {only} {}; {fits}",
+            "the state here {qualifier} {}; {legal_states_note}",
             join_alternatives(states)
         ),
     }
@@ -217,7 +217,7 @@ pub(super) fn witness(witness: &Verification) -> String {
 /// Renders a legend for the types of dependency that occur in the anomalies.
 pub(super) fn dependencies(explanation: &Explanation) -> Markup {
     let used = |kind: &str| {
-        let mut steps = explanation.anomalies.iter().flat_map(|one| &one.steps);
+        let mut steps = explanation.anomalies.iter().flat_map(|anomaly| &anomaly.steps);
         steps.any(|step| step.edge.as_deref() == Some(kind))
     };
     let kinds = [

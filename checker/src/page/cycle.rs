@@ -6,18 +6,18 @@ use crate::explain::{Anomaly, CycleStep};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 
 /// The x coordinate of the return arrow, to the left of the boxes.
-const RAIL: i32 = 18;
-const BOX: i32 = 38;
-const LINE: i32 = 17;
+const RETURN_ARROW_X: i32 = 18;
+const BOX_X: i32 = 38;
+const LINE_HEIGHT: i32 = 17;
 const PADDING: i32 = 9;
 /// The x coordinate of the arrows between boxes.
-const ARROW: i32 = BOX + 26;
-const HEAD: i32 = 5;
+const ARROW_X: i32 = BOX_X + 26;
+const ARROWHEAD_SIZE: i32 = 5;
 const MIN_WIDTH: i32 = 416;
-/// The x coordinate of a dependency's name. Its evidence follows at `WHY`.
-const NAME: i32 = ARROW + 14;
+/// The x coordinate of a dependency's name. Its evidence follows at `EVIDENCE_X`.
+const NAME: i32 = ARROW_X + 14;
 const NAME_WIDTH: i32 = 62;
-const WHY: i32 = NAME + NAME_WIDTH + 8;
+const EVIDENCE_X: i32 = NAME + NAME_WIDTH + 8;
 
 /// The layout of a transaction and its outgoing dependency.
 struct Row<'a> {
@@ -32,24 +32,24 @@ struct Row<'a> {
 
 pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
     let names = anomaly.steps.iter().map(|step| text::width(&name(step)));
-    let text_left = BOX + PADDING + names.fold(0, i32::max) + PADDING;
+    let text_left = BOX_X + PADDING + names.fold(0, i32::max) + PADDING;
     let longest = anomaly.steps.iter().map(|step| {
         let boxed = text_left + text::width(text_without_name(step)) + PADDING + 4;
-        boxed.max(WHY + text::width(&step.why) + 2)
+        boxed.max(EVIDENCE_X + text::width(&step.why) + 2)
     });
     // Shrink to the widest text plus a margin.
     let width = width.min((longest.fold(0, i32::max) * 11 / 10).max(MIN_WIDTH));
     let mut end = 4;
     let rows = anomaly.steps.iter().map(|step| {
         let lines = text::wrap(text_without_name(step), width - text_left - PADDING - 4);
-        let (top, bottom) = (end, end + lines.len() as i32 * LINE + 2 * PADDING - 3);
+        let (top, bottom) = (end, end + lines.len() as i32 * LINE_HEIGHT + 2 * PADDING - 3);
         let why = match step.edge {
-            Some(_) => text::wrap(&step.why, width - WHY - 2),
+            Some(_) => text::wrap(&step.why, width - EVIDENCE_X - 2),
             None => Vec::new(),
         };
         end = bottom
             + match step.edge {
-                Some(_) => (why.len() as i32 * LINE + 20).max(44),
+                Some(_) => (why.len() as i32 * LINE_HEIGHT + 20).max(44),
                 None => 12,
             };
         Row {
@@ -84,11 +84,11 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
                         line,
                     )
                 } else {
-                    canvas.path([(ARROW, row.bottom), (ARROW, row.end - HEAD)], color, line);
-                    let (left, right) = (ARROW - HEAD, ARROW + HEAD);
-                    let above = row.end - 2 * HEAD;
+                    canvas.path([(ARROW_X, row.bottom), (ARROW_X, row.end - ARROWHEAD_SIZE)], color, line);
+                    let (left, right) = (ARROW_X - ARROWHEAD_SIZE, ARROW_X + ARROWHEAD_SIZE);
+                    let above = row.end - 2 * ARROWHEAD_SIZE;
                     canvas.area(
-                        [(ARROW, row.end), (left, above), (right, above)],
+                        [(ARROW_X, row.end), (left, above), (right, above)],
                         color,
                         1.0,
                     );
@@ -114,19 +114,19 @@ fn transaction(canvas: &mut Canvas, row: &Row<'_>) {
     canvas.group("txn", &tooltip, |canvas| {
         let Frame { left, right, .. } = canvas.frame;
         let (top, bottom) = (row.top, row.bottom);
-        canvas.bar((BOX, right), (top, bottom), Color::Quiet, 1.0);
-        canvas.outline((BOX, right), (top, bottom), Color::Muted, Line::Solid(1));
+        canvas.bar((BOX_X, right), (top, bottom), Color::Quiet, 1.0);
+        canvas.outline((BOX_X, right), (top, bottom), Color::Muted, Line::Solid(1));
         let first = top + PADDING + 6;
         canvas.label(
             name(row.step),
-            (BOX + PADDING, first),
+            (BOX_X + PADDING, first),
             Font::NAME.bold(),
             Side::Left,
         );
         for (at, line) in row.lines.iter().enumerate() {
             canvas.label(
                 line,
-                (left, first + at as i32 * LINE),
+                (left, first + at as i32 * LINE_HEIGHT),
                 Font::NAME,
                 Side::Left,
             );
@@ -137,7 +137,7 @@ fn transaction(canvas: &mut Canvas, row: &Row<'_>) {
 /// Draws the name of a dependency and its evidence beside the arrow.
 fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
     let lines = row.why.len().max(1) as i32;
-    let first = (row.bottom + row.end) / 2 - (lines - 1) * LINE / 2;
+    let first = (row.bottom + row.end) / 2 - (lines - 1) * LINE_HEIGHT / 2;
     canvas.bar(
         (NAME, NAME + NAME_WIDTH),
         (first - 9, first + 8),
@@ -149,7 +149,7 @@ fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
     for (at, line) in row.why.iter().enumerate() {
         canvas.label(
             line,
-            (WHY, first + at as i32 * LINE),
+            (EVIDENCE_X, first + at as i32 * LINE_HEIGHT),
             Font::NAME,
             Side::Left,
         );
@@ -159,17 +159,17 @@ fn dependency(canvas: &mut Canvas, row: &Row<'_>, edge: &str, color: Color) {
 /// Draws the arrow from the last transaction back to the first.
 fn return_arrow(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line: Line) {
     let below = last.end - 6;
-    let way = [
-        (ARROW, last.bottom),
-        (ARROW, below),
-        (RAIL, below),
-        (RAIL, to),
-        (BOX - HEAD, to),
+    let points = [
+        (ARROW_X, last.bottom),
+        (ARROW_X, below),
+        (RETURN_ARROW_X, below),
+        (RETURN_ARROW_X, to),
+        (BOX_X - ARROWHEAD_SIZE, to),
     ];
-    canvas.path(way, color, line);
-    let before = BOX - 2 * HEAD;
+    canvas.path(points, color, line);
+    let before = BOX_X - 2 * ARROWHEAD_SIZE;
     canvas.area(
-        [(BOX, to), (before, to - HEAD), (before, to + HEAD)],
+        [(BOX_X, to), (before, to - ARROWHEAD_SIZE), (before, to + ARROWHEAD_SIZE)],
         color,
         1.0,
     );

@@ -8,16 +8,16 @@ use crate::explain::{DrawnOperation, DrawnOutcome, Explanation, FaultSpan, Longe
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 use std::collections::BTreeMap;
 
-const LANE: i32 = 48;
-const BAR: i32 = 20;
+const LANE_HEIGHT: i32 = 48;
+const BAR_HEIGHT: i32 = 20;
 /// Offset of a bar from the top of its lane. The label goes above the bar.
 const BAR_TOP: i32 = 19;
-const LINE: i32 = 16;
-const FAULT_LINE: i32 = 15;
+const LINE_HEIGHT: i32 = 16;
+const FAULT_LINE_HEIGHT: i32 = 15;
 /// Process names are abbreviated below this width.
 const NARROW: i32 = 600;
 /// The font for the states that the offending operation could have observed.
-const FINDING: Font = Font {
+const FINDING_FONT: Font = Font {
     size: 13.0,
     color: Color::Red,
     bold: true,
@@ -33,9 +33,9 @@ pub(super) fn draw(
     let operations = &explanation.operations;
     // Order lanes by first invocation, so that time runs from top left to bottom right.
     let mut processes: Vec<u64> = Vec::new();
-    for one in operations {
-        if !processes.contains(&one.process) {
-            processes.push(one.process);
+    for drawn_op in operations {
+        if !processes.contains(&drawn_op.process) {
+            processes.push(drawn_op.process);
         }
     }
     let name = |process: &u64| match nodes.get(process) {
@@ -43,10 +43,10 @@ pub(super) fn draw(
         None if narrow => format!("p{process}"),
         _ => captions::process(*process, nodes),
     };
-    let names = processes.iter().map(|one| text::width(&name(one)));
+    let names = processes.iter().map(|process| text::width(&name(process)));
     let layout = Layout::new(explanation, names.fold(40, i32::max) + 8, width);
-    let top = 6 + explanation.faults.len() as i32 * FAULT_LINE;
-    let lanes_end = top + processes.len() as i32 * LANE + 4;
+    let top = 6 + explanation.faults.len() as i32 * FAULT_LINE_HEIGHT;
+    let lanes_end = top + processes.len() as i32 * LANE_HEIGHT + 4;
     let states_top = lanes_end + 22;
     let room = layout.width() - 8;
     let placement = explanation.place.as_ref();
@@ -54,35 +54,35 @@ pub(super) fn draw(
         let stuck = &operations[placement.stuck];
         // Wrap earlier, because this font is larger and bold.
         text::wrap(
-            &format!("✗ {}: {}", stuck.label, captions::found(placement)),
+            &format!("✗ {}: {}", stuck.label, captions::describe_states(placement)),
             room * 5 / 6,
         )
     });
     let finding = finding.unwrap_or_default();
     let finding_top = states_top + if placement.is_some() { 30 } else { 0 };
-    let details_top = finding_top + finding.len() as i32 * LINE + 8;
-    let details = |one: &DrawnOperation| text::wrap(&one.told, room);
+    let details_top = finding_top + finding.len() as i32 * LINE_HEIGHT + 8;
+    let details = |drawn_op: &DrawnOperation| text::wrap(&drawn_op.told, room);
     let max_detail_lines = operations
         .iter()
-        .map(|one| details(one).len())
+        .map(|drawn_op| details(drawn_op).len())
         .max()
         .unwrap_or(1);
     let frame = Frame {
         width: layout.width(),
-        height: details_top + max_detail_lines as i32 * LINE + 4,
+        height: details_top + max_detail_lines as i32 * LINE_HEIGHT + 4,
         left: layout.left,
         right: layout.right,
         top,
         bottom: lanes_end,
     };
-    let lane_of = |process: u64| {
+    let lane_top = |process: u64| {
         let at = processes.iter().position(|other| *other == process);
-        top + at.unwrap_or_default() as i32 * LANE
+        top + at.unwrap_or_default() as i32 * LANE_HEIGHT
     };
     Plot::draw("lanes", title, frame, |canvas| {
         faults(canvas, &explanation.faults, &layout);
         for process in &processes {
-            let y = lane_of(*process) + BAR_TOP + BAR / 2;
+            let y = lane_top(*process) + BAR_TOP + BAR_HEIGHT / 2;
             canvas.label(
                 name(process),
                 (4, y),
@@ -94,22 +94,22 @@ pub(super) fn draw(
         if let Some(placement) = placement {
             // Connect each linearization point to the state strip.
             for point in &layout.points {
-                let from = lane_of(operations[point.operation].process) + BAR_TOP + BAR / 2;
+                let from = lane_top(operations[point.operation].process) + BAR_TOP + BAR_HEIGHT / 2;
                 let line = [(point.x, from), (point.x, states_top + 20)];
-                canvas.path(line, color_of(point), Line::Dotted(1));
+                canvas.path(line, point_color(point), Line::Dotted(1));
             }
             states(canvas, placement, &layout, states_top);
         }
-        for (at, one) in operations.iter().enumerate() {
-            canvas.group("op", &one.told, |canvas| {
-                operation(canvas, operations, at, &layout, lane_of(one.process));
+        for (at, drawn_op) in operations.iter().enumerate() {
+            canvas.group("op", &drawn_op.told, |canvas| {
+                operation(canvas, operations, at, &layout, lane_top(drawn_op.process));
                 canvas.group("detail", "", |canvas| {
-                    lines(canvas, &details(one), details_top, Font::NAME)
+                    lines(canvas, &details(drawn_op), details_top, Font::NAME)
                 });
             });
         }
         times(canvas, &layout);
-        lines(canvas, &finding, finding_top, FINDING);
+        lines(canvas, &finding, finding_top, FINDING_FONT);
         let hint = if narrow {
             "Tap an operation for its details."
         } else {
@@ -123,11 +123,11 @@ pub(super) fn draw(
 
 fn lines(canvas: &mut Canvas, lines: &[String], top: i32, font: Font) {
     for (row, line) in lines.iter().enumerate() {
-        canvas.label(line, (4, top + 8 + row as i32 * LINE), font, Side::Left);
+        canvas.label(line, (4, top + 8 + row as i32 * LINE_HEIGHT), font, Side::Left);
     }
 }
 
-fn color_of(point: &Point) -> Color {
+fn point_color(point: &Point) -> Color {
     match point.number {
         Some(_) => Color::Blue,
         None => Color::Red,
@@ -142,40 +142,40 @@ fn operation(
     layout: &Layout,
     top: i32,
 ) {
-    let one = &operations[at];
-    let (from, to) = (layout.x[one.invoked_at], layout.end_of(one.completed_at));
-    let ending = match one.fate {
+    let drawn_op = &operations[at];
+    let (from, to) = (layout.x[drawn_op.invoked_at], layout.end_of(drawn_op.completed_at));
+    let ending = match drawn_op.fate {
         DrawnOutcome::Happened => "",
         DrawnOutcome::Failed => " (failed)",
         DrawnOutcome::Unknown => " (unknown)",
     };
     let label = text::clip(
-        &format!("{}{ending}", one.label),
-        layout.room(one, operations),
+        &format!("{}{ending}", drawn_op.label),
+        layout.room(drawn_op, operations),
     );
     // A nearly transparent rectangle extends the hover area to the full height of the lane.
-    let wide = (from, to.max(from + text::width(&label)));
-    canvas.bar(wide, (top, top + LANE - 4), Color::Page, 0.01);
-    let (inside, outline, line) = match one.fate {
-        _ if one.stuck => (Some((Color::Red, 0.16)), Color::Red, Line::Solid(2)),
-        _ if one.beside => (None, Color::Muted, Line::Solid(1)),
+    let hover_range = (from, to.max(from + text::width(&label)));
+    canvas.bar(hover_range, (top, top + LANE_HEIGHT - 4), Color::Page, 0.01);
+    let (fill, outline, line) = match drawn_op.fate {
+        _ if drawn_op.stuck => (Some((Color::Red, 0.16)), Color::Red, Line::Solid(2)),
+        _ if drawn_op.beside => (None, Color::Muted, Line::Solid(1)),
         DrawnOutcome::Happened => (Some((Color::Quiet, 1.0)), Color::Blue, Line::Solid(2)),
         DrawnOutcome::Failed => (None, Color::Muted, Line::Dotted(2)),
         DrawnOutcome::Unknown => (Some((Color::Quiet, 0.5)), Color::Amber, Line::Dashed(2)),
     };
-    let (above, below) = (top + BAR_TOP, top + BAR_TOP + BAR);
-    if let Some((color, opacity)) = inside {
+    let (above, below) = (top + BAR_TOP, top + BAR_TOP + BAR_HEIGHT);
+    if let Some((color, opacity)) = fill {
         canvas.bar((from, to), (above, below), color, opacity);
     }
-    match one.completed_at {
+    match drawn_op.completed_at {
         Some(_) => canvas.outline((from, to), (above, below), outline, line),
         // Leave the right side open: the operation may take effect at any later time.
         None => {
-            let around = [(to, above), (from, above), (from, below), (to, below)];
-            canvas.path(around, outline, line);
+            let open_outline = [(to, above), (from, above), (from, below), (to, below)];
+            canvas.path(open_outline, outline, line);
         }
     }
-    let font = if one.stuck {
+    let font = if drawn_op.stuck {
         Font::NAME.color(Color::Red).bold()
     } else {
         Font::NAME
@@ -185,7 +185,7 @@ fn operation(
     for point in layout.points.iter().filter(|point| point.operation == at) {
         number(canvas, point, middle);
     }
-    if one.stuck && layout.points.is_empty() {
+    if drawn_op.stuck && layout.points.is_empty() {
         violation_marker(canvas, ((from + to) / 2, middle));
     }
 }
@@ -208,13 +208,13 @@ fn violation_marker(canvas: &mut Canvas, at: (i32, i32)) {
 fn states(canvas: &mut Canvas, placement: &LongestOrder, layout: &Layout, top: i32) {
     let mut segments: Vec<(i32, &str)> = vec![(layout.left, placement.initial.as_str())];
     for point in &layout.points {
-        let taken = point
+        let step = point
             .number
             .and_then(|number| placement.order.get(number - 1));
         // An operation that leaves the state unchanged does not start a new segment.
-        match (taken, segments.last()) {
-            (Some(taken), Some((_, before))) if taken.after != *before => {
-                segments.push((point.x, &taken.after));
+        match (step, segments.last()) {
+            (Some(step), Some((_, before))) if step.after != *before => {
+                segments.push((point.x, &step.after));
             }
             _ => {}
         }
@@ -246,7 +246,7 @@ fn states(canvas: &mut Canvas, placement: &LongestOrder, layout: &Layout, top: i
 fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
     for (row, fault) in faults.iter().enumerate() {
         let (from, to) = layout.span(fault.from_at, fault.to_at);
-        let top = 3 + row as i32 * FAULT_LINE;
+        let top = 3 + row as i32 * FAULT_LINE_HEIGHT;
         let room = layout.width() - from - 6;
         let until = fault.to.map_or("the end".to_owned(), timestamp);
         let tooltip = format!("{}, {} to {until}", fault.name, timestamp(fault.from));

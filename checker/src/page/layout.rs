@@ -40,20 +40,20 @@ impl Layout {
         let operations = &explanation.operations;
         let count = operations
             .iter()
-            .flat_map(|one| [Some(one.invoked_at), one.completed_at])
+            .flat_map(|drawn_op| [Some(drawn_op.invoked_at), drawn_op.completed_at])
             .flatten()
             .max()
             .map_or(0, |last| last + 1);
         let mut times = vec![0; count];
-        for one in operations {
-            times[one.invoked_at] = one.from;
-            if let (Some(at), Some(to)) = (one.completed_at, one.to) {
+        for drawn_op in operations {
+            times[drawn_op.invoked_at] = drawn_op.from;
+            if let (Some(at), Some(to)) = (drawn_op.completed_at, drawn_op.to) {
                 times[at] = to;
             }
         }
         let label = (width / 3).max(MIN_LABEL_WIDTH);
-        let order = explanation.place.as_ref().map(in_order).unwrap_or_default();
-        let after = gaps_of(&order, explanation);
+        let order = explanation.place.as_ref().map(order_with_offender).unwrap_or_default();
+        let after = preceding_events(&order, explanation);
         let mut points_in = vec![0i32; count];
         after.iter().for_each(|gap| points_in[*gap] += 1);
 
@@ -64,19 +64,19 @@ impl Layout {
             if at > 0 {
                 x[at] = x[at - 1] + GAP + POINT * points_in[at - 1];
             }
-            for one in operations.iter().filter(|one| one.invoked_at < at) {
-                let begin = x[one.invoked_at];
-                if one.completed_at == Some(at) {
+            for drawn_op in operations.iter().filter(|drawn_op| drawn_op.invoked_at < at) {
+                let begin = x[drawn_op.invoked_at];
+                if drawn_op.completed_at == Some(at) {
                     x[at] = x[at].max(begin + MIN_BAR_WIDTH);
                 }
-                if next_in_lane(one, operations) == Some(at) {
-                    x[at] = x[at].max(begin + text::width(&one.label).min(label) + GAP);
+                if next_in_lane(drawn_op, operations) == Some(at) {
+                    x[at] = x[at].max(begin + text::width(&drawn_op.label).min(label) + GAP);
                 }
             }
             end = x[at] + GAP + POINT * points_in[at];
         }
-        for one in operations {
-            end = end.max(x[one.invoked_at] + text::width(&one.label).min(label) + GAP);
+        for drawn_op in operations {
+            end = end.max(x[drawn_op.invoked_at] + text::width(&drawn_op.label).min(label) + GAP);
         }
         let right = end.max(width - GAP);
         spread(&mut x, &times, right - end);
@@ -102,9 +102,9 @@ impl Layout {
     }
 
     /// Returns the width available for a label, up to the next operation in its lane.
-    pub fn room(&self, one: &DrawnOperation, operations: &[DrawnOperation]) -> i32 {
-        let next = next_in_lane(one, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
-        next - self.x[one.invoked_at]
+    pub fn room(&self, drawn_op: &DrawnOperation, operations: &[DrawnOperation]) -> i32 {
+        let next = next_in_lane(drawn_op, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
+        next - self.x[drawn_op.invoked_at]
     }
 
     /// Returns the x range of a fault that began before event `from_at` and ended before event `to_at`. The ends lie
@@ -123,34 +123,34 @@ impl Layout {
         for (position, ((operation, number), gap)) in order.iter().zip(after).enumerate() {
             let in_gap =
                 |after: &[usize]| after.iter().filter(|other| *other == gap).count() as i32;
-            let (all, before) = (in_gap(after), in_gap(&after[..position]));
+            let (total, before) = (in_gap(after), in_gap(&after[..position]));
             let begin = self.x[*gap];
             let end = self.x.get(gap + 1).copied().unwrap_or(self.right);
             self.points.push(Point {
                 operation: *operation,
                 number: *number,
-                x: begin + (end - begin) * (before + 1) / (all + 1),
+                x: begin + (end - begin) * (before + 1) / (total + 1),
             });
         }
     }
 }
 
 /// Returns the invocation event of the next operation in the same lane.
-fn next_in_lane(one: &DrawnOperation, operations: &[DrawnOperation]) -> Option<usize> {
+fn next_in_lane(drawn_op: &DrawnOperation, operations: &[DrawnOperation]) -> Option<usize> {
     operations
         .iter()
-        .filter(|other| other.process == one.process && other.invoked_at > one.invoked_at)
+        .filter(|other| other.process == drawn_op.process && other.invoked_at > drawn_op.invoked_at)
         .map(|other| other.invoked_at)
         .min()
 }
 
 /// Returns the operations of the legal order with their numbers, with the offending operation inserted.
-fn in_order(placement: &LongestOrder) -> Vec<(usize, Option<usize>)> {
+fn order_with_offender(placement: &LongestOrder) -> Vec<(usize, Option<usize>)> {
     let mut order: Vec<(usize, Option<usize>)> = placement
         .order
         .iter()
         .enumerate()
-        .map(|(at, taken)| (taken.operation, Some(at + 1)))
+        .map(|(at, step)| (step.operation, Some(at + 1)))
         .collect();
     order.insert(placement.before.min(order.len()), (placement.stuck, None));
     order
@@ -158,7 +158,7 @@ fn in_order(placement: &LongestOrder) -> Vec<(usize, Option<usize>)> {
 
 /// Returns the event that each linearization point follows: the latest invocation in the order so far. Each operation
 /// thus takes effect as early as possible, which is before its own completion.
-fn gaps_of(order: &[(usize, Option<usize>)], explanation: &Explanation) -> Vec<usize> {
+fn preceding_events(order: &[(usize, Option<usize>)], explanation: &Explanation) -> Vec<usize> {
     let mut latest = 0;
     order
         .iter()
@@ -178,10 +178,10 @@ fn spread(x: &mut [i32], times: &[u64], room: i32) {
         let gap = times[at].saturating_sub(times[at - 1]);
         (2.0 + gap as f64 / 1e3).log2()
     };
-    let all: f64 = (1..x.len()).map(weight).sum();
-    let mut moved = 0.0;
+    let total: f64 = (1..x.len()).map(weight).sum();
+    let mut shift = 0.0;
     for (at, x) in x.iter_mut().enumerate().skip(1) {
-        moved += f64::from(room) * weight(at) / all;
-        *x += moved.round() as i32;
+        shift += f64::from(room) * weight(at) / total;
+        *x += shift.round() as i32;
     }
 }

@@ -3,24 +3,24 @@
 pub(super) use crate::page::draw::width;
 
 /// Truncates text to a width in pixels, marking the cut with an ellipsis.
-pub(super) fn clip(text: &str, to: i32) -> String {
-    let room = (to / width("x")).max(1) as usize;
-    if text.chars().count() <= room {
+pub(super) fn clip(text: &str, max_width: i32) -> String {
+    let max_chars = (max_width / width("x")).max(1) as usize;
+    if text.chars().count() <= max_chars {
         return text.to_owned();
     }
-    let mut cut: String = text.chars().take(room.saturating_sub(1)).collect();
-    cut.push('…');
-    cut
+    let mut clipped: String = text.chars().take(max_chars.saturating_sub(1)).collect();
+    clipped.push('…');
+    clipped
 }
 
 /// Wraps text at word boundaries to a width in pixels. A word that is too long is clipped on its own line.
-pub(super) fn wrap(text: &str, to: i32) -> Vec<String> {
+pub(super) fn wrap(text: &str, max_width: i32) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let mut line = String::new();
     for word in text.split_whitespace() {
-        let longer = width(&line) + width(word) + width(" ");
-        if !line.is_empty() && longer > to {
-            lines.push(clip(&std::mem::take(&mut line), to));
+        let extended_width = width(&line) + width(word) + width(" ");
+        if !line.is_empty() && extended_width > max_width {
+            lines.push(clip(&std::mem::take(&mut line), max_width));
         }
         if !line.is_empty() {
             line.push(' ');
@@ -28,7 +28,7 @@ pub(super) fn wrap(text: &str, to: i32) -> Vec<String> {
         line.push_str(word);
     }
     if !line.is_empty() {
-        lines.push(clip(&line, to));
+        lines.push(clip(&line, max_width));
     }
     lines
 }

@@ -141,27 +141,27 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
     } = explanation;
     let ends = operations
         .iter()
-        .map(|one| one.completed_at.unwrap_or(one.invoked_at + 1));
+        .map(|operation| operation.completed_at.unwrap_or(operation.invoked_at + 1));
     let last = ends.max().unwrap_or(0);
     writeln!(f)?;
-    for one in operations {
-        let (end, mark) = one.completed_at.map_or((last, '>'), |end| (end, '|'));
+    for operation in operations {
+        let (end, mark) = operation.completed_at.map_or((last, '>'), |end| (end, '|'));
         let bar = format!(
             "{}|{}{mark}",
-            "  ".repeat(one.invoked_at),
-            "-".repeat(2 * (end - one.invoked_at) - 1)
+            "  ".repeat(operation.invoked_at),
+            "-".repeat(2 * (end - operation.invoked_at) - 1)
         );
-        let remark = match one.fate {
-            _ if one.stuck => "  <- impossible",
+        let remark = match operation.fate {
+            _ if operation.stuck => "  <- impossible",
             DrawnOutcome::Happened => "",
             DrawnOutcome::Failed => "  (failed)",
             DrawnOutcome::Unknown => "  (outcome unknown)",
         };
-        let (width, label) = (2 * last + 1, shown::inline(&one.label));
+        let (width, label) = (2 * last + 1, shown::inline(&operation.label));
         writeln!(
             f,
             "  process {:<3} {bar:width$}  {label}{remark}",
-            one.process
+            operation.process
         )?;
     }
     write!(

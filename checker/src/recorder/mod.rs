@@ -101,9 +101,9 @@ impl<I, O> Recorder<I, O> {
     fn into_calls(self) -> Vec<Call<I, O>> {
         let logs = lock(&self.logs);
         // Lock all logs at once, because clients may still be running.
-        let mut held: Vec<_> = logs.iter().map(|log| lock(log)).collect();
+        let mut guards: Vec<_> = logs.iter().map(|log| lock(log)).collect();
         let mut calls = Vec::new();
-        for (mut process, log) in (0..).zip(&mut held) {
+        for (mut process, log) in (0..).zip(&mut guards) {
             for call in log.drain(..) {
                 let is_unknown = call.completed.is_none();
                 calls.push(Call { process, ..call });

@@ -128,17 +128,17 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             text,
         };
         // Skip formatting the inputs and outputs unless there is a violation.
-        let bare = history(
+        let unlabeled = history(
             &model.calls,
             |id, input| op(id, input, Arc::default()),
             |_| Ret::Done,
         );
-        let verdict = checker(&model).check(&bare, budget);
-        let (events, calls) = (bare.events.len(), model.calls.len());
+        let verdict = checker(&model).check(&unlabeled, budget);
+        let (events, calls) = (unlabeled.events.len(), model.calls.len());
         if verdict.valid != Validity::Invalid {
             return CheckResult::unexplained(NAME, events, verdict);
         }
-        let mut described = history(
+        let mut labeled = history(
             &model.calls,
             |id, input| op(id, input, format!("{input:?}").into()),
             |output| Ret::Value(Value::Text(format!("{output:?}").into())),
@@ -147,17 +147,17 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             .details
             .get("key")
             .and_then(|key| serde_json::from_value::<Key>(key.clone()).ok());
-        described
+        labeled
             .events
             .retain(|event| key.is_none() || event.op.key() == key.as_ref());
         let deadline = budget
             .deadline(Instant::now())
             .min(Instant::now() + explain::DEFAULT_TIME_LIMIT);
-        truncate_at_violation(&mut described, &model, deadline, budget.memory);
+        truncate_at_violation(&mut labeled, &model, deadline, budget.memory);
         let (settled, model) =
-            settled(&described, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
-        described.events.drain(..2 * settled);
-        let mut result = CheckResult::new(&described, NAME, &[Box::new(checker(&model))], budget);
+            settled(&labeled, &model, limits(deadline, budget.memory)).unwrap_or((0, model));
+        labeled.events.drain(..2 * settled);
+        let mut result = CheckResult::new(&labeled, NAME, &[Box::new(checker(&model))], budget);
         if result.validity() != Validity::Invalid {
             return CheckResult::unexplained(NAME, events, verdict);
         }
@@ -219,14 +219,14 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
         ..limits
     };
     // Keep the last write out of the prefix, because the violation contradicts it.
-    let culprit = operations.iter().max_by_key(|one| one.completed_at)?;
-    let last_write = operations.iter().rposition(|one| {
-        one.is_ok() && !one.op().is_read_only() && one.completed_at < Some(culprit.invoked_at)
+    let culprit = operations.iter().max_by_key(|operation| operation.completed_at)?;
+    let last_write = operations.iter().rposition(|operation| {
+        operation.is_ok() && !operation.op().is_read_only() && operation.completed_at < Some(culprit.invoked_at)
     })?;
-    let pauses = (1..=last_write)
+    let quiescent_points = (1..=last_write)
         .rev()
         .filter(|count| operations[*count].invoked_at == 2 * count);
-    pauses
+    quiescent_points
         .take_while(|_| Instant::now() < limits.deadline)
         .find_map(|count| {
             let next = operations[count];
@@ -240,8 +240,8 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
                 ..next
             };
             let with_probe = [&operations[..count], &[probe]].concat();
-            let (mut placements, are_all) =
+            let (mut placements, is_exhaustive) =
                 checker(model).placements(&with_probe, &probe, 2, limits);
-            Some((count, placements.pop().filter(|_| are_all)?.state))
+            Some((count, placements.pop().filter(|_| is_exhaustive)?.state))
         })
 }

@@ -11,15 +11,15 @@ pub fn decide(mut members: Vec<(u64, Span<'_>)>) -> Proof {
     let mut rest = all;
     while let Some((block, _)) = rest.first() {
         let (members, after) = rest.split_at(rest.partition_point(|(other, _)| other == block));
-        if let Some((_, late)) = members.iter().find(|(_, span)| span.deadline < latest_call) {
+        if let Some((_, violator)) = members.iter().find(|(_, span)| span.deadline < latest_call) {
             // Report the first operation of an earlier block that was called after this deadline.
             let before = all.iter().take_while(|(other, _)| other < block);
-            let after_it = before.filter(|(_, span)| span.call > late.deadline);
-            let first = after_it.min_by_key(|(_, span)| span.call);
+            let called_later = before.filter(|(_, span)| span.call > violator.deadline);
+            let first = called_later.min_by_key(|(_, span)| span.call);
             return Err(first
                 .map(|(_, span)| span.at)
                 .into_iter()
-                .chain([late.at])
+                .chain([violator.at])
                 .collect());
         }
         if let Some((_, last)) = members.last() {

@@ -100,10 +100,10 @@ fn out_of_bounds(additions: &[Span<'_>], reads: &[(i64, Span<'_>)]) -> Option<us
         let after = sums[1..].partition_point(|(other, _)| *other < time);
         sums[after].1
     };
-    let (begun, ended) = (sums(|span| span.call), sums(|span| span.deadline));
+    let (sums_by_call, sums_by_deadline) = (sums(|span| span.call), sums(|span| span.deadline));
     let outside = |(sum, read): &&(i64, Span<'_>)| {
-        let [certainly_below, certainly_above] = before(&ended, read.call);
-        let [below, above] = before(&begun, read.deadline);
+        let [certainly_below, certainly_above] = before(&sums_by_deadline, read.call);
+        let [below, above] = before(&sums_by_call, read.deadline);
         let sum = i128::from(*sum);
         // Each bound is the completed additions plus the concurrent ones that move the sum in that direction.
         sum < certainly_above + below || sum > certainly_below + above
@@ -114,10 +114,10 @@ fn out_of_bounds(additions: &[Span<'_>], reads: &[(i64, Span<'_>)]) -> Option<us
 /// Returns the reads that conflict at an instant: those that complete there, and the last one called before it.
 fn reads_at(instant: u32, reads: &[(usize, Span<'_>)]) -> Vec<usize> {
     let spans = || reads.iter().map(|(_, span)| span);
-    let ends = spans().filter(|read| read.deadline - 1 == instant);
-    let began = spans().filter(|read| read.call <= instant);
-    let began = began.max_by_key(|read| read.call);
-    ends.chain(began).map(|read| read.at).collect()
+    let completing = spans().filter(|read| read.deadline - 1 == instant);
+    let called_before = spans().filter(|read| read.call <= instant);
+    let called_before = called_before.max_by_key(|read| read.call);
+    completing.chain(called_before).map(|read| read.at).collect()
 }
 
 /// Returns a valid order of the additions, or the instant at which scheduling fails. `reads` must be sorted by count.
@@ -146,11 +146,11 @@ fn schedule(additions: &[Span<'_>], reads: &[(usize, Span<'_>)]) -> Result<Vec<u
     instants.dedup();
     let mut by_call: Vec<&Span<'_>> = additions.iter().collect();
     by_call.sort_unstable_by_key(|addition| addition.call);
-    let mut to_come = by_call.into_iter().peekable();
+    let mut uncalled = by_call.into_iter().peekable();
     let mut waiting = BinaryHeap::new();
     let mut order: Vec<usize> = Vec::with_capacity(additions.len());
     for instant in instants {
-        while let Some(addition) = to_come.next_if(|addition| addition.call <= instant) {
+        while let Some(addition) = uncalled.next_if(|addition| addition.call <= instant) {
             waiting.push(Reverse((addition.deadline, addition.at)));
         }
         loop {

@@ -85,7 +85,7 @@ struct Queue<'a> {
     bounds: Vec<Bounds>,
     found_empty: Vec<Span<'a>>,
     /// The indeterminate dequeues, in call order.
-    unseen: Vec<Span<'a>>,
+    indeterminate: Vec<Span<'a>>,
 }
 
 /// Decides linearizability, or returns `None` if the precondition does not hold or the result is inconclusive.
@@ -103,7 +103,7 @@ fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let mut lifetimes: Vec<Lifetime<'_>> = Vec::new();
     let mut numbers: HashMap<&Value, usize> = HashMap::new();
     let mut dequeues: Vec<(&Value, Span<'_>)> = Vec::new();
-    let mut unseen: Vec<Span<'_>> = Vec::new();
+    let mut indeterminate: Vec<Span<'_>> = Vec::new();
     for span in spans(operations, end) {
         match (span.op, span.ret) {
             (Op::Enqueue { value, .. }, None | Some(Ret::Done)) => {
@@ -116,7 +116,7 @@ fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
                 });
             }
             (Op::Dequeue { .. }, Some(Ret::Value(seen))) => dequeues.push((seen, span)),
-            (Op::Dequeue { .. }, None) => unseen.push(span),
+            (Op::Dequeue { .. }, None) => indeterminate.push(span),
             _ => return None,
         }
     }
@@ -138,14 +138,14 @@ fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let bounds: Result<Vec<Bounds>, Vec<usize>> = lifetimes.iter().map(Lifetime::bounds).collect();
     let bounds = match bounds {
         Ok(bounds) => bounds,
-        Err(early) => return Some(Err(early)),
+        Err(conflict) => return Some(Err(conflict)),
     };
-    unseen.sort_unstable_by_key(|span| span.call);
+    indeterminate.sort_unstable_by_key(|span| span.call);
     let queue = Queue {
         lifetimes,
         bounds,
         found_empty,
-        unseen,
+        indeterminate,
     };
     queue.decide()
 }
@@ -176,7 +176,7 @@ impl Lifetime<'_> {
 
 impl Queue<'_> {
     fn decide(&self) -> Option<Proof> {
-        let choices: &[Choice] = if self.unseen.is_empty() || self.found_empty.is_empty() {
+        let choices: &[Choice] = if self.indeterminate.is_empty() || self.found_empty.is_empty() {
             &[Choice::Empty]
         } else {
             &[Choice::Empty, Choice::First, Choice::Last]
@@ -206,24 +206,24 @@ impl Queue<'_> {
             .filter(|(from, to)| from < to);
         let mut inside: Vec<(u32, u32)> = inside.collect();
         inside.sort_unstable();
-        let mut filled: Vec<(u32, u32)> = Vec::new();
+        let mut occupied: Vec<(u32, u32)> = Vec::new();
         for (from, to) in inside {
-            match filled.last_mut() {
+            match occupied.last_mut() {
                 Some(last) if from <= last.1 => last.1 = last.1.max(to),
-                _ => filled.push((from, to)),
+                _ => occupied.push((from, to)),
             }
         }
         let first = |empty: &Span<'_>| {
-            let next = filled.partition_point(|(_, to)| *to <= empty.call);
-            match filled.get(next) {
+            let next = occupied.partition_point(|(_, to)| *to <= empty.call);
+            match occupied.get(next) {
                 Some((from, to)) if *from <= empty.call => *to,
                 _ => empty.call,
             }
         };
         let last = |empty: &Span<'_>| {
             let instant = empty.deadline - 1;
-            let before = filled.partition_point(|(from, _)| *from <= instant);
-            match before.checked_sub(1).map(|at| filled[at]) {
+            let before = occupied.partition_point(|(from, _)| *from <= instant);
+            match before.checked_sub(1).map(|at| occupied[at]) {
                 Some((from, to)) if instant < to => from.checked_sub(1),
                 _ => Some(instant),
             }
@@ -235,7 +235,7 @@ impl Queue<'_> {
                 Choice::Last => last(empty).unwrap_or(NO_DEADLINE),
             };
             if instant < empty.call || instant >= empty.deadline {
-                return Err(self.not_empty(empty));
+                return Err(self.explain_non_empty(empty));
             }
             cuts.push(Cut {
                 instant,
@@ -248,33 +248,33 @@ impl Queue<'_> {
 
     /// Returns an empty dequeue together with the operations on a few values that kept the queue non-empty throughout
     /// it.
-    fn not_empty(&self, empty: &Span<'_>) -> Vec<usize> {
+    fn explain_non_empty(&self, empty: &Span<'_>) -> Vec<usize> {
         let mut inside: Vec<(&Bounds, &Lifetime<'_>)> =
             self.bounds.iter().zip(&self.lifetimes).collect();
         inside.sort_unstable_by_key(|(bounds, _)| bounds.enqueue_deadline);
         let mut inside = inside.into_iter().peekable();
-        let mut named = vec![empty.at];
+        let mut involved = vec![empty.at];
         let mut instant = empty.call;
         // Among the values enqueued by this instant, pick the one that stayed longest.
         let mut longest: Option<(&Bounds, &Lifetime<'_>)> = None;
         while instant < empty.deadline {
-            while let Some(one) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= instant) {
-                if longest.is_none_or(|(longest, _)| longest.dequeue_call < one.0.dequeue_call) {
-                    longest = Some(one);
+            while let Some(entry) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= instant) {
+                if longest.is_none_or(|(longest, _)| longest.dequeue_call < entry.0.dequeue_call) {
+                    longest = Some(entry);
                 }
             }
-            let Some((bounds, lifetime)) = longest.filter(|(one, _)| one.dequeue_call > instant)
+            let Some((bounds, lifetime)) = longest.filter(|(entry, _)| entry.dequeue_call > instant)
             else {
                 break;
             };
             instant = bounds.dequeue_call;
-            named.push(lifetime.enqueue.at);
+            involved.push(lifetime.enqueue.at);
             // A later dequeue matters only if it is the sole evidence that the value was in the queue.
-            let matters =
+            let is_relevant =
                 instant < empty.deadline || bounds.enqueue_deadline < lifetime.enqueue.deadline;
-            named.extend(lifetime.dequeue.filter(|_| matters).map(|span| span.at));
+            involved.extend(lifetime.dequeue.filter(|_| is_relevant).map(|span| span.at));
         }
-        named
+        involved
     }
 
     /// Builds a linearization for the given cuts, as indices into the operations.
@@ -289,15 +289,15 @@ impl Queue<'_> {
             segments[cuts.partition_point(|cut| cut.instant < inside_from)].push(at);
         }
         let mut linearization = Vec::new();
-        let mut taken = vec![false; self.bounds.len()];
-        let mut unseen = self.unseen.iter();
+        let mut is_ordered = vec![false; self.bounds.len()];
+        let mut indeterminate = self.indeterminate.iter();
         for (number, segment) in segments.iter().enumerate() {
             let cut = cuts.get(number);
             let end = cut.map_or(NO_DEADLINE, |cut| cut.instant);
             // Each effect is (instant, position in the value order, whether it is the dequeue, operation).
             let mut effects: Vec<(u32, usize, bool, usize)> = Vec::new();
             let (mut enqueued, mut dequeued) = (0, 0);
-            let order = self.order(segment, end, &mut taken, &mut unseen)?;
+            let order = self.order(segment, end, &mut is_ordered, &mut indeterminate)?;
             for (rank, (at, dequeuer)) in order.into_iter().enumerate() {
                 enqueued = self.bounds[at].enqueue_call.max(enqueued);
                 effects.push((enqueued, rank, false, self.lifetimes[at].enqueue.at));
@@ -313,14 +313,14 @@ impl Queue<'_> {
         Ok(linearization)
     }
 
-    /// Orders the values of a segment so that both interval orders are respected, and marks them as taken. Each value
+    /// Orders the values of a segment so that both interval orders are respected, and marks them in `is_ordered`. Each value
     /// comes with the indeterminate dequeue that removed it, if any. The queue must be empty again by `end`.
     fn order<'s>(
         &self,
         segment: &[usize],
         end: u32,
-        taken: &mut [bool],
-        unseen: &mut std::slice::Iter<'s, Span<'s>>,
+        is_ordered: &mut [bool],
+        indeterminate: &mut std::slice::Iter<'s, Span<'s>>,
     ) -> Result<Vec<(usize, Option<Span<'s>>)>, Vec<usize>> {
         let bounds = &self.bounds;
         let sorted = |key: fn(&Bounds) -> u32| {
@@ -334,9 +334,9 @@ impl Queue<'_> {
         let mut candidates = BinaryHeap::new();
         let mut order = Vec::with_capacity(segment.len());
         while order.len() < segment.len() {
-            while by_enqueue_deadline.next_if(|at| taken[*at]).is_some() {}
-            while by_dequeue_deadline.next_if(|at| taken[*at]).is_some() {}
-            // These iterators are not empty, since some values have not been taken yet.
+            while by_enqueue_deadline.next_if(|at| is_ordered[*at]).is_some() {}
+            while by_dequeue_deadline.next_if(|at| is_ordered[*at]).is_some() {}
+            // These iterators are not empty, since some values have not been ordered yet.
             let earliest = *by_enqueue_deadline.peek().ok_or_else(Vec::new)?;
             let first_out = *by_dequeue_deadline.peek().ok_or_else(Vec::new)?;
             let enqueue_deadline = bounds[earliest].enqueue_deadline;
@@ -346,13 +346,13 @@ impl Queue<'_> {
             {
                 candidates.push(Reverse((bounds[at].dequeue_call, at)));
             }
-            while candidates.peek().is_some_and(|first| taken[first.0.1]) {
+            while candidates.peek().is_some_and(|first| is_ordered[first.0.1]) {
                 candidates.pop();
             }
             let Reverse((dequeue_call, at)) = *candidates.peek().ok_or_else(Vec::new)?;
             if dequeue_call <= deadline {
                 candidates.pop();
-                taken[at] = true;
+                is_ordered[at] = true;
                 order.push((at, None));
                 continue;
             }
@@ -367,9 +367,9 @@ impl Queue<'_> {
             if bounds[earliest].dequeue_call != NO_DEADLINE {
                 return Err(contradiction());
             }
-            let dequeuer = unseen.next().filter(|dequeuer| dequeuer.call <= deadline);
+            let dequeuer = indeterminate.next().filter(|dequeuer| dequeuer.call <= deadline);
             let dequeuer = dequeuer.ok_or_else(contradiction)?;
-            taken[earliest] = true;
+            is_ordered[earliest] = true;
             order.push((earliest, Some(*dequeuer)));
         }
         Ok(order)
@@ -388,7 +388,7 @@ mod tests {
             value: n.into(),
         };
         let dequeue = || Op::Dequeue { key: 1.into() };
-        let got = |value: Value| Phase::Ok(Ret::Value(value));
+        let returned = |value: Value| Phase::Ok(Ret::Value(value));
         // The last value is irrelevant to the violation.
         let steps = [
             (0, enqueue(1), Phase::Invoke),
@@ -397,10 +397,10 @@ mod tests {
             (0, enqueue(2), Phase::Invoke),
             (0, enqueue(2), Phase::Ok(Ret::Done)),
             (2, dequeue(), Phase::Invoke),
-            (2, dequeue(), got(Value::Int(1))),
+            (2, dequeue(), returned(Value::Int(1))),
             (0, enqueue(3), Phase::Invoke),
             (0, enqueue(3), Phase::Ok(Ret::Done)),
-            (1, dequeue(), got(Value::Nil)),
+            (1, dequeue(), returned(Value::Nil)),
         ];
         let events = (0..).zip(steps).map(|(index, (process, op, phase))| Event {
             index,
@@ -416,7 +416,7 @@ mod tests {
         let operations = history.operations().unwrap();
         let mut found = contradiction(&operations);
         found.sort_unstable();
-        let named = found.iter().map(|at| operations[*at].invocation.index);
-        assert_eq!(named.collect::<Vec<_>>(), [0, 2, 3, 5]);
+        let involved = found.iter().map(|at| operations[*at].invocation.index);
+        assert_eq!(involved.collect::<Vec<_>>(), [0, 2, 3, 5]);
     }
 }

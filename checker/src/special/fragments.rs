@@ -35,7 +35,7 @@ type Writer = Option<usize>;
 pub(crate) fn prove(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     operations
         .iter()
-        .find(|one| matches!(one.op(), Op::Concat { .. }))?;
+        .find(|operation| matches!(operation.op(), Op::Concat { .. }))?;
     let fragments = Fragments::new(spans(operations, end))?;
     let mut guessed = false;
     match fragments.as_register(operations, true, &mut guessed)? {
@@ -93,15 +93,15 @@ impl<'a> Fragments<'a> {
     /// Fills `chain` with the writers of a string's fragments from last to first, or clears it if a fragment has no
     /// writer. Returns whether any writer was guessed.
     fn split(&self, mut text: &[u8], read: &Span<'_>, chain: &mut Vec<Writer>) -> bool {
-        let over = self
+        let completed_puts = self
             .puts
             .partition_point(|(deadline, _)| *deadline < read.call);
-        let since = self.puts[..over].last().map(|(_, call)| *call);
+        let last_put_call = self.puts[..completed_puts].last().map(|(_, call)| *call);
         let mut guessed = false;
         chain.clear();
         loop {
             // The best writer so far, and the length of the string before its fragment.
-            let mut latest = (text.is_empty() && since.is_none()).then_some((None, None));
+            let mut latest = (text.is_empty() && last_put_call.is_none()).then_some((None, None));
             for cut in self
                 .lengths
                 .iter()
@@ -112,7 +112,7 @@ impl<'a> Fragments<'a> {
                     let appends = matches!(span.op, Op::Concat { .. });
                     if (appends || cut == 0)
                         && span.call < read.deadline
-                        && Some(span.deadline) >= since
+                        && Some(span.deadline) >= last_put_call
                     {
                         guessed |= latest.is_some();
                         latest = latest.max(Some((Some(at), appends.then_some(cut))));
@@ -152,16 +152,16 @@ impl<'a> Fragments<'a> {
                 return Some(Err(vec![read.at]));
             }
             for (later, writer) in [at].iter().chain(chain.iter().flatten()).zip(&chain) {
-                let (known, by) = *found[*later].get_or_insert((*writer, read.at));
+                let (known, first_read) = *found[*later].get_or_insert((*writer, read.at));
                 if known != *writer {
-                    return Some(Err(vec![by, read.at]));
+                    return Some(Err(vec![first_read, read.at]));
                 }
             }
         }
         let value = |writer: Writer| writer.map_or(Value::Nil, |at| Value::Int(at as i64));
         let mut events = Vec::with_capacity(found.len());
         for (at, (span, found)) in self.spans.iter().zip(found).enumerate() {
-            let (key, own) = (SINGLE_KEY, value(Some(at)));
+            let (key, own_value) = (SINGLE_KEY, value(Some(at)));
             let (op, ret) = match (span.op, found) {
                 (Op::Read { .. }, None) => continue,
                 (Op::Read { .. }, Some((writer, _))) => {
@@ -171,11 +171,11 @@ impl<'a> Fragments<'a> {
                     Op::Cas {
                         key,
                         from: value(writer),
-                        to: own,
+                        to: own_value,
                     },
                     Ret::Done,
                 ),
-                (_, None) => (Op::Write { key, value: own }, Ret::Done),
+                (_, None) => (Op::Write { key, value: own_value }, Ret::Done),
             };
             events.push((
                 span,
@@ -192,13 +192,13 @@ impl<'a> Fragments<'a> {
             invoked_at: span.call as usize,
             completed_at: (span.deadline != NO_DEADLINE).then_some(span.deadline as usize),
         }));
-        let back =
+        let to_original_indices =
             |indices: Vec<u32>| Vec::from_iter(indices.iter().map(|at| events[*at as usize].0.at));
         Some(
             Linearizable::cas_register()
                 .at_first_try(&register)?
-                .map(back)
-                .map_err(back),
+                .map(to_original_indices)
+                .map_err(to_original_indices),
         )
     }
 }

@@ -58,11 +58,11 @@ fn solve(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     let after = 2 * longest.len() as u64 + 1;
     let unseen = appends.into_values().filter(|append| !append.is_optional());
     members.extend(unseen.map(|append| (after, append)));
-    Some(blocks::decide(members).map_err(|mut few| {
+    Some(blocks::decide(members).map_err(|mut conflicting| {
         // Include the longest read, since it establishes the order of the appends.
-        if !longest.is_empty() && !few.contains(&longest_at) {
-            few.push(longest_at);
+        if !longest.is_empty() && !conflicting.contains(&longest_at) {
+            conflicting.push(longest_at);
         }
-        few
+        conflicting
     }))
 }

@@ -52,21 +52,21 @@ struct Texts<'a> {
 }
 
 /// Returns the footprint of each class of operations on a register with the given initial value, or `None` if the
-/// precondition does not hold. `alone` computes the footprint of an operation other than a concatenation.
+/// precondition does not hold. `base_footprint` computes the footprint of an operation other than a concatenation.
 pub fn footprints(
     initial: &Value,
     operations: &[OperationClass<'_>],
-    alone: fn(&Op, Option<&Ret>) -> Option<Footprint>,
+    base_footprint: fn(&Op, Option<&Ret>) -> Option<Footprint>,
 ) -> Option<Vec<Footprint>> {
     if !operations.iter().any(|class| is_concat(class.op)) {
         let all = operations.iter();
-        return all.map(|class| alone(class.op, class.ret)).collect();
+        return all.map(|class| base_footprint(class.op, class.ret)).collect();
     }
     let known: Vec<Option<Footprint>> = operations
         .iter()
         .map(|class| match class.op {
             Op::Concat { .. } => None,
-            op => alone(op, class.ret),
+            op => base_footprint(op, class.ret),
         })
         .collect();
     let mut texts = Texts::new(initial, operations, &known)?;
@@ -103,8 +103,8 @@ impl<'a> Texts<'a> {
         for (at, (class, known)) in operations.iter().zip(known).enumerate() {
             if let Op::Concat { suffix, .. } = class.op {
                 let returned = matches!(class.ret, None | Some(Ret::Done));
-                let twice = texts.suffixes.insert(suffix, at).is_some();
-                if !returned || twice || class.count != 1 || suffix.is_empty() {
+                let is_duplicate = texts.suffixes.insert(suffix, at).is_some();
+                if !returned || is_duplicate || class.count != 1 || suffix.is_empty() {
                     return None;
                 }
                 texts.lengths.push(suffix.len());
@@ -207,8 +207,8 @@ impl<'a> Texts<'a> {
                 return None;
             }
         }
-        let elsewhere = self.written.contains_key(value) || value == self.initial;
-        if found.is_some() && elsewhere {
+        let has_other_writer = self.written.contains_key(value) || value == self.initial;
+        if found.is_some() && has_other_writer {
             None
         } else {
             Some(found)
@@ -233,14 +233,14 @@ impl<'a> Texts<'a> {
                 },
             });
         };
-        let (Some(found), Some(left), None) = (&footprint.observes, &footprint.installs, class.ret)
+        let (Some(found), Some(installed), None) = (&footprint.observes, &footprint.installs, class.ret)
         else {
             return Some(footprint.clone());
         };
-        if !self.seen.contains(left) {
+        if !self.seen.contains(installed) {
             return Some(Footprint {
                 observes: Some(unobserved_value(at)),
-                installs: Some(left.clone()),
+                installs: Some(installed.clone()),
             });
         }
         // If it took effect, its expected value may have come from a concatenation that no other operation observed.

@@ -1,9 +1,9 @@
 //! The number of random histories that property tests check.
 
-/// Returns `usual`, or the value of `SHAKEDOWN_HISTORIES` if that is larger.
-pub fn cases(usual: u64) -> u64 {
-    let wanted = std::env::var("SHAKEDOWN_HISTORIES");
-    wanted.map_or(usual, |wanted| {
-        usual.max(wanted.parse().expect("SHAKEDOWN_HISTORIES is a number"))
+/// Returns `default_count`, or the value of `SHAKEDOWN_HISTORIES` if that is larger.
+pub fn cases(default_count: u64) -> u64 {
+    let configured = std::env::var("SHAKEDOWN_HISTORIES");
+    configured.map_or(default_count, |configured| {
+        default_count.max(configured.parse().expect("SHAKEDOWN_HISTORIES is a number"))
     })
 }

@@ -60,7 +60,7 @@ pub fn agree<O: Object>(
 /// Asserts that an invalid verdict mentions operations in its reason and lists them in its details. With
 /// [`Witness::Alone`], also asserts that they reproduce the violation in isolation.
 pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, witness: Witness) {
-    let named = named(&verdict.reason);
+    let mentioned_indices = mentioned_indices(&verdict.reason);
     let listed: BTreeSet<u64> = verdict.details["operations"]
         .as_array()
         .expect("a list of operations")
@@ -68,20 +68,20 @@ pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, wit
         .map(|index| index.as_u64().expect("an index"))
         .collect();
     assert!(
-        !named.is_empty(),
+        !mentioned_indices.is_empty(),
         "no operation is named: {}",
         verdict.reason
     );
-    assert!(named.is_subset(&listed), "{listed:?}: {}", verdict.reason);
+    assert!(mentioned_indices.is_subset(&listed), "{listed:?}: {}", verdict.reason);
     assert!(!verdict.reason.contains('\n') && !verdict.reason.ends_with('.'));
     for index in &listed {
         assert_eq!(history.events[*index as usize].phase, Phase::Invoke);
     }
     if witness == Witness::Alone {
-        let part = only(history, &listed);
-        let again = check(checker, &part);
+        let part = subhistory(history, &listed);
+        let recheck = check(checker, &part);
         assert_eq!(
-            again.valid,
+            recheck.valid,
             Validity::Invalid,
             "{}\n{}\nalone:\n{}",
             verdict.reason,
@@ -92,14 +92,14 @@ pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, wit
 }
 
 /// Extracts the operation indices from a reason.
-fn named(reason: &str) -> BTreeSet<u64> {
+fn mentioned_indices(reason: &str) -> BTreeSet<u64> {
     let parts = reason.split("(index ").skip(1);
     let numbers = parts.filter_map(|part| part.split(')').next()?.parse().ok());
     numbers.collect()
 }
 
 /// Returns the subhistory of the given invocations.
-fn only(history: &History, invocations: &BTreeSet<u64>) -> History {
+fn subhistory(history: &History, invocations: &BTreeSet<u64>) -> History {
     let operations = crate::simulation::operations(history);
     let retained: BTreeSet<u64> = operations
         .iter()

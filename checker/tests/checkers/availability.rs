@@ -8,15 +8,15 @@ const RUNS: u64 = 2_000;
 const SECOND: u64 = 1_000_000_000;
 
 fn attempts(rng: &mut Pcg64) -> Vec<Attempt> {
-    let up = [0.02, 0.2, 0.9][rng.random_range(0..3)];
+    let success_rate = [0.02, 0.2, 0.9][rng.random_range(0..3)];
     (0..rng.random_range(0..40))
         .map(|_| {
             let begun = rng.random_range(0..80) * SECOND / 2;
-            let served = rng.random_bool(up);
-            let takes = rng.random_range(0..4) * SECOND / 4;
+            let served = rng.random_bool(success_rate);
+            let latency = rng.random_range(0..4) * SECOND / 4;
             Attempt {
                 begun,
-                served: served.then_some(begun + takes),
+                served: served.then_some(begun + latency),
             }
         })
         .collect()
@@ -41,12 +41,12 @@ fn faults(rng: &mut Pcg64) -> Vec<FaultWindow> {
 /// Reference implementation that tries every pair of attempts as the endpoints of an outage.
 fn oracle(checker: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -> Validity {
     let recovery = checker.recovery.as_nanos() as u64;
-    let excused = |at: u64| {
+    let is_excused = |at: u64| {
         faults
             .iter()
             .any(|fault| fault.from <= at && fault.to.is_none_or(|to| at <= to + recovery))
     };
-    let out = |from: u64, to: u64| {
+    let is_outage = |from: u64, to: u64| {
         let mut begun: Vec<u64> = attempts
             .iter()
             .map(|attempt| attempt.begun)
@@ -57,19 +57,19 @@ fn oracle(checker: Availability, attempts: &[Attempt], faults: &[FaultWindow]) -
         let served = attempts.iter().filter_map(|attempt| attempt.served);
         to >= from + checker.outage.as_nanos() as u64
             && begun.windows(2).all(|pair| pair[1] - pair[0] <= silence)
-            && !begun.iter().any(|at| excused(*at))
+            && !begun.iter().any(|at| is_excused(*at))
             && !served.into_iter().any(|at| from < at && at <= to)
     };
     let ends = || attempts.iter().map(|attempt| attempt.begun);
-    if ends().any(|from| ends().any(|to| out(from, to))) {
+    if ends().any(|from| ends().any(|to| is_outage(from, to))) {
         return Validity::Invalid;
     }
     let healed = faults.iter().filter_map(|fault| fault.to).max();
-    let after = |healed: u64| attempts.iter().any(|attempt| attempt.begun > healed);
-    let back = |healed: u64| attempts.iter().any(|attempt| attempt.served > Some(healed));
+    let attempted_after = |healed: u64| attempts.iter().any(|attempt| attempt.begun > healed);
+    let served_after = |healed: u64| attempts.iter().any(|attempt| attempt.served > Some(healed));
     match healed {
         _ if attempts.is_empty() => Validity::Unknown,
-        Some(healed) if after(healed) && !back(healed) => Validity::Unknown,
+        Some(healed) if attempted_after(healed) && !served_after(healed) => Validity::Unknown,
         _ => Validity::Valid,
     }
 }

@@ -35,7 +35,7 @@ fn transfer(from: i64, to: i64, amount: i64) -> Op {
 /// A buggy bank that sometimes applies half of a transfer or allows an overdraft.
 struct BuggyBank {
     balances: Vec<i64>,
-    flaws: f64,
+    flaw_rate: f64,
 }
 
 impl Object for BuggyBank {
@@ -57,9 +57,9 @@ impl Object for BuggyBank {
         else {
             return balances(&self.balances);
         };
-        if self.balances[*from as usize] >= *amount || rng.random_bool(self.flaws) {
+        if self.balances[*from as usize] >= *amount || rng.random_bool(self.flaw_rate) {
             self.balances[*from as usize] -= amount;
-            if !rng.random_bool(self.flaws) {
+            if !rng.random_bool(self.flaw_rate) {
                 self.balances[*to as usize] += amount;
             }
         }
@@ -68,8 +68,8 @@ impl Object for BuggyBank {
 }
 
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let mut reads: Vec<(Option<usize>, Vec<i64>)> = all
+    let history_ops = operations(history);
+    let mut reads: Vec<(Option<usize>, Vec<i64>)> = history_ops
         .iter()
         .filter_map(|o| match o.ret() {
             Some(Ret::Map(entries)) => {
@@ -87,10 +87,10 @@ fn oracle(history: &History) -> Validity {
         return Validity::Unknown;
     };
     let total: i64 = first.iter().sum();
-    let wrong = |balances: &Vec<i64>| {
+    let is_wrong = |balances: &Vec<i64>| {
         balances.iter().sum::<i64>() != total || balances.iter().any(|b| *b < 0)
     };
-    if reads.iter().any(|(_, balances)| wrong(balances)) {
+    if reads.iter().any(|(_, balances)| is_wrong(balances)) {
         Validity::Invalid
     } else {
         Validity::Valid
@@ -103,7 +103,7 @@ fn random_banks_are_checked_by_the_definition() {
         &Bank::new(),
         |rng| BuggyBank {
             balances: vec![10; ACCOUNTS as usize],
-            flaws: [0.0, 0.1, 0.3][rng.random_range(0..3)],
+            flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
         },
         oracle,
         Witness::Alone,

@@ -23,8 +23,8 @@ fn read(key: i64) -> Op {
 struct Replicas {
     next: i64,
     states: Vec<Vec<Value>>,
-    underway: Vec<(usize, usize, Value)>,
-    prompt: f64,
+    in_flight: Vec<(usize, usize, Value)>,
+    delivery_probability: f64,
     garbage_read_rate: f64,
 }
 
@@ -33,7 +33,7 @@ impl Replicas {
         let Key::Int(at) = key else { panic!("{key}") };
         self.states[site][*at as usize] = value.clone();
         for other in 0..self.states.len() {
-            self.underway.push((other, *at as usize, value.clone()));
+            self.in_flight.push((other, *at as usize, value.clone()));
         }
     }
 
@@ -76,9 +76,9 @@ impl Object for Replicas {
     }
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
-        while !self.underway.is_empty() && rng.random_bool(self.prompt) {
-            let at = rng.random_range(0..self.underway.len());
-            let (site, key, value) = self.underway.remove(at);
+        while !self.in_flight.is_empty() && rng.random_bool(self.delivery_probability) {
+            let at = rng.random_range(0..self.in_flight.len());
+            let (site, key, value) = self.in_flight.remove(at);
             self.states[site][key] = value;
         }
         let site = rng.random_range(0..self.states.len());
@@ -137,22 +137,22 @@ fn writes(operation: &Operation<'_>) -> Vec<(Key, Value)> {
 
 /// Reference implementation based on the transitive closure of process order and reads-from.
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let n = all.len();
+    let history_ops = operations(history);
+    let n = history_ops.len();
     let took_effect =
-        |i: usize| all[i].is_ok() || (all[i].is_unknown() && !writes(&all[i]).is_empty());
+        |i: usize| history_ops[i].is_ok() || (history_ops[i].is_unknown() && !writes(&history_ops[i]).is_empty());
     let mut causes = vec![vec![false; n]; n];
     for i in 0..n {
         for j in i + 1..n {
-            let same = all[i].invocation.process == all[j].invocation.process;
+            let same = history_ops[i].invocation.process == history_ops[j].invocation.process;
             causes[i][j] = same && took_effect(i) && took_effect(j);
         }
     }
     let mut reads = Vec::new();
-    for (reader, operation) in all.iter().enumerate() {
+    for (reader, operation) in history_ops.iter().enumerate() {
         for (key, value) in seen(operation) {
             let entry = (key.clone(), value.clone());
-            let from = (0..n).find(|i| took_effect(*i) && writes(&all[*i]).contains(&entry));
+            let from = (0..n).find(|i| took_effect(*i) && writes(&history_ops[*i]).contains(&entry));
             if value != Value::Nil {
                 match from {
                     Some(from) if from != reader => causes[from][reader] = true,
@@ -174,9 +174,9 @@ fn oracle(history: &History) -> Validity {
     }
     for (reader, key, from) in &reads {
         for between in 0..n {
-            let touches = writes(&all[between]).iter().any(|(k, _)| k == key);
+            let writes_key = writes(&history_ops[between]).iter().any(|(k, _)| k == key);
             let after = from.is_none_or(|from| causes[from][between]);
-            if touches && after && causes[between][*reader] {
+            if writes_key && after && causes[between][*reader] {
                 return Validity::Invalid;
             }
         }
@@ -195,8 +195,8 @@ fn random_replicas_are_checked_by_the_closure_of_their_causes() {
         |rng| Replicas {
             next: 0,
             states: vec![vec![Value::Nil; KEYS as usize]; rng.random_range(1..3)],
-            underway: Vec::new(),
-            prompt: [0.3, 0.9][rng.random_range(0..2)],
+            in_flight: Vec::new(),
+            delivery_probability: [0.3, 0.9][rng.random_range(0..2)],
             garbage_read_rate: [0.0, 0.0, 0.1][rng.random_range(0..3)],
         },
         oracle,

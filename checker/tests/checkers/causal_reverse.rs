@@ -22,7 +22,7 @@ fn read_all() -> Op {
     }
 }
 
-fn saw(keys: &[i64]) -> Ret {
+fn read_result(keys: &[i64]) -> Ret {
     let entries = (0..KEYS).map(|key| {
         let held = keys.contains(&key);
         (Key::Int(key), if held { Value::Int(1) } else { Value::Nil })
@@ -42,15 +42,15 @@ fn list() -> Op {
 }
 
 /// Registers or a set in which each write independently becomes visible immediately or after a delay.
-struct Clocks {
+struct DelayedWrites {
     unwritten: Vec<i64>,
-    shown: Vec<i64>,
+    visible: Vec<i64>,
     hidden: Vec<i64>,
-    late: f64,
+    delay_rate: f64,
     set: bool,
 }
 
-impl Object for Clocks {
+impl Object for DelayedWrites {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         match (
             self.unwritten.pop().filter(|_| rng.random_bool(0.6)),
@@ -65,7 +65,7 @@ impl Object for Clocks {
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         if !self.hidden.is_empty() && rng.random_bool(0.2) {
-            self.shown.push(self.hidden.remove(0));
+            self.visible.push(self.hidden.remove(0));
         }
         let (Op::Write {
             key: Key::Int(item),
@@ -74,23 +74,23 @@ impl Object for Clocks {
         | Op::Add { value: item, .. }) = op
         else {
             return if self.set {
-                Ret::List(self.shown.clone())
+                Ret::List(self.visible.clone())
             } else {
-                saw(&self.shown)
+                read_result(&self.visible)
             };
         };
-        if rng.random_bool(self.late) {
+        if rng.random_bool(self.delay_rate) {
             self.hidden.push(*item)
         } else {
-            self.shown.push(*item)
+            self.visible.push(*item)
         }
         Ret::Done
     }
 }
 
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let writes: Vec<(&Operation<'_>, i64)> = all
+    let history_ops = operations(history);
+    let writes: Vec<(&Operation<'_>, i64)> = history_ops
         .iter()
         .filter(|o| o.failure().is_none())
         .filter_map(|o| match o.op() {
@@ -103,7 +103,7 @@ fn oracle(history: &History) -> Validity {
         })
         .collect();
     let mut any = false;
-    for read in &all {
+    for read in &history_ops {
         let seen: BTreeSet<i64> = match read.ret() {
             Some(Ret::List(items)) => items.iter().copied().collect(),
             Some(Ret::Map(entries)) => entries
@@ -118,7 +118,7 @@ fn oracle(history: &History) -> Validity {
         };
         if !seen
             .iter()
-            .all(|one| writes.iter().any(|(_, item)| item == one))
+            .all(|element| writes.iter().any(|(_, item)| item == element))
         {
             return Validity::Invalid;
         }
@@ -142,17 +142,17 @@ fn oracle(history: &History) -> Validity {
     }
 }
 
-fn clocks(rng: &mut Pcg64) -> Clocks {
-    Clocks {
+fn delayed_writes(rng: &mut Pcg64) -> DelayedWrites {
+    DelayedWrites {
         unwritten: (0..KEYS).collect(),
-        shown: Vec::new(),
+        visible: Vec::new(),
         hidden: Vec::new(),
-        late: [0.0, 0.2, 0.6][rng.random_range(0..3)],
+        delay_rate: [0.0, 0.2, 0.6][rng.random_range(0..3)],
         set: rng.random_bool(0.5),
     }
 }
 
 #[test]
-fn random_clocks_are_checked_by_comparing_all_writes() {
-    agree(&CausalReverse, clocks, oracle, Witness::Alone);
+fn random_delayed_writes_are_checked_by_comparing_all_writes() {
+    agree(&CausalReverse, delayed_writes, oracle, Witness::Alone);
 }

@@ -10,12 +10,12 @@ const LEVELS: [&str; 3] = ["read-committed", "read-atomic", "causal"];
 
 /// Registers that often return stale values and occasionally an arbitrary one.
 #[derive(Default)]
-struct Stale {
+struct StaleRegisters {
     versions: BTreeMap<Key, Vec<Value>>,
     written: i64,
 }
 
-impl Object for Stale {
+impl Object for StaleRegisters {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let ops = (0..rng.random_range(1..4)).map(|_| {
             self.written += 1;
@@ -30,10 +30,10 @@ impl Object for Stale {
     }
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
-        let mut own = BTreeMap::new();
+        let mut own_writes = BTreeMap::new();
         let seen = steps(op).iter().map(|step| match step {
             Mop::Write { key, value } => {
-                own.insert(key, value);
+                own_writes.insert(key, value);
                 MopResult::Done
             }
             _ if rng.random_bool(0.02) => {
@@ -43,7 +43,7 @@ impl Object for Stale {
                 let versions = self.versions.get(read.key()).into_iter().flatten();
                 let old = versions.rev().find(|_| rng.random_bool(0.7));
                 MopResult::Value(
-                    own.get(read.key())
+                    own_writes.get(read.key())
                         .copied()
                         .or(old)
                         .cloned()
@@ -52,7 +52,7 @@ impl Object for Stale {
             }
         });
         let seen = seen.collect();
-        for (key, value) in own {
+        for (key, value) in own_writes {
             self.versions
                 .entry(key.clone())
                 .or_default()
@@ -79,9 +79,9 @@ pub fn left_in<'a>(steps: &'a [Mop], register: &Key) -> Option<&'a Value> {
 /// A transaction in the commit order, and a bit set of the earlier transactions that it observed.
 type Committed<'a> = (Operation<'a>, u32);
 
-/// Returns the transactions that `next` observes if it commits after `done`, or `None` if its reads forbid that.
-fn commit(level: &str, done: &[Committed<'_>], next: &Operation<'_>) -> Option<u32> {
-    let wrote = |at: usize, key| left_in(steps(done[at].0.op()), key);
+/// Returns the transactions that `next` observes if it commits after `committed`, or `None` if its reads forbid that.
+fn commit(level: &str, committed: &[Committed<'_>], next: &Operation<'_>) -> Option<u32> {
+    let wrote = |at: usize, key| left_in(steps(committed[at].0.op()), key);
     let (mut reads, mut seen) = (Vec::new(), 0);
     for (at, step) in steps(next.op()).iter().enumerate() {
         let Some(Ret::Txn(all)) = next.ret() else {
@@ -91,43 +91,43 @@ fn commit(level: &str, done: &[Committed<'_>], next: &Operation<'_>) -> Option<u
             continue;
         };
         let source = match left_in(&steps(next.op())[..at], step.key()) {
-            Some(own) if own == value => continue,
+            Some(own_writes) if own_writes == value => continue,
             Some(_) => return None,
             None if *value == Value::Nil => None,
-            None => Some((0..done.len()).find(|at| wrote(*at, step.key()) == Some(value))?),
+            None => Some((0..committed.len()).find(|at| wrote(*at, step.key()) == Some(value))?),
         };
         seen |= source.map_or(0, |at| 1 << at);
         reads.push((step.key(), source, seen));
     }
-    for (at, (other, causes)) in done.iter().enumerate() {
+    for (at, (other, causes)) in committed.iter().enumerate() {
         seen |= u32::from(other.invocation.process == next.invocation.process) << at;
         if level == "causal" && seen & (1 << at) != 0 {
             seen |= causes;
         }
     }
-    let all_latest = reads.into_iter().all(|(key, source, so_far)| {
+    let all_latest = reads.into_iter().all(|(key, source, seen_so_far)| {
         let seen = if level == "read-committed" {
-            so_far
+            seen_so_far
         } else {
             seen
         };
-        (0..done.len()).rfind(|at| seen & (1 << at) != 0 && wrote(*at, key).is_some()) == source
+        (0..committed.len()).rfind(|at| seen & (1 << at) != 0 && wrote(*at, key).is_some()) == source
     });
     all_latest.then_some(seen)
 }
 
 /// Tries every order, with every choice of the transactions of unknown outcome.
-fn has_order<'a>(level: &str, done: &[Committed<'a>], left: &[Operation<'a>]) -> bool {
-    !left.iter().any(Operation::is_ok)
-        || left.iter().enumerate().any(|(at, next)| {
-            left[..at]
+fn has_order<'a>(level: &str, committed: &[Committed<'a>], remaining: &[Operation<'a>]) -> bool {
+    !remaining.iter().any(Operation::is_ok)
+        || remaining.iter().enumerate().any(|(at, next)| {
+            remaining[..at]
                 .iter()
                 .all(|other| other.invocation.process != next.invocation.process)
-                && commit(level, done, next).is_some_and(|seen| {
+                && commit(level, committed, next).is_some_and(|seen| {
                     has_order(
                         level,
-                        &[done, &[(*next, seen)]].concat(),
-                        &[&left[..at], &left[at + 1..]].concat(),
+                        &[committed, &[(*next, seen)]].concat(),
+                        &[&remaining[..at], &remaining[at + 1..]].concat(),
                     )
                 })
         })
@@ -143,12 +143,12 @@ fn random_sessions_are_checked_by_trying_all_commit_orders() {
     // Count the histories by the number of levels that they satisfy.
     let mut counts = [0; 4];
     for seed in 0..crate::cases::cases(4_000) {
-        let history = simulate(&mut Pcg64::seed_from_u64(seed), 7, &mut Stale::default());
+        let history = simulate(&mut Pcg64::seed_from_u64(seed), 7, &mut StaleRegisters::default());
         let mut all = operations(&history);
-        all.retain(|one| one.failure().is_none());
-        let retained = LEVELS.iter().filter(|level| {
-            let (verdict, right) = (checked(level, &history), has_order(level, &[], &all));
-            let expected = if right {
+        all.retain(|operation| operation.failure().is_none());
+        let satisfied_levels = LEVELS.iter().filter(|level| {
+            let (verdict, is_allowed) = (checked(level, &history), has_order(level, &[], &all));
+            let expected = if is_allowed {
                 Validity::Valid
             } else {
                 Validity::Invalid
@@ -160,9 +160,9 @@ fn random_sessions_are_checked_by_trying_all_commit_orders() {
                 verdict.reason,
                 format_history(&history)
             );
-            right
+            is_allowed
         });
-        counts[retained.count()] += 1;
+        counts[satisfied_levels.count()] += 1;
     }
     assert!(counts.iter().all(|count| *count > 50), "{counts:?}");
 }

@@ -70,12 +70,12 @@ fn counter_bounds_suggests_the_model_where_the_counter_converges() {
 }
 
 /// A counter that receives some adds and then only reads. Early reads miss adds at random.
-struct Lagging {
+struct LaggingCounter {
     adds: Vec<i64>,
     remaining: u32,
 }
 
-impl Object for Lagging {
+impl Object for LaggingCounter {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let key = 1.into();
         self.remaining = self.remaining.saturating_sub(1);
@@ -101,36 +101,36 @@ impl Object for Lagging {
 
 /// Reference implementation that tries every subset of the adds.
 fn reference(history: &History) -> Validity {
-    let all = operations(history);
-    let adds = all.iter().filter_map(|one| match one.op() {
-        Op::Add { value, .. } if one.failure().is_none() => Some((one, *value)),
+    let history_ops = operations(history);
+    let adds = history_ops.iter().filter_map(|call| match call.op() {
+        Op::Add { value, .. } if call.failure().is_none() => Some((call, *value)),
         _ => None,
     });
     let adds: Vec<_> = adds.collect();
     let mut verdict = Unknown;
-    for read in all
+    for read in history_ops
         .iter()
-        .filter(|one| one.is_ok() && one.op().is_read_only())
+        .filter(|call| call.is_ok() && call.op().is_read_only())
     {
         let value = match read.ret() {
             Some(Ret::Value(Value::Nil)) => 0,
             Some(Ret::Value(Value::Int(value))) => *value,
             _ => return Invalid,
         };
-        let is_last = !all
+        let is_last = !history_ops
             .iter()
-            .any(|one| one.invocation.process == read.invocation.process && before(read, one));
+            .any(|call| call.invocation.process == read.invocation.process && before(read, call));
         let is_final = is_last
             && adds
                 .iter()
                 .all(|(add, _)| !add.is_ok() || before(add, read));
         let mut sums = vec![0];
         for (add, amount) in adds.iter().filter(|(add, _)| !before(read, add)) {
-            let with: Vec<i64> = sums.iter().map(|sum| sum + amount).collect();
+            let sums_with_add: Vec<i64> = sums.iter().map(|sum| sum + amount).collect();
             if is_final && add.is_ok() {
                 sums.clear();
             }
-            sums.extend(with);
+            sums.extend(sums_with_add);
         }
         let is_within =
             sums.iter().any(|sum| *sum <= value) && sums.iter().any(|sum| *sum >= value);
@@ -149,7 +149,7 @@ fn a_corrupted_read_gets_the_verdict_of_the_reference() {
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(1_000) {
         let mut rng = Pcg64::seed_from_u64(seed);
-        let mut counter = Lagging {
+        let mut counter = LaggingCounter {
             adds: Vec::new(),
             remaining: rng.random_range(2..10),
         };

@@ -103,14 +103,14 @@ fn calls(workload: Workload, rng: &mut Pcg64) -> Vec<Call> {
         argument,
         result: None,
     };
-    let on = |key, call: Call| Call {
+    let with_key = |key, call: Call| Call {
         key: Some(key),
         ..call
     };
     let read = |f| call(f, Json::Null);
     let mut calls = Vec::new();
     if workload == Workload::Transfers {
-        calls.extend((0..3).map(|account| on(account, call("cas", json!([null, 10])))));
+        calls.extend((0..3).map(|account| with_key(account, call("cas", json!([null, 10])))));
     }
     for n in 1..=9 {
         // The first operation writes, and the last one reads.
@@ -129,7 +129,7 @@ fn calls(workload: Workload, rng: &mut Pcg64) -> Vec<Call> {
             (Workload::Stack, false) => read("pop"),
             (Workload::Lock, _) => read(if n % 3 == 0 { "release" } else { "acquire" }),
             (Workload::Ids, _) => call("generate", new),
-            (Workload::Inserts, _) => on(key, call("insert", json!(n))),
+            (Workload::Inserts, _) => with_key(key, call("insert", json!(n))),
             (Workload::Registers, true) => call(
                 "txn",
                 json!([["r", 1 - key, null], ["w", key, new], ["r", key, null]]),
@@ -158,7 +158,7 @@ fn calls(workload: Workload, rng: &mut Pcg64) -> Vec<Call> {
         });
     }
     match workload {
-        Workload::Transfers => calls.extend((0..3).map(|account| on(account, read("read")))),
+        Workload::Transfers => calls.extend((0..3).map(|account| with_key(account, read("read")))),
         Workload::Queue => calls.extend((0..9).map(|_| read("dequeue"))),
         _ => {}
     }
@@ -280,21 +280,21 @@ fn replays(workload: Workload, calls: &[Call]) -> bool {
     calls
         .iter()
         .all(|call| match (store.apply(workload, call), &call.result) {
-            (Some(right), Some(result)) => match workload {
-                _ if right == *result => true,
-                Workload::Set => as_list(result).map(sorted) == Some(sorted(items(&right))),
+            (Some(expected), Some(result)) => match workload {
+                _ if expected == *result => true,
+                Workload::Set => as_list(result).map(sorted) == Some(sorted(items(&expected))),
                 // Balances may be a list, an empty list may be nil, and timestamps are chosen by the store.
                 Workload::Bank => result.is_array(),
                 Workload::Lists => {
-                    right.to_string().replace("null", "[]")
+                    expected.to_string().replace("null", "[]")
                         == result.to_string().replace("null", "[]")
                 }
                 Workload::Timestamped => {
-                    items(&right).len() == items(result).len() && right[0] == result[0]
+                    items(&expected).len() == items(result).len() && expected[0] == result[0]
                 }
                 _ => false,
             },
-            (right, result) => right.is_none() && result.is_none(),
+            (expected, result) => expected.is_none() && result.is_none(),
         })
 }
 
@@ -305,7 +305,7 @@ fn keeps_total(_: Workload, calls: &[Call]) -> bool {
             Json::Object(accounts) => accounts.values().map(Json::as_u64).collect(),
             _ => items(read).iter().map(Json::as_u64).collect(),
         };
-        balances.is_some_and(|all| all.iter().map(|one| u128::from(*one)).sum::<u128>() == 30)
+        balances.is_some_and(|all| all.iter().map(|element| u128::from(*element)).sum::<u128>() == 30)
     })
 }
 
@@ -394,7 +394,7 @@ fn never_falls(_: Workload, calls: &[Call]) -> bool {
 fn conserves(_: Workload, calls: &[Call]) -> bool {
     let all = |f| -> Vec<Json> {
         results(calls, f)
-            .filter(|one| !one.is_null())
+            .filter(|element| !element.is_null())
             .cloned()
             .collect()
     };
@@ -563,7 +563,7 @@ fn check(model: &str, text: &str) -> Result<(Validity, String), String> {
         &checkers_for(model).unwrap(),
         Budget::default(),
     );
-    let worst = verdicts.into_values().max_by_key(|one| one.valid).unwrap();
+    let worst = verdicts.into_values().max_by_key(|element| element.valid).unwrap();
     assert!(
         !worst.reason.contains("the checker itself failed"),
         "{}\n{text}",
@@ -574,7 +574,7 @@ fn check(model: &str, text: &str) -> Result<(Validity, String), String> {
 
 #[test]
 fn every_model_has_a_reference() {
-    // The references of these are in `convergent_counter`.
+    // The reference implementations for these models are in `convergent_counter`.
     let is_elsewhere = |model: &str| matches!(model, "g-counter" | "pn-counter");
     for (model, _) in MODELS.iter().filter(|(model, _)| !is_elsewhere(model)) {
         assert!(

@@ -20,12 +20,12 @@ fn number(n: i64) -> Ret {
     Ret::Value(Value::Int(n))
 }
 
-struct Leaky {
+struct LossyCounter {
     sum: i64,
-    flaws: f64,
+    flaw_rate: f64,
 }
 
-impl Object for Leaky {
+impl Object for LossyCounter {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         if rng.random_bool(0.5) {
             read()
@@ -37,7 +37,7 @@ impl Object for Leaky {
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         match op {
             Op::Add { value, .. } => {
-                if !rng.random_bool(self.flaws) {
+                if !rng.random_bool(self.flaw_rate) {
                     self.sum += value;
                 }
                 Ret::Done
@@ -49,8 +49,8 @@ impl Object for Leaky {
 }
 
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let adds: Vec<_> = all
+    let history_ops = operations(history);
+    let adds: Vec<_> = history_ops
         .iter()
         .filter(|o| o.failure().is_none())
         .filter_map(|o| match o.op() {
@@ -59,7 +59,7 @@ fn oracle(history: &History) -> Validity {
         })
         .collect();
     let mut verdict = Validity::Unknown;
-    for read in &all {
+    for read in &history_ops {
         let seen = match read.ret() {
             Some(Ret::Value(Value::Int(n))) => *n,
             Some(Ret::Value(Value::Nil)) => 0,
@@ -87,9 +87,9 @@ fn oracle(history: &History) -> Validity {
 fn random_counters_are_checked_by_the_definition() {
     agree(
         &CounterBounds,
-        |rng| Leaky {
+        |rng| LossyCounter {
             sum: 0,
-            flaws: [0.0, 0.1, 0.3][rng.random_range(0..3)],
+            flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
         },
         oracle,
         Witness::InContext,

@@ -46,7 +46,7 @@ fn a_session_table_gets_the_same_verdict_as_its_history() {
             else {
                 continue;
             };
-            let whole = |lines: &[String]| {
+            let check_loaded = |lines: &[String]| {
                 let history = formats::read(lines.concat().as_bytes(), "h", Options::default())
                     .unwrap()
                     .history;
@@ -55,13 +55,13 @@ fn a_session_table_gets_the_same_verdict_as_its_history() {
             let valid = direct.verdicts["rw-register"].valid;
             assert_eq!(
                 valid,
-                whole(&lines[idle..])["rw-register"].valid,
+                check_loaded(&lines[idle..])["rw-register"].valid,
                 "seed {seed}, {level}"
             );
             // If there are several cycles, the one reported at the causal level depends on how keys and sessions are
             // numbered.
             if level != "causal" {
-                assert_eq!(direct.verdicts, whole(&lines), "seed {seed}");
+                assert_eq!(direct.verdicts, check_loaded(&lines), "seed {seed}");
             }
             counts[valid as usize] += 1;
         }
@@ -70,7 +70,7 @@ fn a_session_table_gets_the_same_verdict_as_its_history() {
 }
 
 fn registers(planted: Option<Planted>) -> Cursor<Vec<u8>> {
-    let wanted = generate::History {
+    let parameters = generate::History {
         operations: 4_000,
         processes: 4,
         keys: 2,
@@ -80,7 +80,7 @@ fn registers(planted: Option<Planted>) -> Cursor<Vec<u8>> {
         ..Default::default()
     };
     let mut writer = Writer::without_header(Vec::new());
-    wanted
+    parameters
         .generate()
         .unwrap()
         .events
@@ -107,17 +107,17 @@ fn a_stream_is_valid_only_if_all_of_it_was_understood() {
         (checked.events, checked.verdicts["linearizable"].valid),
         (8_000, Validity::Valid)
     );
-    let with = |end: &'static str| streamed(registers(None).chain(end.as_bytes()), "cas-register");
-    assert!(with("{\"process\":").unwrap().truncated);
+    let with_suffix = |end: &'static str| streamed(registers(None).chain(end.as_bytes()), "cas-register");
+    assert!(with_suffix("{\"process\":").unwrap().truncated);
     assert!(
-        with("nonsense\n")
+        with_suffix("nonsense\n")
             .unwrap_err()
             .to_string()
             .starts_with("h:8001:")
     );
-    let strange = with(r#"{"process":9999,"type":"invoke","f":"pop"}"#).unwrap();
+    let unchecked = with_suffix(r#"{"process":9999,"type":"invoke","f":"pop"}"#).unwrap();
     assert_eq!(
-        strange.verdicts["linearizable"].reason,
+        unchecked.verdicts["linearizable"].reason,
         "the pop at index 8000 is not checked by this model"
     );
     assert!(matches!(

@@ -32,7 +32,7 @@ const SHOWN_DETAILS: [&str; 19] = [
 ];
 
 /// Checkers whose reported operations reproduce the violation in isolation.
-const SELF_EVIDENT: [&str; 6] = [
+const SELF_CONTAINED_CHECKERS: [&str; 6] = [
     "causal",
     "causal-reverse",
     "long-fork",
@@ -68,8 +68,8 @@ fn check_script(model: &str, script: &str) -> String {
                 _ => {}
             }
         }
-        let itself = checkers.iter().find(|one| one.name() == name);
-        if let Some(checker) = itself.filter(|one| SELF_EVIDENT.contains(&one.name()))
+        let source_checker = checkers.iter().find(|candidate| candidate.name() == name);
+        if let Some(checker) = source_checker.filter(|candidate| SELF_CONTAINED_CHECKERS.contains(&candidate.name()))
             && verdict.valid == Validity::Invalid
         {
             evidence(&**checker, &history, &verdict, Witness::Alone);
@@ -100,7 +100,7 @@ fn every_golden_history_gets_its_verdict() {
         .collect();
     scripts.sort();
     assert!(scripts.len() >= 50);
-    let mut wrong = String::new();
+    let mut mismatches = String::new();
     for path in scripts {
         let expected = fs::read_to_string(&path).unwrap();
         let actual = with_verdicts(&expected);
@@ -108,8 +108,8 @@ fn every_golden_history_gets_its_verdict() {
             fs::write(&path, actual).unwrap();
         } else if actual != expected {
             let name = path.file_name().unwrap().to_string_lossy();
-            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{actual}").unwrap();
+            writeln!(mismatches, "{name}\nexpected:\n{expected}found:\n{actual}").unwrap();
         }
     }
-    assert!(wrong.is_empty(), "{wrong}");
+    assert!(mismatches.is_empty(), "{mismatches}");
 }

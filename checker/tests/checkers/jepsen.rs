@@ -53,7 +53,7 @@ fn expect(expected: Validity, model: &str, events: &str) {
             &checkers_for(model).unwrap(),
             Budget::default(),
         );
-        let worst = verdicts.values().max_by_key(|one| one.valid).unwrap();
+        let worst = verdicts.values().max_by_key(|verdict| verdict.valid).unwrap();
         assert_eq!(worst.valid, expected, "{model}: {}\n{file}", worst.reason);
         assert!(reading.notes.is_empty(), "{:?}\n{file}", reading.notes);
     }
@@ -171,8 +171,8 @@ fn timed(events: &[(usize, u64)]) -> [Result<ParsedHistory, String>; 2] {
 
 #[test]
 fn delayed_threads_and_clock_resets_are_distinguished_from_concatenated_logs() {
-    for crossed in timed(&[(0, 6), (1, 1), (0, 12), (1, 7), (1, 13), (1, 14)]) {
-        assert!(crossed.unwrap().notes.is_empty());
+    for delayed_thread in timed(&[(0, 6), (1, 1), (0, 12), (1, 7), (1, 13), (1, 14)]) {
+        assert!(delayed_thread.unwrap().notes.is_empty());
     }
     for set_back in timed(&[(0, 50), (1, 51), (0, 3), (1, 4), (0, 5), (0, 7)]) {
         let ParsedHistory { history, notes, .. } = set_back.unwrap();
@@ -182,23 +182,23 @@ fn delayed_threads_and_clock_resets_are_distinguished_from_concatenated_logs() {
             2_000_000_000
         );
     }
-    for joined in [
+    for concatenated in [
         &[(0, 1), (0, 2), (0, 8), (0, 9), (1, 3), (1, 4)][..],
         &[(0, 1), (0, 9), (1, 3), (1, 12)],
         &[(0, 1), (0, 2), (0, 9), (1, 3), (2, 4), (1, 12), (2, 13)],
     ] {
-        for reading in timed(joined) {
+        for reading in timed(concatenated) {
             assert!(
                 reading.unwrap_err().contains("time goes back"),
-                "{joined:?}"
+                "{concatenated:?}"
             );
         }
     }
     // Clients that flush their buffers at different times, and two logs that both contain process 0.
-    for joined in [
+    for concatenated in [
         &[(0, 1), (0, 2), (0, 8), (1, 3), (1, 4), (0, 9)][..],
         &[(0, 1), (0, 9), (0, 3), (0, 4)],
     ] {
-        assert!(timed(joined)[0].is_err(), "{joined:?}");
+        assert!(timed(concatenated)[0].is_err(), "{concatenated:?}");
     }
 }

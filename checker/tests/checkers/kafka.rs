@@ -6,13 +6,13 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 
 /// A log with offset gaps that loses, duplicates and reorders records.
-struct Flawed {
+struct FlawedLog {
     records: Vec<(i64, i64)>,
     sent: i64,
-    flaws: f64,
+    flaw_rate: f64,
 }
 
-impl Object for Flawed {
+impl Object for FlawedLog {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         self.sent += 1;
         if rng.random_bool(0.35) {
@@ -30,7 +30,7 @@ impl Object for Flawed {
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         let next = self.records.last().map_or(0, |last| last.0) + rng.random_range(1..3);
-        if !self.records.is_empty() && rng.random_bool(self.flaws) {
+        if !self.records.is_empty() && rng.random_bool(self.flaw_rate) {
             let at = rng.random_range(0..self.records.len());
             match rng.random_range(0..4) {
                 0 => drop(self.records.remove(at)),
@@ -63,17 +63,17 @@ impl Object for Flawed {
 
 /// Builds the only log that could explain all results, and replays the polls against it.
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
+    let history_ops = operations(history);
     let (mut reported, mut polls, mut acknowledged) = (Vec::new(), Vec::new(), Vec::new());
-    for one in &all {
-        match (one.op(), one.ret()) {
+    for operation in &history_ops {
+        match (operation.op(), operation.ret()) {
             (Op::Send { value, .. }, Some(Ret::Value(Value::Int(offset)))) => {
-                reported.push(((Key::Int(*offset), Value::Int(*value)), one));
+                reported.push(((Key::Int(*offset), Value::Int(*value)), operation));
                 acknowledged.extend(reported.last().cloned());
             }
             (Op::Poll { from, .. }, Some(Ret::Map(records))) => {
-                reported.extend(records.iter().map(|record| (record.clone(), one)));
-                polls.push((Key::Int(*from), records, one));
+                reported.extend(records.iter().map(|record| (record.clone(), operation)));
+                polls.push((Key::Int(*from), records, operation));
             }
             _ => {}
         }
@@ -81,14 +81,14 @@ fn oracle(history: &History) -> Validity {
     let mut log: Vec<_> = reported.iter().map(|(record, _)| record.clone()).collect();
     log.sort();
     log.dedup();
-    let is_a_log = log.iter().all(|(offset, held)| {
-        let send = all
+    let is_consistent_log = log.iter().all(|(offset, held)| {
+        let send = history_ops
             .iter()
-            .find(|one| matches!(one.op(), Op::Send { value, .. } if Value::Int(*value) == *held));
+            .find(|operation| matches!(operation.op(), Op::Send { value, .. } if Value::Int(*value) == *held));
         send.is_some_and(|send| {
             send.failure().is_none()
-                && reported.iter().all(|((at, other), by)| {
-                    (at == offset) == (other == held) && (at < offset || !before(by, send))
+                && reported.iter().all(|((at, other), reporter)| {
+                    (at == offset) == (other == held) && (at < offset || !before(reporter, send))
                 })
         })
     });
@@ -100,13 +100,13 @@ fn oracle(history: &History) -> Validity {
             && acknowledged.iter().all(|(_, send)| before(send, last))
             && reported
                 .iter()
-                .any(|((at, _), by)| at >= from && before(by, last))
+                .any(|((at, _), reporter)| at >= from && before(reporter, last))
     });
     let all_seen = acknowledged
         .iter()
         .all(|(record, _)| polls.iter().any(|poll| poll.1.contains(record)));
     match (
-        is_a_log && polls_fit && !ends_early,
+        is_consistent_log && polls_fit && !ends_early,
         all_seen && !acknowledged.is_empty(),
     ) {
         (false, _) => Validity::Invalid,
@@ -117,10 +117,10 @@ fn oracle(history: &History) -> Validity {
 
 #[test]
 fn random_logs_are_checked_by_building_the_log() {
-    let log = |rng: &mut Pcg64| Flawed {
+    let log = |rng: &mut Pcg64| FlawedLog {
         records: Vec::new(),
         sent: 0,
-        flaws: [0.0, 0.1, 0.3][rng.random_range(0..3)],
+        flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
     };
     agree(&Kafka, log, oracle, Witness::Alone);
 }

@@ -70,7 +70,7 @@ impl Operation {
 }
 
 impl Record {
-    fn is(&self, other: &Self) -> bool {
+    fn is_same_as(&self, other: &Self) -> bool {
         (self.key, self.value) == (other.key, other.value)
     }
 }
@@ -178,7 +178,7 @@ fn run(rng: &mut Pcg64) -> Vec<Operation> {
 fn corrupt(operations: &mut [Operation], rng: &mut Pcg64) {
     let candidates = operations
         .iter_mut()
-        .filter(|one| one.f == "txn" && one.outcome == "ok");
+        .filter(|call| call.f == "txn" && call.outcome == "ok");
     let mut candidates: Vec<_> = candidates.collect();
     let operation = candidates.swap_remove(rng.random_range(0..candidates.len()));
     if rng.random_bool(0.1) {
@@ -228,15 +228,15 @@ fn edn(operations: &[Operation]) -> String {
         }
     };
     let mut events = BTreeMap::new();
-    for one in operations {
-        for (time, kind) in [(one.invoked, "invoke"), (one.completed, one.outcome)] {
-            let steps = one.steps.iter().map(|one| step(one, kind != "invoke"));
-            let value = match one.garbage {
+    for call in operations {
+        for (time, kind) in [(call.invoked, "invoke"), (call.completed, call.outcome)] {
+            let steps = call.steps.iter().map(|txn_step| step(txn_step, kind != "invoke"));
+            let value = match call.garbage {
                 Some(garbage) if kind == "ok" => garbage.to_owned(),
-                _ if one.f == "txn" => format!("[{}]", steps.collect::<String>()),
-                _ => format!("{:?}", one.keys),
+                _ if call.f == "txn" => format!("[{}]", steps.collect::<String>()),
+                _ => format!("{:?}", call.keys),
             };
-            let (process, f) = (one.process, one.f);
+            let (process, f) = (call.process, call.f);
             events.insert(
                 time,
                 format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"),
@@ -246,40 +246,40 @@ fn edn(operations: &[Operation]) -> String {
     events.into_values().collect()
 }
 
-fn reference_accepts(all: &[Operation]) -> bool {
+fn reference_accepts(history_ops: &[Operation]) -> bool {
     let sender = |record: &Record| {
-        all.iter()
-            .position(|one| one.sends().iter().any(|sent| sent.is(record)))
+        history_ops.iter()
+            .position(|call| call.sends().iter().any(|sent| sent.is_same_as(record)))
     };
-    let successful = || all.iter().filter(|one| one.outcome == "ok");
+    let successful = || history_ops.iter().filter(|call| call.outcome == "ok");
     let is_polled =
-        |record: &Record| successful().any(|one| one.polled().iter().any(|other| other.is(record)));
-    let has_committed = |one: &Operation| one.outcome == "ok" || one.sends().iter().any(is_polled);
+        |record: &Record| successful().any(|call| call.polled().iter().any(|other| other.is_same_as(record)));
+    let has_committed = |call: &Operation| call.outcome == "ok" || call.sends().iter().any(is_polled);
     // Each record with an offset, and the operation that reported it.
-    let mut facts: Vec<(Record, &Operation)> = Vec::new();
-    for one in all {
-        let sends = one
+    let mut reported: Vec<(Record, &Operation)> = Vec::new();
+    for call in history_ops {
+        let sends = call
             .sends()
             .into_iter()
-            .filter(|sent| has_committed(one) && sent.offset.is_some());
-        facts.extend(sends.chain(one.polled()).map(|record| (record, one)));
+            .filter(|sent| has_committed(call) && sent.offset.is_some());
+        reported.extend(sends.chain(call.polled()).map(|record| (record, call)));
     }
     let was_sent =
-        |(record, _): &(Record, _)| sender(record).is_some_and(|at| all[at].outcome != "fail");
-    if all.iter().any(|one| one.garbage.is_some()) || !facts.iter().all(was_sent) {
+        |(record, _): &(Record, _)| sender(record).is_some_and(|at| history_ops[at].outcome != "fail");
+    if history_ops.iter().any(|call| call.garbage.is_some()) || !reported.iter().all(was_sent) {
         return false;
     }
-    let is_one_log = facts.iter().all(|(a, by)| {
-        facts.iter().filter(|(b, _)| a.key == b.key).all(|(b, _)| {
-            let [of_a, of_b] = [a, b].map(|record| &all[sender(record).unwrap()]);
-            let is_earlier = by.completed < of_b.invoked
-                || (of_a.outcome == "ok" && of_a.completed < of_b.invoked)
-                || (of_a.invoked == of_b.invoked && a.value < b.value);
+    let is_one_log = reported.iter().all(|(a, reporter)| {
+        reported.iter().filter(|(b, _)| a.key == b.key).all(|(b, _)| {
+            let [sender_a, sender_b] = [a, b].map(|record| &history_ops[sender(record).unwrap()]);
+            let is_earlier = reporter.completed < sender_b.invoked
+                || (sender_a.outcome == "ok" && sender_a.completed < sender_b.invoked)
+                || (sender_a.invoked == sender_b.invoked && a.value < b.value);
             (a.offset == b.offset) == (a.value == b.value) && (!is_earlier || a.offset < b.offset)
         })
     });
-    let polls_only_committed = all.iter().enumerate().all(|(at, reader)| {
-        let sources = |at: usize| Vec::from_iter(all[at].polled().iter().filter_map(sender));
+    let polls_only_committed = history_ops.iter().enumerate().all(|(at, reader)| {
+        let sources = |at: usize| Vec::from_iter(history_ops[at].polled().iter().filter_map(sender));
         let (mut pending, mut seen) = (sources(at), Vec::new());
         while let Some(source) = pending.pop() {
             if !seen.contains(&source) {
@@ -288,40 +288,40 @@ fn reference_accepts(all: &[Operation]) -> bool {
             }
         }
         seen.iter()
-            .all(|source| *source != at && all[*source].invoked < reader.completed)
+            .all(|source| *source != at && history_ops[*source].invoked < reader.completed)
     });
-    let is_passed = |record: &Record| {
+    let is_skipped = |record: &Record| {
         let is_higher = |other: &Record| other.key == record.key && other.offset > record.offset;
-        successful().any(|one| one.polled().iter().any(is_higher))
+        successful().any(|call| call.polled().iter().any(is_higher))
     };
     let is_lost = |record: &Record| {
-        has_committed(&all[sender(record).unwrap()]) && !is_polled(record) && is_passed(record)
+        has_committed(&history_ops[sender(record).unwrap()]) && !is_polled(record) && is_skipped(record)
     };
     let acknowledged: Vec<Record> = successful().flat_map(Operation::sends).collect();
-    let log: Vec<Record> = facts.iter().map(|(record, _)| *record).collect();
+    let log: Vec<Record> = reported.iter().map(|(record, _)| *record).collect();
     is_one_log
         && polls_only_committed
         && !log.iter().any(is_lost)
         && !acknowledged.is_empty()
         && acknowledged.iter().all(is_polled)
-        && all
+        && history_ops
             .iter()
-            .all(|one| consumer_has_no_gaps(all, one.process, &log))
+            .all(|call| consumer_has_no_gaps(history_ops, call.process, &log))
 }
 
-fn consumer_has_no_gaps(all: &[Operation], process: usize, log: &[Record]) -> bool {
+fn consumer_has_no_gaps(history_ops: &[Operation], process: usize, log: &[Record]) -> bool {
     // By key: the last offset that a successful transaction polled, and that any transaction polled.
     let mut positions: BTreeMap<usize, (Option<i64>, Option<i64>)> = BTreeMap::new();
     let mut is_subscribed = false;
-    for one in all.iter().filter(|one| one.process == process) {
-        if one.f != "txn" {
-            is_subscribed = one.f == "subscribe";
-            positions.retain(|key, _| !is_subscribed && one.keys.contains(key));
+    for call in history_ops.iter().filter(|call| call.process == process) {
+        if call.f != "txn" {
+            is_subscribed = call.f == "subscribe";
+            positions.retain(|key, _| !is_subscribed && call.keys.contains(key));
         }
-        let mut within = positions.clone();
-        for record in one.polled() {
+        let mut txn_positions = positions.clone();
+        for record in call.polled() {
             if let Some((committed, latest)) =
-                within.insert(record.key, (record.offset, record.offset))
+                txn_positions.insert(record.key, (record.offset, record.offset))
             {
                 let is_between = |other: &Record| {
                     other.key == record.key
@@ -333,12 +333,12 @@ fn consumer_has_no_gaps(all: &[Operation], process: usize, log: &[Record]) -> bo
                 }
             }
         }
-        if one.outcome != "ok" {
+        if call.outcome != "ok" {
             positions
                 .iter_mut()
-                .for_each(|(key, position)| position.1 = within[key].1);
+                .for_each(|(key, position)| position.1 = txn_positions[key].1);
         } else if !is_subscribed {
-            positions = within;
+            positions = txn_positions;
         }
     }
     true
@@ -352,7 +352,7 @@ fn a_corrupted_result_is_valid_exactly_if_the_reference_accepts_it() {
         let mut operations = run(&mut rng);
         if !operations
             .iter()
-            .any(|one| one.outcome == "ok" && !one.sends().is_empty())
+            .any(|call| call.outcome == "ok" && !call.sends().is_empty())
         {
             continue;
         }

@@ -43,11 +43,11 @@ pub fn check(text: &str) -> Verdict {
         writer.append(event).unwrap();
     }
     let converted = String::from_utf8(writer.into_inner().unwrap()).unwrap();
-    let [verdict, again] = [history, read(&converted)].map(|history| {
+    let [verdict, converted_verdict] = [history, read(&converted)].map(|history| {
         let verdicts = check_all(&history, &checkers_for("kafka").unwrap(), Budget::default());
         verdicts["kafka"].clone()
     });
-    assert_eq!(verdict.valid, again.valid, "{text}\n{converted}");
+    assert_eq!(verdict.valid, converted_verdict.valid, "{text}\n{converted}");
     verdict
 }
 
@@ -148,34 +148,34 @@ fn the_polls_of_an_aborted_transaction_may_be_repeated_and_must_be_right() {
 
 #[test]
 fn an_unpolled_record_is_lost_only_if_the_polls_went_past_it() {
-    let with = |steps: &[&str]| format!("{SENT}; {}", steps.join(";"));
-    let (assign, some) = ("1 assign [1] => ok [1]", &poll(1, "[0 7] [1 8]"));
+    let after_sends = |steps: &[&str]| format!("{SENT}; {}", steps.join(";"));
+    let (assign, partial_poll) = ("1 assign [1] => ok [1]", &poll(1, "[0 7] [1 8]"));
     let empty = "1 poll [[:poll]] => ok [[:poll {}]]";
     expect(
         Invalid,
         "no poll returned it",
-        &with(&[&poll(1, "[1 8] [4 9]")]),
+        &after_sends(&[&poll(1, "[1 8] [4 9]")]),
     );
-    expect(Unknown, "never polled", &with(&[assign, some]));
-    expect(Unknown, "never polled", &with(&[assign, some, empty]));
+    expect(Unknown, "never polled", &after_sends(&[assign, partial_poll]));
+    expect(Unknown, "never polled", &after_sends(&[assign, partial_poll, empty]));
     let rewind = "1 assign [1], :seek-to-beginning? true => ok [1]";
-    expect(Invalid, "found nothing more", &with(&[rewind, some, empty]));
-    for (polls, expected) in [(&**some, Valid), (empty, Unknown)] {
+    expect(Invalid, "found nothing more", &after_sends(&[rewind, partial_poll, empty]));
+    for (polls, expected) in [(&**partial_poll, Valid), (empty, Unknown)] {
         let checkers = checkers_for("kafka=allow-unseen").unwrap();
-        let verdict = checkers[1].check(&read(&edn(&with(&[polls]))), Budget::default());
+        let verdict = checkers[1].check(&read(&edn(&after_sends(&[polls]))), Budget::default());
         assert_eq!(verdict.valid, expected);
     }
     expect(
         Unknown,
         "never polled",
-        &with(&["1 subscribe [1] => ok [1]", some, empty]),
+        &after_sends(&["1 subscribe [1] => ok [1]", partial_poll, empty]),
     );
     let reused = "3 send [[:send 1 5]] => ok [[:send 1 [4 5]]]";
-    expect(Invalid, "two records at the same offset", &with(&[reused]));
+    expect(Invalid, "two records at the same offset", &after_sends(&[reused]));
     expect(
         Invalid,
         "duplicate record",
-        &with(&[&poll(1, "[0 7] [1 8] [4 9] [5 9]")]),
+        &after_sends(&[&poll(1, "[0 7] [1 8] [4 9] [5 9]")]),
     );
 }
 
@@ -282,6 +282,6 @@ fn an_explanation_shows_the_operations_that_the_verdict_names() {
     let verdict = checker::Checker::check(&checker, &history, Budget::default());
     let explanation = explain::explain(&history, &checker, &verdict, Duration::from_secs(60));
     let operations = explanation.unwrap().operations;
-    let labels: Vec<&str> = operations.iter().map(|one| &*one.label).collect();
+    let labels: Vec<&str> = operations.iter().map(|operation| &*operation.label).collect();
     assert_eq!(labels, ["send(1, 8 at 1)", "poll(1: [7 at 0, 9 at 4])"]);
 }

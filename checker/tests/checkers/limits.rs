@@ -8,7 +8,7 @@ use std::time::Duration;
 const MODELS: &str =
     "set-full+bank+unique-ids+counter-bounds+total-queue+monotonic+long-fork+causal+causal-reverse";
 
-fn everything(rounds: i64) -> checker::History {
+fn mixed_history(rounds: i64) -> checker::History {
     let mut script = String::new();
     for n in 0..rounds {
         let (process, key, sum) = (n % 5, 1_000 + n, n + 1);
@@ -33,7 +33,7 @@ fn everything(rounds: i64) -> checker::History {
 
 #[test]
 fn an_exhausted_budget_makes_every_checker_unknown_with_a_reason() {
-    let history = everything(50);
+    let history = mixed_history(50);
     let checkers = checkers_for(MODELS).unwrap();
     let no_time = Budget {
         time: Duration::ZERO,
@@ -60,7 +60,7 @@ fn an_exhausted_budget_makes_every_checker_unknown_with_a_reason() {
 
 #[test]
 fn all_checkers_finish_320_000_events_within_the_default_budget() {
-    let history = everything(20_000);
+    let history = mixed_history(20_000);
     let checkers = checkers_for(MODELS).unwrap();
     for (name, verdict) in check_all(&history, &checkers, Budget::default()) {
         // `causal` rejects the counter's reads, whose values were never written. This only asserts that every check

@@ -25,7 +25,7 @@ fn reads(keys: &[i64]) -> Op {
 struct Sites {
     unwritten: Vec<i64>,
     written: [Vec<i64>; 2],
-    apart: f64,
+    divergence_rate: f64,
     groups: usize,
 }
 
@@ -45,7 +45,7 @@ impl Object for Sites {
     }
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
-        if !rng.random_bool(self.apart) {
+        if !rng.random_bool(self.divergence_rate) {
             // The sites synchronize.
             let all: Vec<i64> = self.written.concat();
             self.written = [all.clone(), all];
@@ -126,7 +126,7 @@ fn random_sites_are_checked_by_comparing_all_reads() {
         |rng| Sites {
             unwritten: (0..KEYS).collect(),
             written: [Vec::new(), Vec::new()],
-            apart: [0.0, 0.95, 1.0][rng.random_range(0..3)],
+            divergence_rate: [0.0, 0.95, 1.0][rng.random_range(0..3)],
             groups: rng.random_range(1..7),
         },
         oracle,

@@ -15,7 +15,7 @@ fn number(n: i64) -> Ret {
 
 struct Clock {
     now: [i64; 2],
-    flaws: f64,
+    flaw_rate: f64,
 }
 
 impl Object for Clock {
@@ -26,8 +26,8 @@ impl Object for Clock {
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
         let at = usize::from(*op == read(1));
         self.now[at] += rng.random_range(0..3);
-        let back = i64::from(rng.random_bool(self.flaws)) * 2;
-        match self.now[at] - back {
+        let regression = i64::from(rng.random_bool(self.flaw_rate)) * 2;
+        match self.now[at] - regression {
             ..=0 => Ret::Value(Value::Nil),
             n => number(n),
         }
@@ -35,21 +35,21 @@ impl Object for Clock {
 }
 
 fn oracle(history: &History, per_process: bool) -> Validity {
-    let all = operations(history);
-    let reads: Vec<_> = all
+    let history_ops = operations(history);
+    let reads: Vec<_> = history_ops
         .iter()
         .filter_map(|o| match o.ret() {
             Some(Ret::Value(value)) => Some((o, value)),
             _ => None,
         })
         .collect();
-    let wrong = reads.iter().any(|(earlier, high)| {
+    let has_decrease = reads.iter().any(|(earlier, high)| {
         reads.iter().any(|(later, low)| {
             let is_same = !per_process || earlier.invocation.process == later.invocation.process;
             earlier.op() == later.op() && is_same && before(earlier, later) && high > low
         })
     });
-    match (wrong, reads.is_empty()) {
+    match (has_decrease, reads.is_empty()) {
         (true, _) => Validity::Invalid,
         (false, true) => Validity::Unknown,
         (false, false) => Validity::Valid,
@@ -59,7 +59,7 @@ fn oracle(history: &History, per_process: bool) -> Validity {
 fn clock(rng: &mut Pcg64) -> Clock {
     Clock {
         now: [0; 2],
-        flaws: [0.0, 0.05, 0.2][rng.random_range(0..3)],
+        flaw_rate: [0.0, 0.05, 0.2][rng.random_range(0..3)],
     }
 }
 
@@ -83,7 +83,7 @@ fn random_clocks_are_checked_by_the_definition_for_each_process() {
 /// Several counters that are read together, but not always atomically.
 struct Dashboard {
     now: [i64; 3],
-    flaws: f64,
+    flaw_rate: f64,
 }
 
 impl Object for Dashboard {
@@ -101,8 +101,8 @@ impl Object for Dashboard {
         };
         let entries = keys.iter().map(|key| {
             let at = (0..3).find(|at| *key == (*at as i64).into()).unwrap();
-            let late = i64::from(rng.random_bool(self.flaws));
-            (key.clone(), Value::Int(self.now[at] - late))
+            let lag = i64::from(rng.random_bool(self.flaw_rate));
+            (key.clone(), Value::Int(self.now[at] - lag))
         });
         let seen = Ret::Map(entries.collect());
         self.now[rng.random_range(0..3)] += 1;
@@ -113,7 +113,7 @@ impl Object for Dashboard {
 /// Tries all orders of the reads to find one that respects real time and in which no value decreases.
 fn has_an_order(reads: &[checker::history::Operation<'_>], done: &mut Vec<usize>) -> bool {
     let value = |at: usize, key: &checker::Key| match reads[at].ret() {
-        Some(Ret::Map(entries)) => entries.iter().find(|(of, _)| of == key).map(|one| &one.1),
+        Some(Ret::Map(entries)) => entries.iter().find(|(entry_key, _)| entry_key == key).map(|entry| &entry.1),
         _ => None,
     };
     if done.len() == reads.len() {
@@ -123,13 +123,13 @@ fn has_an_order(reads: &[checker::history::Operation<'_>], done: &mut Vec<usize>
         .filter(|at| !done.contains(at))
         .collect::<Vec<_>>()
     {
-        let waits = (0..reads.len())
+        let must_wait = (0..reads.len())
             .any(|at| at != next && !done.contains(&at) && before(&reads[at], &reads[next]));
-        let shrinks = (0..3).map(checker::Key::Int).any(|key| {
+        let decreases = (0..3).map(checker::Key::Int).any(|key| {
             let held = done.iter().filter_map(|at| value(*at, &key)).max();
             value(next, &key).is_some_and(|now| held > Some(now))
         });
-        if !waits && !shrinks {
+        if !must_wait && !decreases {
             done.push(next);
             if has_an_order(reads, done) {
                 return true;
@@ -155,7 +155,7 @@ fn reads_of_several_values_need_an_order_in_which_all_grow() {
     };
     let dashboard = |rng: &mut Pcg64| Dashboard {
         now: [5; 3],
-        flaws: [0.0, 0.1, 0.3][rng.random_range(0..3)],
+        flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
     };
     agree(&Monotonic::new(), dashboard, oracle, Witness::Alone);
 }

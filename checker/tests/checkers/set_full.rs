@@ -17,13 +17,13 @@ fn list() -> Op {
 }
 
 /// A set that sometimes loses an element, returns a stale state, or returns a duplicate.
-struct Flawed {
+struct FlawedSet {
     next: i64,
     states: Vec<Vec<i64>>,
-    flaws: f64,
+    flaw_rate: f64,
 }
 
-impl Object for Flawed {
+impl Object for FlawedSet {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         match rng.random_range(0..5) {
             0..=1 => {
@@ -42,43 +42,43 @@ impl Object for Flawed {
             if !state.contains(value) {
                 state.push(*value);
             }
-            if rng.random_bool(self.flaws) {
+            if rng.random_bool(self.flaw_rate) {
                 state.swap_remove(0);
             }
             self.states.push(state);
             return Ret::Done;
         }
-        if rng.random_bool(self.flaws) && !self.states.is_empty() {
+        if rng.random_bool(self.flaw_rate) && !self.states.is_empty() {
             let at = rng.random_range(0..self.states.len());
             state = self.states[at].clone();
         }
-        if rng.random_bool(self.flaws / 4.0) {
-            let twice = state.first().copied().unwrap_or(99);
-            state.push(twice);
+        if rng.random_bool(self.flaw_rate / 4.0) {
+            let duplicate = state.first().copied().unwrap_or(99);
+            state.push(duplicate);
         }
         Ret::List(state)
     }
 }
 
-fn flawed(rng: &mut Pcg64) -> Flawed {
-    Flawed {
+fn flawed(rng: &mut Pcg64) -> FlawedSet {
+    FlawedSet {
         next: 0,
         states: Vec::new(),
-        flaws: [0.0, 0.0, 0.05, 0.2][rng.random_range(0..4)],
+        flaw_rate: [0.0, 0.0, 0.05, 0.2][rng.random_range(0..4)],
     }
 }
 
 /// Reference implementation that applies the definition to every element and every read.
 fn oracle(history: &History, linearizable: bool) -> Validity {
-    let all = operations(history);
-    let reads: Vec<_> = all
+    let history_ops = operations(history);
+    let reads: Vec<_> = history_ops
         .iter()
         .filter_map(|o| match o.ret() {
             Some(Ret::List(items)) => Some((o, items)),
             _ => None,
         })
         .collect();
-    let adds: Vec<_> = all
+    let adds: Vec<_> = history_ops
         .iter()
         .filter_map(|o| match o.op() {
             Op::Add { value, .. } => Some((o, *value)),
@@ -107,15 +107,15 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
             .iter()
             .filter(|(add, v)| v == value && add.is_ok())
             .filter_map(|(add, _)| add.completed_at);
-        let shown = reads
+        let observed_at = reads
             .iter()
             .filter(|(_, items)| items.contains(value))
             .filter_map(|(read, _)| read.completed_at);
-        let Some(known) = acknowledged.chain(shown).min() else {
+        let Some(known_at) = acknowledged.chain(observed_at).min() else {
             continue;
         };
         for (missing, items) in &reads {
-            if items.contains(value) || missing.invoked_at < known {
+            if items.contains(value) || missing.invoked_at < known_at {
                 continue;
             }
             let mut observers = reads.iter().filter(|(_, items)| items.contains(value));

@@ -27,8 +27,8 @@ fn edn(operations: &str) -> String {
 }
 
 fn summary(verdicts: BTreeMap<String, Verdict>) -> String {
-    let worst = verdicts.values().map(|one| one.valid).max().unwrap();
-    let reasons: Vec<String> = verdicts.into_values().map(|one| one.reason).collect();
+    let worst = verdicts.values().map(|entry| entry.valid).max().unwrap();
+    let reasons: Vec<String> = verdicts.into_values().map(|entry| entry.reason).collect();
     format!("{worst}: {}", reasons.join(" | "))
 }
 
@@ -112,8 +112,8 @@ fn a_stream_reads_values_as_a_whole_file_does() {
         let rounds: Vec<String> = (0..400)
             .map(|n| round.replace('N', &n.to_string()))
             .collect();
-        let right = rounds.join(";");
-        for (operations, expected) in [(format!("{right}; {wrong}"), "invalid"), (right, "valid")] {
+        let valid_operations = rounds.join(";");
+        for (operations, expected) in [(format!("{valid_operations}; {wrong}"), "invalid"), (valid_operations, "valid")] {
             let input = Cursor::new(edn(&operations));
             let checked = check_stream(
                 input,

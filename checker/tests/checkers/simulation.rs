@@ -49,7 +49,7 @@ pub fn simulate(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> 
     const CLIENTS: u64 = 4;
     let mut builder = HistoryBuilder::default();
     let mut processes: Vec<u64> = (0..CLIENTS).collect();
-    let mut early: BTreeMap<u64, Ret> = BTreeMap::new();
+    let mut early_results: BTreeMap<u64, Ret> = BTreeMap::new();
     let mut requested = 0;
     while requested < operations || !builder.open.is_empty() {
         let at = rng.random_range(0..processes.len());
@@ -59,13 +59,13 @@ pub fn simulate(rng: &mut Pcg64, operations: usize, object: &mut dyn Object) -> 
                 requested += 1;
                 let op = object.next_op(rng);
                 if rng.random_bool(0.5) {
-                    early.insert(process, object.apply(&op, rng));
+                    early_results.insert(process, object.apply(&op, rng));
                 }
                 builder.invoke(process, op);
             }
             continue;
         };
-        let effect = early.remove(&process);
+        let effect = early_results.remove(&process);
         let phase = match rng.random_range(0..20) {
             0 if effect.is_none() || rng.random_bool(0.2) => Phase::Fail(Reason::new("refused")),
             0..=2 => {
@@ -90,16 +90,16 @@ pub fn operations(history: &History) -> Vec<Operation<'_>> {
 /// Tries every order to decide whether the operations are linearizable from `state`. `step` applies an operation and
 /// returns its result.
 pub fn linearizable<S: Clone>(
-    left: &[Operation<'_>],
+    remaining: &[Operation<'_>],
     state: &S,
     step: fn(&mut S, &Op) -> Ret,
 ) -> bool {
-    !left.iter().any(Operation::is_ok)
-        || (0..left.len()).any(|at| {
-            let (mut rest, mut state) = (left.to_vec(), state.clone());
+    !remaining.iter().any(Operation::is_ok)
+        || (0..remaining.len()).any(|at| {
+            let (mut rest, mut state) = (remaining.to_vec(), state.clone());
             let next = rest.remove(at);
-            let given = step(&mut state, next.op());
-            (next.ret() == Some(&given) || (next.is_unknown() && !next.op().is_read_only()))
+            let result = step(&mut state, next.op());
+            (next.ret() == Some(&result) || (next.is_unknown() && !next.op().is_read_only()))
                 && !rest
                     .iter()
                     .any(|other| other.is_ok() && before(other, &next))

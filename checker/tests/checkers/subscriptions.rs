@@ -12,12 +12,12 @@ const GAP: i64 = 10;
 /// A stream with compaction that occasionally loses, repeats or reorders events, or delivers them before they are
 /// published.
 #[derive(Default)]
-struct Flawed {
+struct FlawedStream {
     events: Vec<i64>,
     published: i64,
 }
 
-impl Object for Flawed {
+impl Object for FlawedStream {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         let key = 1.into();
         if self.published == 4 || rng.random_bool(0.5) {
@@ -53,12 +53,12 @@ impl Object for Flawed {
                     .map(|n| n * GAP)
                     .zip(&self.events)
                     .filter(|(at, _)| *at > after);
-                let given = events.filter_map(|(at, event)| match rng.random_range(0..40) {
+                let delivered = events.filter_map(|(at, event)| match rng.random_range(0..40) {
                     0 => None,
                     1..8 => Some((at.into(), Value::Nil)),
                     _ => Some((at.into(), Value::Int(*event))),
                 });
-                Ret::Map(given.collect())
+                Ret::Map(delivered.collect())
             }
             _ => unreachable!(),
         }
@@ -74,14 +74,14 @@ struct Claim<'a> {
 }
 
 /// Tries every order of the remaining writes, placing each at the first position that the claims allow.
-fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) -> bool {
-    let of = |event: i64| claims.iter().filter(move |claim| claim.event == event);
-    let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || of(*event).count() > 0;
-    !left.iter().any(is_due)
-        || left.iter().enumerate().any(|(position, (event, write))| {
-            let is_too_early = left.iter().any(|(other, by)| {
-                (by.is_ok() && before(by, write))
-                    || of(*other).any(|claim| before(&claim.watch, write))
+fn has_stream(remaining: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) -> bool {
+    let claims_for = |event: i64| claims.iter().filter(move |claim| claim.event == event);
+    let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || claims_for(*event).count() > 0;
+    !remaining.iter().any(is_due)
+        || remaining.iter().enumerate().any(|(position, (event, write))| {
+            let is_too_early = remaining.iter().any(|(other, other_write)| {
+                (other_write.is_ok() && before(other_write, write))
+                    || claims_for(*other).any(|claim| before(&claim.watch, write))
             });
             let fits = |at: &i64| {
                 claims.iter().all(|claim| {
@@ -92,7 +92,7 @@ fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) ->
                     }
                 })
             };
-            let rest = [&left[..position], &left[position + 1..]].concat();
+            let rest = [&remaining[..position], &remaining[position + 1..]].concat();
             !is_too_early
                 && (last + 1..20 * GAP)
                     .find(fits)
@@ -102,18 +102,18 @@ fn has_stream(left: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) ->
 
 fn is_explained(history: &History) -> bool {
     let (mut writes, mut claims) = (Vec::new(), Vec::new());
-    for one in operations(history) {
-        match (one.op(), one.ret()) {
-            (Op::Publish { value, .. }, _) if one.failure().is_none() => writes.push((*value, one)),
-            (&Op::Watch { mut after, .. }, Some(Ret::Map(given))) => {
-                for pair in given.iter() {
+    for operation in operations(history) {
+        match (operation.op(), operation.ret()) {
+            (Op::Publish { value, .. }, _) if operation.failure().is_none() => writes.push((*value, operation)),
+            (&Op::Watch { mut after, .. }, Some(Ret::Map(delivered))) => {
+                for pair in delivered.iter() {
                     let Key::Int(at) = pair.0 else { unreachable!() };
                     if let Value::Int(event) = pair.1 {
                         claims.push(Claim {
                             after,
                             at,
                             event,
-                            watch: one,
+                            watch: operation,
                         });
                     }
                     after = at;
@@ -130,16 +130,16 @@ fn is_explained(history: &History) -> bool {
 fn random_streams_are_checked_by_trying_all_orders() {
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(10_000) {
-        let history = simulate(&mut Pcg64::seed_from_u64(seed), 10, &mut Flawed::default());
+        let history = simulate(&mut Pcg64::seed_from_u64(seed), 10, &mut FlawedStream::default());
         let verdict = check(&Subscriptions, &history);
-        let wrong = if is_explained(&history) {
+        let wrong_verdict = if is_explained(&history) {
             Validity::Invalid
         } else {
             Validity::Valid
         };
         assert_ne!(
             verdict.valid,
-            wrong,
+            wrong_verdict,
             "seed {seed}: {}\n{}",
             verdict.reason,
             format_history(&history)

@@ -57,40 +57,40 @@ impl Object for Store {
 
 /// Reference implementation that compares each committed transaction with all others.
 fn holds(level: Timestamped, history: &History) -> bool {
-    let mut all = operations(history);
-    all.retain(Operation::is_ok);
-    let seen = |one: &Operation<'_>, at: usize| match one.ret() {
+    let mut history_ops = operations(history);
+    history_ops.retain(Operation::is_ok);
+    let seen = |txn: &Operation<'_>, at: usize| match txn.ret() {
         Some(Ret::Txn(seen)) => seen[at].clone(),
         _ => unreachable!(),
     };
-    let time = |one: &Operation<'_>, at| match seen(one, at) {
+    let time = |txn: &Operation<'_>, at| match seen(txn, at) {
         MopResult::Value(Value::Int(time)) => time,
         _ => unreachable!(),
     };
-    let sees = |one: &Operation<'_>, other: &Operation<'_>| match level {
-        Timestamped::SnapshotIsolation => time(other, 1) <= time(one, 0),
-        _ if one.op().is_read_only() => time(other, 1) <= time(one, 1),
-        _ => time(other, 1) < time(one, 1),
+    let sees = |txn: &Operation<'_>, other: &Operation<'_>| match level {
+        Timestamped::SnapshotIsolation => time(other, 1) <= time(txn, 0),
+        _ if txn.op().is_read_only() => time(other, 1) <= time(txn, 1),
+        _ => time(other, 1) < time(txn, 1),
     };
-    all.iter().all(|one| {
-        steps(one.op())
+    history_ops.iter().all(|txn| {
+        steps(txn.op())
             .iter()
             .enumerate()
             .skip(2)
             .all(|(at, step)| {
-                let mut writers = all.iter().filter(|other| {
-                    *other != one && left_in(steps(other.op()), step.key()).is_some()
+                let mut writers = history_ops.iter().filter(|other| {
+                    *other != txn && left_in(steps(other.op()), step.key()).is_some()
                 });
-                let MopResult::Value(value) = seen(one, at) else {
-                    return writers.all(|other| sees(one, other) || sees(other, one));
+                let MopResult::Value(value) = seen(txn, at) else {
+                    return writers.all(|other| sees(txn, other) || sees(other, txn));
                 };
                 let source = writers
-                    .filter(|other| sees(one, other))
+                    .filter(|other| sees(txn, other))
                     .max_by_key(|other| time(other, 1));
-                match (left_in(&steps(one.op())[..at], step.key()), source) {
+                match (left_in(&steps(txn.op())[..at], step.key()), source) {
                     (Some(own), _) => *own == value,
                     (_, Some(source)) => {
-                        !before(one, source)
+                        !before(txn, source)
                             && left_in(steps(source.op()), step.key()) == Some(&value)
                     }
                     _ => value == Value::Nil,

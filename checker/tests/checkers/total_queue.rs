@@ -26,13 +26,13 @@ fn nothing() -> Ret {
 }
 
 /// A queue that loses and duplicates values.
-struct Lossy {
+struct LossyQueue {
     held: Vec<i64>,
     values: i64,
-    flaws: f64,
+    flaw_rate: f64,
 }
 
-impl Object for Lossy {
+impl Object for LossyQueue {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         if rng.random_bool(0.45) {
             enqueue(rng.random_range(0..self.values))
@@ -42,7 +42,7 @@ impl Object for Lossy {
     }
 
     fn apply(&mut self, op: &Op, rng: &mut Pcg64) -> Ret {
-        let flawed = rng.random_bool(self.flaws);
+        let flawed = rng.random_bool(self.flaw_rate);
         match op {
             Op::Enqueue {
                 value: Value::Int(n),
@@ -81,11 +81,11 @@ fn matches(
             .filter(|(e, taken)| !**taken && due(e));
         return missing.count() <= excused;
     };
-    let Some(Ret::Value(got)) = dequeue.ret() else {
+    let Some(Ret::Value(dequeued)) = dequeue.ret() else {
         panic!("a dequeue that succeeded");
     };
     (0..enqueues.len()).any(|i| {
-        let fits = matches!(enqueues[i].op(), Op::Enqueue { value, .. } if value == got)
+        let fits = matches!(enqueues[i].op(), Op::Enqueue { value, .. } if value == dequeued)
             && Some(enqueues[i].invoked_at) < dequeue.completed_at;
         if taken[i] || !fits {
             return false;
@@ -98,12 +98,12 @@ fn matches(
 }
 
 pub fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let enqueues: Vec<&Operation<'_>> = all
+    let history_ops = operations(history);
+    let enqueues: Vec<&Operation<'_>> = history_ops
         .iter()
         .filter(|o| matches!(o.op(), Op::Enqueue { .. }) && o.failure().is_none())
         .collect();
-    let taken: Vec<&Operation<'_>> = all.iter().filter(|o| o.op() == &dequeue()).collect();
+    let taken: Vec<&Operation<'_>> = history_ops.iter().filter(|o| o.op() == &dequeue()).collect();
     let dequeues: Vec<&Operation<'_>> = taken
         .iter()
         .filter(|o| o.ret().is_some_and(|ret| *ret != nothing()))
@@ -120,12 +120,12 @@ pub fn oracle(history: &History) -> Validity {
     }
     // Any other missing value may still be in the queue.
     let acknowledged = |e: &Operation<'_>| e.is_ok();
-    let mut fewest = |due: &dyn Fn(&Operation<'_>) -> bool| {
+    let mut min_unmatched = |due: &dyn Fn(&Operation<'_>) -> bool| {
         (0..).find(|missing| matches(&dequeues, &enqueues, none_taken, due, *missing))
     };
-    let all_out = fewest(&acknowledged) == fewest(&lost);
-    let nothing_came = dequeues.is_empty() && empty.is_none();
-    if enqueues.iter().any(|e| e.is_ok()) && all_out && !nothing_came {
+    let is_drained = min_unmatched(&acknowledged) == min_unmatched(&lost);
+    let no_dequeue_succeeded = dequeues.is_empty() && empty.is_none();
+    if enqueues.iter().any(|e| e.is_ok()) && is_drained && !no_dequeue_succeeded {
         Validity::Valid
     } else {
         Validity::Unknown
@@ -136,10 +136,10 @@ pub fn oracle(history: &History) -> Validity {
 fn random_queues_are_checked_by_trying_all_pairings() {
     agree(
         &TotalQueue,
-        |rng| Lossy {
+        |rng| LossyQueue {
             held: Vec::new(),
             values: [3, 100][rng.random_range(0..2)],
-            flaws: [0.0, 0.1, 0.3][rng.random_range(0..3)],
+            flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
         },
         oracle,
         Witness::InContext,

@@ -10,7 +10,7 @@ fn generate(key: i64) -> Op {
 }
 
 struct Ids {
-    among: i64,
+    id_range: i64,
 }
 
 impl Object for Ids {
@@ -19,23 +19,23 @@ impl Object for Ids {
     }
 
     fn apply(&mut self, _: &Op, rng: &mut Pcg64) -> Ret {
-        Ret::Value(Value::Int(rng.random_range(0..self.among)))
+        Ret::Value(Value::Int(rng.random_range(0..self.id_range)))
     }
 }
 
 fn oracle(history: &History) -> Validity {
-    let all = operations(history);
-    let given: Vec<_> = all
+    let history_ops = operations(history);
+    let generated: Vec<_> = history_ops
         .iter()
         .filter_map(|o| Some((o.op(), o.ret()?)))
         .collect();
-    if given
+    if generated
         .iter()
         .enumerate()
-        .any(|(i, id)| given[..i].contains(id))
+        .any(|(i, id)| generated[..i].contains(id))
     {
         Validity::Invalid
-    } else if given.is_empty() {
+    } else if generated.is_empty() {
         Validity::Unknown
     } else {
         Validity::Valid
@@ -47,7 +47,7 @@ fn random_ids_are_checked_by_the_definition() {
     agree(
         &UniqueIds,
         |rng| Ids {
-            among: rng.random_range(5..200),
+            id_range: rng.random_range(5..200),
         },
         oracle,
         Witness::Alone,

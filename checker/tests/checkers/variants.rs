@@ -9,13 +9,13 @@ use rand::RngExt;
 use rand_pcg::Pcg64;
 
 /// An object defined by its state, a generator of operations, and a function that applies them.
-struct Numbers(
+struct FnObject(
     Vec<i64>,
     fn(&mut Pcg64) -> Op,
     fn(&mut Vec<i64>, &Op) -> Ret,
 );
 
-impl Object for Numbers {
+impl Object for FnObject {
     fn next_op(&mut self, rng: &mut Pcg64) -> Op {
         self.1(rng)
     }
@@ -36,23 +36,23 @@ fn model(name: &str) -> Box<dyn Checker> {
     checkers_for(name).unwrap().remove(1)
 }
 
-pub fn validity(is_right: bool, is_shown: bool) -> Validity {
-    match (is_right, is_shown) {
+pub fn validity(is_correct: bool, has_evidence: bool) -> Validity {
+    match (is_correct, has_evidence) {
         (false, _) => Validity::Invalid,
         (_, true) => Validity::Valid,
         _ => Validity::Unknown,
     }
 }
 
-fn collection(held: &mut Vec<i64>, op: &Op) -> Ret {
+fn collection(state: &mut Vec<i64>, op: &Op) -> Ret {
     match op {
         Op::Add { value, .. }
         | Op::Enqueue {
             value: Value::Int(value),
             ..
-        } => held.push(*value),
-        Op::List { .. } => return Ret::List(held.clone()),
-        Op::Dequeue { .. } => return Ret::Value(held.pop().map_or(Value::Nil, Value::Int)),
+        } => state.push(*value),
+        Op::List { .. } => return Ret::List(state.clone()),
+        Op::Dequeue { .. } => return Ret::Value(state.pop().map_or(Value::Nil, Value::Int)),
         _ => {}
     }
     Ret::Done
@@ -71,38 +71,38 @@ fn random_broadcasts_are_checked_by_comparing_each_read_with_each_message() {
         }
     };
     let oracle = |history: &History| {
-        let all = operations(history);
-        let sends = |one: &Operation<'_>, value: &i64| {
-            *one.op()
+        let history_ops = operations(history);
+        let sends = |call: &Operation<'_>, value: &i64| {
+            *call.op()
                 == Op::Add {
                     key: KEY,
                     value: *value,
                 }
-                && one.failure().is_none()
+                && call.failure().is_none()
         };
-        let acknowledged = || all.iter().filter(|one| one.ret() == Some(&Ret::Done));
-        let (mut is_right, mut is_read) = (true, false);
-        for read in &all {
-            let Some(Ret::List(has)) = read.ret() else {
+        let acknowledged = || history_ops.iter().filter(|call| call.ret() == Some(&Ret::Done));
+        let (mut is_correct, mut is_read) = (true, false);
+        for read in &history_ops {
+            let Some(Ret::List(messages)) = read.ret() else {
                 continue;
             };
-            is_right &= has.iter().all(|value| {
-                all.iter()
-                    .any(|one| sends(one, value) && !before(read, one))
+            is_correct &= messages.iter().all(|value| {
+                history_ops.iter()
+                    .any(|call| sends(call, value) && !before(read, call))
             });
-            let continues = all
+            let continues = history_ops
                 .iter()
-                .any(|one| one.invocation.process == read.invocation.process && before(read, one));
-            if !continues && acknowledged().all(|one| before(one, read)) {
+                .any(|call| call.invocation.process == read.invocation.process && before(read, call));
+            if !continues && acknowledged().all(|call| before(call, read)) {
                 is_read = true;
-                is_right &= acknowledged().all(|one| has.iter().any(|value| sends(one, value)));
+                is_correct &= acknowledged().all(|call| messages.iter().any(|value| sends(call, value)));
             }
         }
-        validity(is_right, is_read && acknowledged().count() > 0)
+        validity(is_correct, is_read && acknowledged().count() > 0)
     };
     agree(
         &*model("broadcast"),
-        |_| Numbers(vec![], next_op, collection),
+        |_| FnObject(vec![], next_op, collection),
         oracle,
         Witness::Alone,
     );
@@ -121,18 +121,18 @@ fn a_queue_that_may_repeat_is_a_total_queue_without_the_repeats() {
         }
     };
     let oracle = |history: &History| {
-        let (mut once, mut seen) = (history.clone(), std::collections::HashSet::new());
-        for event in &mut once.events {
+        let (mut deduplicated, mut seen) = (history.clone(), std::collections::HashSet::new());
+        for event in &mut deduplicated.events {
             if matches!(event.phase, checker::Phase::Ok(Ret::Value(Value::Int(value))) if !seen.insert(value))
             {
                 event.phase = checker::Phase::Fail(checker::Reason::new("again"));
             }
         }
-        crate::total_queue::oracle(&once)
+        crate::total_queue::oracle(&deduplicated)
     };
     agree(
         &*model("total-queue=at-least-once"),
-        |_| Numbers(vec![], next_op, collection),
+        |_| FnObject(vec![], next_op, collection),
         oracle,
         Witness::InContext,
     );
@@ -146,17 +146,17 @@ fn random_inserts_are_checked_by_comparing_all_pairs() {
         to: 1.into(),
     };
     let oracle = |history: &History| {
-        let mut all = operations(history);
-        all.retain(Operation::is_ok);
+        let mut history_ops = operations(history);
+        history_ops.retain(Operation::is_ok);
         validity(
-            all.iter()
-                .all(|a| all.iter().all(|b| a == b || a.op() != b.op())),
-            !all.is_empty(),
+            history_ops.iter()
+                .all(|a| history_ops.iter().all(|b| a == b || a.op() != b.op())),
+            !history_ops.is_empty(),
         )
     };
     agree(
         &*model("adya-g2"),
-        |_| Numbers(vec![], next_op, collection),
+        |_| FnObject(vec![], next_op, collection),
         oracle,
         Witness::Alone,
     );
@@ -174,37 +174,37 @@ fn random_banks_are_checked_by_trying_all_orders() {
             key: account.into(),
         },
     };
-    const BANK: fn(&mut Vec<i64>, &Op) -> Ret = |held, op| match *op {
+    const BANK: fn(&mut Vec<i64>, &Op) -> Ret = |state, op| match *op {
         Op::Transfer {
             from: Key::Int(from),
             amount,
             ..
         } => {
-            held[from as usize] -= amount;
-            held[1 - from as usize] += amount;
+            state[from as usize] -= amount;
+            state[1 - from as usize] += amount;
             Ret::Done
         }
         Op::Read {
             key: Key::Int(account),
-        } => Ret::Value(held[account as usize].into()),
+        } => Ret::Value(state[account as usize].into()),
         _ => unreachable!(),
     };
     let oracle = |history: &History| {
-        let all = operations(history);
-        let is_right = linearizable(&all, &vec![3, 2], |held, op| {
-            let mut next = held.clone();
+        let history_ops = operations(history);
+        let is_correct = linearizable(&history_ops, &vec![3, 2], |state, op| {
+            let mut next = state.clone();
             let ret = BANK(&mut next, op);
             if next.iter().any(|balance| *balance < 0) {
                 return Ret::Value("overdrawn".into());
             }
-            *held = next;
+            *state = next;
             ret
         });
-        validity(is_right, all.iter().any(Operation::is_ok))
+        validity(is_correct, history_ops.iter().any(Operation::is_ok))
     };
     agree(
         &*model("linearizable-bank=0:3,1:2"),
-        |_| Numbers(vec![3, 2], next_op, BANK),
+        |_| FnObject(vec![3, 2], next_op, BANK),
         oracle,
         Witness::Unnamed,
     );
@@ -227,18 +227,18 @@ fn strings_with_repeated_suffixes_match_brute_force() {
             _ => Op::Read { key: KEY },
         }
     };
-    let text = |held: &mut Vec<i64>, op: &Op| {
+    let text = |state: &mut Vec<i64>, op: &Op| {
         match op {
-            Op::Delete { .. } => held.clear(),
+            Op::Delete { .. } => state.clear(),
             Op::Write {
                 value: Value::Text(text),
                 ..
-            } => *held = text.bytes().map(i64::from).collect(),
-            Op::Concat { suffix, .. } => held.extend(suffix.bytes().map(i64::from)),
-            _ if held.is_empty() => return Ret::Value(Value::Nil),
+            } => *state = text.bytes().map(i64::from).collect(),
+            Op::Concat { suffix, .. } => state.extend(suffix.bytes().map(i64::from)),
+            _ if state.is_empty() => return Ret::Value(Value::Nil),
             _ => {
                 return Ret::Value(
-                    String::from_iter(held.iter().map(|byte| char::from(*byte as u8)))
+                    String::from_iter(state.iter().map(|byte| char::from(*byte as u8)))
                         .as_str()
                         .into(),
                 );
@@ -247,15 +247,15 @@ fn strings_with_repeated_suffixes_match_brute_force() {
         Ret::Done
     };
     let oracle = |history: &History| {
-        let all = operations(history);
+        let history_ops = operations(history);
         validity(
-            linearizable(&all, &vec![], text),
-            all.iter().any(Operation::is_ok),
+            linearizable(&history_ops, &vec![], text),
+            history_ops.iter().any(Operation::is_ok),
         )
     };
     agree(
         &*model("key-value"),
-        |_| Numbers(vec![], next_op, text),
+        |_| FnObject(vec![], next_op, text),
         oracle,
         Witness::Unnamed,
     );

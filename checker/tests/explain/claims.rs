@@ -85,23 +85,23 @@ fn a_counter_read_outside_its_bounds_is_confirmed() {
 
 #[test]
 fn list_violations_are_confirmed_without_trying_all_orders() {
-    let of = |operations: &[&str]| {
+    let confirm_list = |operations: &[&str]| {
         let history = history(operations);
         let operations = history.operations().unwrap();
         confirm_list_violation(&operations, &operations)
     };
-    assert_eq!(of(&["append 1 1", "append 1 2", "list 1 = 1,2"]), None);
+    assert_eq!(confirm_list(&["append 1 1", "append 1 2", "list 1 = 1,2"]), None);
     for wrong in ["2,1", "2", "1,2,2", "1,2,3"] {
-        let shown = format!("list 1 = {wrong}");
+        let read = format!("list 1 = {wrong}");
         assert!(
-            of(&["append 1 1", "append 1 2", &shown]).is_some(),
+            confirm_list(&["append 1 1", "append 1 2", &read]).is_some(),
             "{wrong}"
         );
     }
     // 1 is appended twice, so its position proves nothing.
     assert_eq!(
-        of(&["append 1 1", "append 1 2", "append 1 1", "list 1 = 1,2,1"]),
+        confirm_list(&["append 1 1", "append 1 2", "append 1 1", "list 1 = 1,2,1"]),
         None
     );
-    assert_eq!(of(&["append 1 1", "read 1 = 5"]), None);
+    assert_eq!(confirm_list(&["append 1 1", "read 1 = 5"]), None);
 }

@@ -44,7 +44,7 @@ fn limits() -> Limits {
 }
 
 /// Generates a history of one register whose operations occasionally return a wrong result.
-fn random(seed: u64) -> History {
+fn random_history(seed: u64) -> History {
     let mut rng = Pcg64::seed_from_u64(seed);
     let mut script = Script::default();
     let mut state = Value::Nil;
@@ -54,12 +54,12 @@ fn random(seed: u64) -> History {
     for _ in 0..rng.random_range(6..26) {
         if open.len() < 4 && rng.random_bool(0.55) {
             fresh += 1;
-            let some = rng.random_range(1..=fresh);
+            let expected_value = rng.random_range(1..=fresh);
             let op = match rng.random_range(0..5) {
                 0 | 1 => write(1, fresh),
                 2 => Op::Cas {
                     key: key(1),
-                    from: some.into(),
+                    from: expected_value.into(),
                     to: (fresh + 100).into(),
                 },
                 _ => read(1),
@@ -70,21 +70,21 @@ fn random(seed: u64) -> History {
         } else if !open.is_empty() {
             let at = rng.random_range(0..open.len());
             let (process, op, _) = open.remove(at);
-            let lies = rng.random_bool(0.12);
+            let is_faulty = rng.random_bool(0.12);
             let phase = match &op {
-                Op::Read { .. } if lies => saw(rng.random_range(0..=fresh)),
+                Op::Read { .. } if is_faulty => saw(rng.random_range(0..=fresh)),
                 Op::Read { .. } => Phase::Ok(Ret::Value(state.clone())),
                 Op::Write { value, .. } => {
-                    if !lies {
+                    if !is_faulty {
                         state = value.clone();
                     }
                     match rng.random_range(0..10) {
                         0 => Phase::Info(Reason::new("timeout")),
-                        1 if lies => Phase::Fail(Reason::new("refused")),
+                        1 if is_faulty => Phase::Fail(Reason::new("refused")),
                         _ => Phase::Ok(Ret::Done),
                     }
                 }
-                Op::Cas { from, to, .. } if *from == state || lies => {
+                Op::Cas { from, to, .. } if *from == state || is_faulty => {
                     state = to.clone();
                     Phase::Ok(Ret::Done)
                 }
@@ -104,7 +104,7 @@ fn checker() -> Linearizable<Register> {
 fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
     let mut invalid = 0;
     for seed in 0..1_500 {
-        let history = random(seed);
+        let history = random_history(seed);
         let checker = checker();
         let verdict = checker.check(&history, Budget::default());
         if verdict.valid != Validity::Invalid {
@@ -124,13 +124,13 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
             "seed {seed}: {refuted:?}"
         );
         for index in &shrunk.operations {
-            let less = shrunk.without(&history, *index).unwrap();
+            let reduced = shrunk.without(&history, *index).unwrap();
             assert_ne!(
-                check(&less),
+                check(&reduced),
                 Validity::Invalid,
                 "seed {seed} without {index}"
             );
-            let operations = less.operations().unwrap();
+            let operations = reduced.operations().unwrap();
             let refuted = refute(&Register::default(), &operations, limits());
             assert!(
                 matches!(refuted, Refutation::Found(_)),
@@ -144,7 +144,7 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
 #[test]
 fn independent_verification_agrees_with_the_checker_on_random_histories() {
     for seed in 2_000..3_500 {
-        let history = random(seed);
+        let history = random_history(seed);
         let operations = history.operations().unwrap();
         let valid = checker().decide(&history, Budget::default());
         match refute(&Register::default(), &operations, limits()) {
@@ -166,10 +166,10 @@ fn tamper(history: &History, order: &[usize]) {
     for at in 0..order.len() {
         let operation = &operations[order[at]];
         let index = operation.invocation.index;
-        let mut less = order.to_vec();
-        less.remove(at);
+        let mut reduced = order.to_vec();
+        reduced.remove(at);
         if operation.is_ok() {
-            assert!(check(&less).is_err(), "an operation is missing");
+            assert!(check(&reduced).is_err(), "an operation is missing");
         }
         let mut twice = order.to_vec();
         twice.insert(at, order[at]);
@@ -185,21 +185,21 @@ fn tamper(history: &History, order: &[usize]) {
             assert!(check(&moved).is_err(), "real time was broken");
         }
     }
-    if let Some(failed) = operations.iter().position(|one| one.failure().is_some()) {
+    if let Some(failed) = operations.iter().position(|entry| entry.failure().is_some()) {
         let index = operations[failed].invocation.index;
-        let mut more = order.to_vec();
-        more.push(failed);
-        assert_eq!(check(&more).unwrap_err(), Flaw::Failed(index));
+        let mut extended = order.to_vec();
+        extended.push(failed);
+        assert_eq!(check(&extended).unwrap_err(), Flaw::Failed(index));
     }
     assert_eq!(check(&[operations.len()]).unwrap_err(), Flaw::Unknown(0));
     // Change a read's result so that it contradicts the state.
     for at in 0..history.events.len() {
-        let mut lying = history.clone();
-        let Phase::Ok(Ret::Value(value)) = &mut lying.events[at].phase else {
+        let mut corrupted = history.clone();
+        let Phase::Ok(Ret::Value(value)) = &mut corrupted.events[at].phase else {
             continue;
         };
         *value = Value::Int(-5);
-        let operations = lying.operations().unwrap();
+        let operations = corrupted.operations().unwrap();
         let flaw = linearization(&Register::default(), &operations, order).unwrap_err();
         assert!(matches!(flaw, Flaw::Impossible { .. }), "{flaw}");
     }
@@ -208,7 +208,7 @@ fn tamper(history: &History, order: &[usize]) {
 #[test]
 fn explanations_of_random_histories_are_consistent() {
     for seed in 5_000..5_600 {
-        let history = random(seed);
+        let history = random_history(seed);
         let checker = checker();
         let verdict = checker.check(&history, Budget::default());
         let Some(explanation) = explain(&history, &checker, &verdict, TIME) else {
@@ -220,7 +220,7 @@ fn explanations_of_random_histories_are_consistent() {
         let mentioned_only = explanation
             .operations
             .iter()
-            .filter(|one| one.beside)
+            .filter(|entry| entry.beside)
             .count();
         assert_eq!(
             explanation.operations.len() - mentioned_only,
@@ -229,7 +229,7 @@ fn explanations_of_random_histories_are_consistent() {
         let stuck = explanation
             .operations
             .iter()
-            .filter(|one| one.stuck)
+            .filter(|entry| entry.stuck)
             .count();
         assert_eq!(stuck, 1, "{seed}: {explanation:?}");
         // The embedded history file contains exactly the counterexample.
@@ -250,37 +250,37 @@ fn explanations_of_random_histories_are_consistent() {
         let find = |index: u64| {
             operations
                 .iter()
-                .find(|one| one.invocation.index == index)
+                .find(|entry| entry.invocation.index == index)
                 .unwrap()
         };
         let mut state = Register::default();
         let mut latest = 0;
-        for taken in &placement.order {
-            let shown = &explanation.operations[taken.operation];
-            let operation = find(shown.index);
-            let ended = shown
+        for order_step in &placement.order {
+            let drawn = &explanation.operations[order_step.operation];
+            let operation = find(drawn.index);
+            let ended = drawn
                 .completed_at
                 .is_some_and(|end| Some(end) < culprit.completed_at);
             let ret = operation.ret().filter(|_| ended);
             state = state
                 .step(operation.op(), ret)
                 .unwrap_or_else(|| panic!("{seed}"));
-            assert_eq!(state.describe(), taken.after, "{seed}");
+            assert_eq!(state.describe(), order_step.after, "{seed}");
             assert!(
-                !ended || shown.completed_at > Some(latest),
+                !ended || drawn.completed_at > Some(latest),
                 "{seed}: against time"
             );
-            latest = latest.max(shown.invoked_at);
+            latest = latest.max(drawn.invoked_at);
         }
-        for shown in &explanation.operations {
+        for drawn in &explanation.operations {
             let required =
-                shown.fate == DrawnOutcome::Happened && shown.completed_at < culprit.completed_at;
-            let position = explanation.operations.iter().position(|one| one == shown);
-            let there = placement
+                drawn.fate == DrawnOutcome::Happened && drawn.completed_at < culprit.completed_at;
+            let position = explanation.operations.iter().position(|entry| entry == drawn);
+            let is_in_order = placement
                 .order
                 .iter()
-                .any(|taken| Some(taken.operation) == position);
-            assert!(there || !required, "{seed}: {shown:?} is missing");
+                .any(|order_step| Some(order_step.operation) == position);
+            assert!(is_in_order || !required, "{seed}: {drawn:?} is missing");
         }
         assert!(placement.complete, "{seed}");
         let culprit = find(culprit.index);
@@ -341,7 +341,7 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
     let labels: Vec<&str> = explanation
         .operations
         .iter()
-        .map(|one| one.label.as_str())
+        .map(|entry| entry.label.as_str())
         .collect();
     assert_eq!(labels, ["write 3979", "write 3993", "read 3979"]);
     assert_eq!(explanation.object, "key 3");
@@ -368,9 +368,9 @@ fn an_unknown_outcome_is_shown_as_unknown() {
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
     let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
-    let fates: Vec<DrawnOutcome> = explanation.operations.iter().map(|one| one.fate).collect();
+    let outcomes: Vec<DrawnOutcome> = explanation.operations.iter().map(|entry| entry.fate).collect();
     assert_eq!(
-        fates,
+        outcomes,
         [
             DrawnOutcome::Unknown,
             DrawnOutcome::Happened,
@@ -412,7 +412,7 @@ impl Checker for PanicsWhenShrunk {
 
 #[test]
 fn any_checker_is_explained_by_a_subhistory_that_it_rejects() {
-    let history = random(1);
+    let history = random_history(1);
     let verdict = RejectAll.check(&history, Budget::default());
     let explanation = explain(&history, &RejectAll, &verdict, TIME).unwrap();
     assert_eq!(explanation.core.operations, 1);
@@ -425,7 +425,7 @@ fn any_checker_is_explained_by_a_subhistory_that_it_rejects() {
 
 #[test]
 fn a_failed_explanation_keeps_the_verdict() {
-    let history = random(1);
+    let history = random_history(1);
     let checkers: Vec<Box<dyn Checker>> = vec![Box::new(PanicsWhenShrunk(history.events.len()))];
     let mut verdicts = check_all(&history, &checkers, Budget::default());
     explain_all(&history, &checkers, &mut verdicts, TIME);

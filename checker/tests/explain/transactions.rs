@@ -23,7 +23,7 @@ fn cycle(name: &str, steps: &[(u64, &str)]) -> Anomaly {
     }
 }
 
-fn named(name: &str, steps: &[u64]) -> Anomaly {
+fn acyclic_anomaly(name: &str, steps: &[u64]) -> Anomaly {
     let steps: Vec<(u64, &str)> = steps.iter().map(|index| (*index, "")).collect();
     cycle(name, &steps)
 }
@@ -39,10 +39,10 @@ fn read_skew() -> (History, u64, u64) {
 /// Each of two transactions misses the other's append.
 fn write_skew() -> (History, u64, u64) {
     let mut script = Script::default();
-    let one = script.txn(0, &[read("x", &[]), append("y", 1)]);
-    let other = script.txn(1, &[read("y", &[]), append("x", 1)]);
+    let first_txn = script.txn(0, &[read("x", &[]), append("y", 1)]);
+    let second_txn = script.txn(1, &[read("y", &[]), append("x", 1)]);
     script.txn(2, &[read("x", &[1]), read("y", &[1])]);
-    (script.history, one, other)
+    (script.history, first_txn, second_txn)
 }
 
 #[test]
@@ -54,14 +54,14 @@ fn a_real_cycle_is_confirmed() {
         text,
         "each of the 2 dependencies was verified against the history, and they form a G-single"
     );
-    let (history, one, other) = write_skew();
-    assert!(verify(&history, &cycle("G2-item", &[(one, "rw"), (other, "rw")])).is_ok());
+    let (history, first_txn, second_txn) = write_skew();
+    assert!(verify(&history, &cycle("G2-item", &[(first_txn, "rw"), (second_txn, "rw")])).is_ok());
 
     let mut script = Script::default();
-    let one = script.txn(0, &[append("x", 1), append("y", 2)]);
-    let other = script.txn(1, &[append("x", 2), append("y", 1)]);
+    let first_txn = script.txn(0, &[append("x", 1), append("y", 2)]);
+    let second_txn = script.txn(1, &[append("x", 2), append("y", 1)]);
     script.txn(2, &[read("x", &[1, 2]), read("y", &[1, 2])]);
-    assert!(verify(&script.history, &cycle("G0", &[(one, "ww"), (other, "ww")])).is_ok());
+    assert!(verify(&script.history, &cycle("G0", &[(first_txn, "ww"), (second_txn, "ww")])).is_ok());
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn a_cycle_that_was_tampered_with_is_refused() {
         assert!(matches!(flaw, Flaw::Misnamed { .. }), "{flaw}");
     }
     // Reverse the cycle, repeat a transaction, drop one, use an unknown one, and drop an edge.
-    let turned = [(writer, "rw"), (reader, "wr")];
-    assert!(verify(&history, &cycle("G-single", &turned)).is_err());
+    let reversed = [(writer, "rw"), (reader, "wr")];
+    assert!(verify(&history, &cycle("G-single", &reversed)).is_err());
     let twice = [(reader, "rw"), (writer, "wr"), (reader, "rw")];
     assert_eq!(
         verify(&history, &cycle("G-single", &twice)),
@@ -143,9 +143,9 @@ fn a_cycle_that_was_tampered_with_is_refused() {
         verify(&history, &cycle("G-single", &steps[..1])),
         Err(Flaw::Short)
     );
-    let strange = [(reader, "rw"), (77, "wr")];
+    let unknown = [(reader, "rw"), (77, "wr")];
     assert_eq!(
-        verify(&history, &cycle("G-single", &strange)),
+        verify(&history, &cycle("G-single", &unknown)),
         Err(Flaw::Unknown(77))
     );
     let open = [(reader, "rw"), (writer, "")];
@@ -161,12 +161,12 @@ fn a_real_time_cycle_requires_a_realtime_anomaly_name() {
     let writer = script.txn(0, &[append("x", 1)]);
     let stale = script.txn(0, &[read("x", &[])]);
     let history = &script.history;
-    let in_time = [(writer, "realtime"), (stale, "rw")];
-    assert!(verify(history, &cycle("G-single-realtime", &in_time)).is_ok());
-    assert!(verify(history, &cycle("G-single-process", &in_time)).is_err());
-    assert!(verify(history, &cycle("G-single", &in_time)).is_err());
-    let in_process = [(writer, "process"), (stale, "rw")];
-    assert!(verify(history, &cycle("G-single-process", &in_process)).is_ok());
+    let realtime_cycle = [(writer, "realtime"), (stale, "rw")];
+    assert!(verify(history, &cycle("G-single-realtime", &realtime_cycle)).is_ok());
+    assert!(verify(history, &cycle("G-single-process", &realtime_cycle)).is_err());
+    assert!(verify(history, &cycle("G-single", &realtime_cycle)).is_err());
+    let process_cycle = [(writer, "process"), (stale, "rw")];
+    assert!(verify(history, &cycle("G-single-process", &process_cycle)).is_ok());
     let backwards = [(stale, "realtime"), (writer, "rw")];
     assert!(verify(history, &cycle("G-single-realtime", &backwards)).is_err());
 }
@@ -175,36 +175,36 @@ fn a_real_time_cycle_requires_a_realtime_anomaly_name() {
 fn anomalies_without_a_cycle_are_verified() {
     let mut script = Script::default();
     let failed = script.failed_txn(0, &[append("x", 1)]);
-    let between = script.txn(1, &[append("y", 1), append("y", 2)]);
+    let intermediate = script.txn(1, &[append("y", 1), append("y", 2)]);
     let dirty = script.txn(2, &[read("x", &[1]), read("y", &[1])]);
     let clean = script.txn(3, &[read("y", &[1, 2])]);
-    let strange = script.txn(4, &[read("z", &[9])]);
+    let unknown = script.txn(4, &[read("z", &[9])]);
     let twice = script.txn(5, &[read("y", &[1, 2, 1])]);
-    let contrary = script.txn(6, &[read("y", &[2])]);
-    let confused = script.txn(7, &[append("w", 5), read("w", &[])]);
-    let early = script.txn(8, &[read("v", &[6]), append("v", 6)]);
+    let incompatible = script.txn(6, &[read("y", &[2])]);
+    let misses_own_write = script.txn(7, &[append("w", 5), read("w", &[])]);
+    let future_read = script.txn(8, &[read("v", &[6]), append("v", 6)]);
     let history = &script.history;
-    for (name, shown, not) in [
+    for (name, affected, unaffected) in [
         ("G1a", vec![failed, dirty], vec![failed, clean]),
-        ("G1b", vec![between, dirty], vec![between, clean]),
-        ("garbage-read", vec![strange], vec![clean]),
+        ("G1b", vec![intermediate, dirty], vec![intermediate, clean]),
+        ("garbage-read", vec![unknown], vec![clean]),
         ("duplicate-elements", vec![twice], vec![clean]),
         (
             "incompatible-order",
-            vec![contrary, clean],
+            vec![incompatible, clean],
             vec![dirty, clean],
         ),
-        ("internal", vec![confused], vec![clean]),
-        ("future-read", vec![early], vec![clean]),
+        ("internal", vec![misses_own_write], vec![clean]),
+        ("future-read", vec![future_read], vec![clean]),
     ] {
-        assert!(verify(history, &named(name, &shown)).is_ok(), "{name}");
+        assert!(verify(history, &acyclic_anomaly(name, &affected)).is_ok(), "{name}");
         assert!(
-            matches!(verify(history, &named(name, &not)), Err(Flaw::NotShown(_))),
+            matches!(verify(history, &acyclic_anomaly(name, &unaffected)), Err(Flaw::NotShown(_))),
             "{name}"
         );
     }
     assert!(matches!(
-        verify(history, &named("cyclic-versions", &[dirty])),
+        verify(history, &acyclic_anomaly("cyclic-versions", &[dirty])),
         Err(Flaw::NoSecondLook(_))
     ));
 }
@@ -212,10 +212,10 @@ fn anomalies_without_a_cycle_are_verified() {
 #[test]
 fn a_lost_update_is_distinguished_from_sequential_updates() {
     let mut script = Script::default();
-    let one = script.txn(0, &[get("x", None), put("x", 1)]);
-    let other = script.txn(1, &[get("x", None), put("x", 2)]);
+    let first_txn = script.txn(0, &[get("x", None), put("x", 1)]);
+    let second_txn = script.txn(1, &[get("x", None), put("x", 2)]);
     let third = script.txn(2, &[get("x", Some(2)), put("x", 3)]);
     let history = &script.history;
-    assert!(verify(history, &named("lost-update", &[one, other])).is_ok());
-    assert!(verify(history, &named("lost-update", &[other, third])).is_err());
+    assert!(verify(history, &acyclic_anomaly("lost-update", &[first_txn, second_txn])).is_ok());
+    assert!(verify(history, &acyclic_anomaly("lost-update", &[second_txn, third])).is_err());
 }

@@ -96,9 +96,9 @@ impl model::Visitor for Compare {
             let mut rng = Pcg64::seed_from_u64(seed);
             let history = corrupt::small(self.kind, self.values, seed, &mut rng);
             let operations = history.operations().unwrap();
-            let truth = linearizable(&initial, &operations);
+            let is_linearizable = linearizable(&initial, &operations);
             let succeeded = operations.iter().any(|operation| operation.is_ok());
-            let expected = match (truth, succeeded) {
+            let expected = match (is_linearizable, succeeded) {
                 (_, false) => Validity::Unknown,
                 (true, _) => Validity::Valid,
                 (false, _) => Validity::Invalid,
@@ -120,10 +120,10 @@ impl model::Visitor for Compare {
                 decided += 1;
                 match decision {
                     Decision::Linearizable(order) => assert_witness(&initial, &operations, &order),
-                    Decision::NotLinearizable => assert!(!truth),
+                    Decision::NotLinearizable => assert!(!is_linearizable),
                 }
             }
-            if truth { good += 1 } else { bad += 1 }
+            if is_linearizable { good += 1 } else { bad += 1 }
         }
         println!(
             "{} with {} values: {good} good, {bad} bad, {decided} decided",
@@ -174,14 +174,14 @@ impl model::Visitor for CompareLarger {
         let (mut bad, mut undecided) = (0, 0);
         for seed in 0..LARGER {
             let mut rng = Pcg64::seed_from_u64(seed);
-            let wanted = generate::History {
+            let parameters = generate::History {
                 operations: 40,
                 processes: 5,
                 keys: 1 + usize::from(self.kind == Kind::MultiRegister),
                 crashed: [0.0, 0.05][seed as usize % 2],
                 ..medium(self.kind, self.values, seed)
             };
-            let mut history = wanted.generate().unwrap();
+            let mut history = parameters.generate().unwrap();
             corrupt::corrupt(&mut history, &mut rng);
             let known = Linearizable::new(initial.clone(), owns);
             let plain = Linearizable::new(Opaque(initial.clone()), owns);
@@ -260,19 +260,19 @@ fn checkable_kinds() -> Vec<(Kind, [usize; 2])> {
 fn generated_histories_are_valid() {
     for (kind, values) in checkable_kinds() {
         for seed in 0..20 {
-            let wanted = medium(kind, values[seed as usize % 2], seed);
-            let verdict = check_history(kind, &wanted.generate().unwrap());
+            let parameters = medium(kind, values[seed as usize % 2], seed);
+            let verdict = check_history(kind, &parameters.generate().unwrap());
             assert_eq!(
                 verdict.valid,
                 Validity::Valid,
-                "{wanted:?}: {}",
+                "{parameters:?}: {}",
                 verdict.reason
             );
             // Every linearization must have been verified against the definition.
             if MODELS.iter().any(|(model, _)| *model == kind) {
                 let detail = |name: &str| verdict.details.get(name);
-                assert_ne!(detail("confirmed"), None, "{wanted:?}");
-                assert_eq!(detail("objects"), detail("confirmed"), "{wanted:?}");
+                assert_ne!(detail("confirmed"), None, "{parameters:?}");
+                assert_eq!(detail("objects"), detail("confirmed"), "{parameters:?}");
             }
         }
     }
@@ -283,15 +283,15 @@ fn planted_violations_are_found() {
     for (kind, values) in checkable_kinds() {
         for planted in kind.plantable() {
             for seed in 0..8 {
-                let wanted = generate::History {
+                let parameters = generate::History {
                     planted: Some(*planted),
                     ..medium(kind, values[seed as usize % 2], seed)
                 };
-                let verdict = check_history(kind, &wanted.generate().unwrap());
+                let verdict = check_history(kind, &parameters.generate().unwrap());
                 assert_eq!(
                     verdict.valid,
                     Validity::Invalid,
-                    "{wanted:?}: {}",
+                    "{parameters:?}: {}",
                     verdict.reason
                 );
                 assert!(!verdict.reason.is_empty());

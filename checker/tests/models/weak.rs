@@ -61,7 +61,7 @@ impl model::Visitor for Compare {
                 a.invocation.process == b.invocation.process && a.invoked_at < b.invoked_at
             };
             let bound = rng.random_range(0..8_000);
-            let not_older = |a: &Operation<'_>, b: &Operation<'_>| {
+            let within_bound = |a: &Operation<'_>, b: &Operation<'_>| {
                 if b.op().is_read_only() {
                     let ended = a.completion.map_or(u64::MAX, |event| event.time);
                     ended < b.invocation.time.saturating_sub(bound)
@@ -71,7 +71,7 @@ impl model::Visitor for Compare {
             };
             let truths = [
                 ordered(&initial, &operations, &by_process),
-                ordered(&initial, &operations, &not_older),
+                ordered(&initial, &operations, &within_bound),
             ];
             let checkers: [Box<dyn Checker>; 2] = [
                 Box::new(Sequential::new(initial.clone(), owns)),
@@ -234,8 +234,8 @@ fn session_guarantees_match_their_definitions() {
         let has_garbage_read = accesses
             .iter()
             .any(|(_, _, value)| *value != Value::Nil && !versions.contains(value));
-        let unseen: HashSet<&Value> = versions.iter().collect();
-        assert_eq!(unseen.len(), versions.len(), "values are unique");
+        let distinct: HashSet<&Value> = versions.iter().collect();
+        assert_eq!(distinct.len(), versions.len(), "values are unique");
         let truth = !has_garbage_read
             && any_order_satisfies(&accesses, &mut vec![Value::Nil], &mut versions, &guarantees);
         let found = Session::with_guarantees(guarantees.clone())

@@ -33,7 +33,7 @@ const SHAPES: [(Kind, usize); 19] = [
 ];
 
 fn history(kind: Kind, values: usize, planted: Option<(Planted, usize)>) -> Option<History> {
-    let wanted = generate::History {
+    let parameters = generate::History {
         model: kind,
         operations: OPERATIONS,
         processes: 20,
@@ -44,10 +44,10 @@ fn history(kind: Kind, values: usize, planted: Option<(Planted, usize)>) -> Opti
     };
     let mut events = Vec::new();
     let after = planted.map_or(0, |(_, after)| after);
-    let generated = wanted.stream_planting_after(after, |event| events.push(event));
+    let generated = parameters.stream_planting_after(after, |event| events.push(event));
     generated.ok()?;
     Some(History {
-        header: Some(wanted.header()),
+        header: Some(parameters.header()),
         events,
         ..History::default()
     })
@@ -89,7 +89,7 @@ fn a_violation_is_found_with_little_work_wherever_it_is() {
             };
             let all = [OPERATIONS / 20, OPERATIONS / 2, OPERATIONS];
             for after in all.into_iter().take(positions) {
-                let what = format!("{kind} with {values} values, {planted} after {after}");
+                let case = format!("{kind} with {values} values, {planted} after {after}");
                 let Some(invalid) = history(kind, values, Some((*planted, after))) else {
                     continue;
                 };
@@ -98,13 +98,13 @@ fn a_violation_is_found_with_little_work_wherever_it_is() {
                 assert_eq!(
                     verdict.valid,
                     Validity::Invalid,
-                    "{what}: {}",
+                    "{case}: {}",
                     verdict.reason
                 );
                 let max_configurations = 2 * configurations(baseline) + 40 * OPERATIONS as u64;
                 assert!(
                     configurations(verdict) < max_configurations,
-                    "{what}: {}",
+                    "{case}: {}",
                     configurations(verdict)
                 );
                 found += 1;

@@ -198,17 +198,17 @@ impl World {
                 self.any_versions(|versions| versions.is_committed())
             }
             MonotonicAtomicView => {
-                self.any_versions(|versions| versions.is_committed() && !versions.has_vanished())
+                self.any_versions(|versions| versions.is_committed() && !versions.has_vanished_txn())
             }
             CursorStability => {
                 self.any_versions(|versions| versions.is_committed() && !versions.has_lost_update())
             }
             ConsistentView => {
-                self.any_versions(|versions| versions.is_committed() && !versions.has_single())
+                self.any_versions(|versions| versions.is_committed() && !versions.has_g_single())
             }
             RepeatableRead => self.any_versions(|versions| {
                 let (wr, rw) = (&versions.wr, &versions.rw);
-                !is_cyclic(&union_of(&union_of(&versions.ww, wr), rw))
+                !is_cyclic(&relation_union(&relation_union(&versions.ww, wr), rw))
             }),
             ReadAtomic => self.any_visibility(false, false),
             UpdateAtomic => self.any_visibility(false, true),
@@ -229,26 +229,26 @@ impl World {
         contents.push(value);
     }
 
-    /// Returns whether a transaction's reads are explained when `found` is its snapshot and `left` is the state at its
-    /// commit.
+    /// Returns whether a transaction's reads are explained when `at_snapshot` is its snapshot and `at_commit` is the
+    /// state at its commit.
     fn reads(
         &self,
         txn: &Txn,
-        found: impl Fn(&Key) -> Contents,
-        left: impl Fn(&Key) -> Contents,
+        at_snapshot: impl Fn(&Key) -> Contents,
+        at_commit: impl Fn(&Key) -> Contents,
     ) -> bool {
         let mut own: BTreeMap<&Key, Contents> = BTreeMap::new();
         let mut appended: BTreeSet<&Key> = BTreeSet::new();
         txn.steps.iter().all(|step| match step {
             Step::Read(key, seen) => {
-                let is_whole = !appended.contains(key) || found(key) == left(key);
-                is_whole && own.entry(key).or_insert_with(|| found(key)) == seen
+                let is_whole = !appended.contains(key) || at_snapshot(key) == at_commit(key);
+                is_whole && own.entry(key).or_insert_with(|| at_snapshot(key)) == seen
             }
             Step::Write(key, value) => {
                 if self.kind == Datatype::ListAppend {
                     appended.insert(key);
                 }
-                self.write(own.entry(key).or_insert_with(|| found(key)), *value);
+                self.write(own.entry(key).or_insert_with(|| at_snapshot(key)), *value);
                 true
             }
         })
@@ -284,8 +284,8 @@ impl World {
                 (0..=at).any(|snapshot| {
                     let (seen, missed) = (&order[..snapshot], &order[snapshot..]);
                     let is_late = missed.iter().any(|other| self.before[*other][txn]);
-                    let meanwhile = order[snapshot..at].iter();
-                    let conflict = meanwhile.clone().any(|other| {
+                    let concurrent = order[snapshot..at].iter();
+                    let conflict = concurrent.clone().any(|other| {
                         let written = self.txns[*other].written();
                         !written.is_disjoint(&self.txns[txn].written())
                     });
@@ -322,7 +322,7 @@ impl World {
                         .iter()
                         .all(|(a, b)| !is_exclusive || sees[*a][*b] || !shares(*a, *b))
                     && (0..count).all(|at| {
-                        let found = |key: &Key| {
+                        let at_snapshot = |key: &Key| {
                             let wrote = |other: &usize| {
                                 sees[*other][at] && !self.txns[order[*other]].writes(key).is_empty()
                             };
@@ -330,15 +330,15 @@ impl World {
                             let last = (0..at).rev().find(wrote);
                             last.map_or(Contents::new(), |last| self.after(&order[..=last], key))
                         };
-                        let left = |key: &Key| self.after(&order[..at], key);
-                        self.reads(&self.txns[order[at]], found, left)
+                        let at_commit = |key: &Key| self.after(&order[..at], key);
+                        self.reads(&self.txns[order[at]], at_snapshot, at_commit)
                     })
             })
         })
     }
 
     fn with_time(&self, relation: &[Vec<bool>]) -> Vec<Vec<bool>> {
-        union_of(relation, &self.before)
+        relation_union(relation, &self.before)
     }
 
     /// Returns whether `allows` accepts any version order that explains the reads.
@@ -375,7 +375,7 @@ impl World {
     }
 }
 
-fn union_of(one: &[Vec<bool>], other: &[Vec<bool>]) -> Vec<Vec<bool>> {
+fn relation_union(one: &[Vec<bool>], other: &[Vec<bool>]) -> Vec<Vec<bool>> {
     let rows = one.iter().zip(other);
     rows.map(|(a, b)| a.iter().zip(b).map(|(a, b)| *a || *b).collect())
         .collect()
@@ -459,12 +459,12 @@ impl<'w> Versions<'w> {
     }
 
     fn is_committed(&self) -> bool {
-        !is_cyclic(&self.world.with_time(&union_of(&self.ww, &self.wr)))
+        !is_cyclic(&self.world.with_time(&relation_union(&self.ww, &self.wr)))
     }
 
     /// Detects G-single: a cycle with exactly one rw edge.
-    fn has_single(&self) -> bool {
-        let before = transitive_closure(union_of(&self.ww, &self.wr));
+    fn has_g_single(&self) -> bool {
+        let before = transitive_closure(relation_union(&self.ww, &self.wr));
         let count = before.len();
         (0..count).any(|a| (0..count).any(|b| self.rw[a][b] && before[b][a]))
     }
@@ -478,7 +478,7 @@ impl<'w> Versions<'w> {
     }
 
     /// Detects a reader that observed a transaction and then read a version that this transaction had overwritten.
-    fn has_vanished(&self) -> bool {
+    fn has_vanished_txn(&self) -> bool {
         self.reads
             .iter()
             .enumerate()

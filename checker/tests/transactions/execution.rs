@@ -34,7 +34,7 @@ pub struct Plan {
 /// All values written to each object, oldest first. The versions of a list are the prefixes of this sequence.
 type Versions = BTreeMap<Key, Vec<i64>>;
 
-struct Open {
+struct OpenTxn {
     op: Op,
     mops: Vec<Mop>,
     snapshot: Versions,
@@ -44,13 +44,13 @@ struct Open {
 
 pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
     let mut store = Versions::new();
-    let mut older = Versions::new();
+    let mut stale_snapshot = Versions::new();
     let mut events = Vec::new();
-    let mut open: BTreeMap<usize, Open> = BTreeMap::new();
-    let mut names: Vec<u64> = (0..plan.processes as u64).collect();
+    let mut open: BTreeMap<usize, OpenTxn> = BTreeMap::new();
+    let mut process_ids: Vec<u64> = (0..plan.processes as u64).collect();
     let (mut invoked, mut value) = (0, 0);
     while invoked < plan.transactions || !open.is_empty() {
-        let lane = rng.random_range(0..plan.processes);
+        let worker = rng.random_range(0..plan.processes);
         let mut record = |process: u64, phase: Phase, op: &Op| {
             events.push(Event {
                 index: events.len() as u64,
@@ -60,7 +60,7 @@ pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
                 op: op.clone(),
             });
         };
-        let Some(txn) = open.get_mut(&lane) else {
+        let Some(txn) = open.get_mut(&worker) else {
             if invoked == plan.transactions {
                 continue;
             }
@@ -85,15 +85,15 @@ pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
             let op = Op::Txn {
                 ops: mops.clone().into(),
             };
-            record(names[lane], Phase::Invoke, &op);
+            record(process_ids[worker], Phase::Invoke, &op);
             let is_old = plan.store == Store::Sloppy && rng.random_bool(0.15);
-            let snapshot = if is_old { older.clone() } else { store.clone() };
+            let snapshot = if is_old { stale_snapshot.clone() } else { store.clone() };
             if rng.random_bool(0.3) {
-                older = store.clone();
+                stale_snapshot = store.clone();
             }
             open.insert(
-                lane,
-                Open {
+                worker,
+                OpenTxn {
                     op,
                     mops,
                     snapshot,
@@ -105,11 +105,11 @@ pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
         match txn.result.take() {
             Some(phase) => {
                 let is_unknown = matches!(phase, Phase::Info(_));
-                record(names[lane], phase, &txn.op);
+                record(process_ids[worker], phase, &txn.op);
                 if is_unknown {
-                    names[lane] = names.iter().max().unwrap() + 1;
+                    process_ids[worker] = process_ids.iter().max().unwrap() + 1;
                 }
-                open.remove(&lane);
+                open.remove(&worker);
             }
             None => txn.result = Some(run(plan, txn, &mut store, rng)),
         }
@@ -120,7 +120,7 @@ pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
     }
 }
 
-fn run(plan: Plan, txn: &Open, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phase {
+fn run(plan: Plan, txn: &OpenTxn, store: &mut Versions, rng: &mut Pcg64Mcg) -> Phase {
     let mut view = match plan.store {
         Store::Serial => store.clone(),
         Store::Snapshot | Store::Sloppy => txn.snapshot.clone(),

@@ -56,7 +56,7 @@ fn is_out_of_scope(verdict: &Verdict, model: Isolation) -> bool {
 /// Maximum number of transactions for which all visibility relations can be enumerated.
 const MAX_VISIBILITY_TRANSACTIONS: usize = 4;
 
-fn is_tried(model: Isolation, transactions: usize) -> bool {
+fn is_enumerable(model: Isolation, transactions: usize) -> bool {
     let by_visibility = [
         Isolation::ReadAtomic,
         Isolation::UpdateAtomic,
@@ -82,7 +82,7 @@ fn compare(kind: Datatype, seed: u64, counts: &mut Counts) {
             continue;
         }
         let transactions = history.events.len().div_ceil(2);
-        if is_out_of_scope(&verdict, model) || !is_tried(model, transactions) {
+        if is_out_of_scope(&verdict, model) || !is_enumerable(model, transactions) {
             continue;
         }
         *counts.entry((model, verdict.valid)).or_default() += 1;
@@ -113,8 +113,8 @@ fn compare_many(kind: Datatype) {
         let (valid, invalid) = (count(Validity::Valid), count(Validity::Invalid));
         println!("{model}: {valid} valid, {invalid} invalid");
         // These stores only return written values, which is all that read uncommitted requires of registers.
-        let is_loose = model <= Isolation::ReadUncommitted || model.name().ends_with("uncommitted");
-        assert!(valid > 0 && (invalid > 0 || is_loose), "{model}");
+        let is_read_uncommitted = model <= Isolation::ReadUncommitted || model.name().ends_with("uncommitted");
+        assert!(valid > 0 && (invalid > 0 || is_read_uncommitted), "{model}");
     }
 }
 

@@ -15,7 +15,7 @@ const COUNT: usize = if cfg!(debug_assertions) {
     1_000_000
 };
 
-const AMPLE: Budget = Budget {
+const LARGE_BUDGET: Budget = Budget {
     time: Duration::from_secs(600),
     memory: 4 << 30,
 };
@@ -60,8 +60,8 @@ fn serial(count: usize, overlap: usize) -> Recorder {
     let mut lists: BTreeMap<usize, Vec<i64>> = BTreeMap::new();
     for batch in 0..count / overlap {
         let mut completions = Vec::new();
-        for lane in 0..overlap {
-            let at = batch * overlap + lane;
+        for worker in 0..overlap {
+            let at = batch * overlap + worker;
             let mops: Vec<_> = (0..=at % 4)
                 .map(|step| {
                     let key = at / 256 * 8 + (at * 7 + step * 3) % 8;
@@ -74,11 +74,11 @@ fn serial(count: usize, overlap: usize) -> Recorder {
                 })
                 .collect();
             let (op, ok) = Recorder::op(&mops);
-            recorder.event(lane as u64, Phase::Invoke, &op);
+            recorder.event(worker as u64, Phase::Invoke, &op);
             completions.push((op, ok));
         }
-        for (lane, (op, ok)) in completions.into_iter().enumerate() {
-            recorder.event(lane as u64, ok, &op);
+        for (worker, (op, ok)) in completions.into_iter().enumerate() {
+            recorder.event(worker as u64, ok, &op);
         }
     }
     recorder
@@ -93,11 +93,11 @@ fn serial_on_registers(count: usize) -> Recorder {
             .map(|step| {
                 let number = at / 256 * 8 + (at * 7 + step * 3) % 8;
                 let (key, value) = (Key::Int(number as i64), Value::Int((at * 4 + step) as i64));
-                let holds = registers.entry(number).or_insert(Value::Nil);
+                let current = registers.entry(number).or_insert(Value::Nil);
                 if (at + step).is_multiple_of(2) || number.is_multiple_of(4) {
-                    return (Mop::Read { key }, MopResult::Value(holds.clone()));
+                    return (Mop::Read { key }, MopResult::Value(current.clone()));
                 }
-                *holds = value.clone();
+                *current = value.clone();
                 (Mop::Write { key, value }, MopResult::Done)
             })
             .collect();
@@ -115,7 +115,7 @@ fn check(name: &str, history: &History) -> checker::Verdict {
 fn check_as(kind: Datatype, name: &str, history: &History) -> checker::Verdict {
     let started = Instant::now();
     let checker = TransactionChecker::new(kind, Isolation::StrictSerializable);
-    let verdict = checker.check(history, AMPLE);
+    let verdict = checker.check(history, LARGE_BUDGET);
     println!(
         "{name}: {} transactions, {:?}, {} ms",
         verdict.details["transactions"],
@@ -221,7 +221,7 @@ fn an_exhausted_budget_gives_unknown_with_a_reason() {
         &history,
         Budget {
             time: Duration::ZERO,
-            ..AMPLE
+            ..LARGE_BUDGET
         },
     );
     assert_eq!(verdict.valid, Validity::Unknown);
@@ -233,7 +233,7 @@ fn an_exhausted_budget_gives_unknown_with_a_reason() {
         &history,
         Budget {
             memory: 3 << 20,
-            ..AMPLE
+            ..LARGE_BUDGET
         },
     );
     assert_eq!(verdict.valid, Validity::Unknown);

@@ -25,24 +25,24 @@ fn write_skew() -> (History, Anomaly) {
 
 #[test]
 fn an_altered_witness_is_refuted() {
-    let (history, right) = write_skew();
+    let (history, original) = write_skew();
     let refuted = |alter: fn(&mut Anomaly)| {
-        let mut altered = right.clone();
+        let mut altered = original.clone();
         alter(&mut altered);
         verify(&history, Datatype::ListAppend, &altered).unwrap_err()
     };
-    assert_eq!(verify(&history, Datatype::ListAppend, &right), Ok(()));
-    assert_eq!(refuted(|it| it.steps.clear()), VerifyError::Empty);
-    assert_eq!(refuted(|it| it.left_out = 3), VerifyError::Shortened(3));
+    assert_eq!(verify(&history, Datatype::ListAppend, &original), Ok(()));
+    assert_eq!(refuted(|witness| witness.steps.clear()), VerifyError::Empty);
+    assert_eq!(refuted(|witness| witness.left_out = 3), VerifyError::Shortened(3));
     assert_eq!(
-        refuted(|it| it.steps[0].index = 2),
+        refuted(|witness| witness.steps[0].index = 2),
         VerifyError::NoTransaction(2)
     );
     assert_eq!(
-        refuted(|it| it.steps[1].edge = None),
+        refuted(|witness| witness.steps[1].edge = None),
         VerifyError::NoEdge { step: 1 }
     );
-    let misnamed = refuted(|it| it.name = "G-single".parse().unwrap());
+    let misnamed = refuted(|witness| witness.name = "G-single".parse().unwrap());
     assert!(
         matches!(misnamed, VerifyError::Misnamed { .. }),
         "{misnamed}"
@@ -53,7 +53,7 @@ fn an_altered_witness_is_refuted() {
         EdgeKind::Process,
         EdgeKind::Realtime,
     ] {
-        let mut altered = right.clone();
+        let mut altered = original.clone();
         altered.steps[0].edge = Some(kind);
         let error = verify(&history, Datatype::ListAppend, &altered).unwrap_err();
         assert!(matches!(error, VerifyError::NoDependency { .. }), "{error}");
@@ -62,12 +62,12 @@ fn an_altered_witness_is_refuted() {
 
 #[test]
 fn a_witness_of_transactions_that_did_not_happen_is_refuted() {
-    let (history, right) = write_skew();
+    let (history, original) = write_skew();
     let appends = history.events.iter().filter(|event| event.process.0 > 2);
     let indices: Vec<u64> = appends.map(|event| event.index).collect();
     assert_eq!(indices.len(), 3);
     for index in [indices[0], indices[2]] {
-        let mut altered = right.clone();
+        let mut altered = original.clone();
         altered.steps[0].index = index;
         let error = verify(&history, Datatype::ListAppend, &altered).unwrap_err();
         assert_eq!(error, VerifyError::DidNotHappen(index));

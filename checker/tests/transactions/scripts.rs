@@ -52,7 +52,7 @@ fn every_script_gets_its_verdict() {
         .collect();
     paths.sort();
     assert!(paths.len() >= 20);
-    let mut wrong = String::new();
+    let mut mismatches = String::new();
     for path in paths {
         let text = fs::read_to_string(&path).unwrap();
         let (script, expected) = text.split_once("---\n").expect("a script has a line ---");
@@ -61,8 +61,8 @@ fn every_script_gets_its_verdict() {
             fs::write(&path, format!("{script}---\n{output}")).unwrap();
         } else if output != expected {
             let name = path.file_name().unwrap().to_string_lossy();
-            writeln!(wrong, "{name}\nexpected:\n{expected}found:\n{output}").unwrap();
+            writeln!(mismatches, "{name}\nexpected:\n{expected}found:\n{output}").unwrap();
         }
     }
-    assert!(wrong.is_empty(), "{wrong}");
+    assert!(mismatches.is_empty(), "{mismatches}");
 }

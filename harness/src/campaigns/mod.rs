@@ -10,8 +10,8 @@
 //! | `explore` | rounds of crashes at file operations | a line per round and per finding |
 //! | [`compare`] | two variants alternately | a line per round |
 //!
-//! [`merge`] combines campaigns of which several machines ran one [`part`] each. A run counts once its line is on disk,
-//! and an interrupted campaign resumes from those lines. This module holds the code that campaigns share.
+//! [`merge`] combines a campaign that was split across several machines, one [`part`] each. A run counts once its line
+//! is on disk, and an interrupted campaign resumes from those lines. This module holds the code that campaigns share.
 
 pub mod bisect;
 pub mod compare;

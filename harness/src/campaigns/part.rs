@@ -63,8 +63,8 @@ mod tests {
     fn every_index_is_in_exactly_one_part() {
         let parts: Vec<Part> = (1..=3).map(|n| format!("{n}/3").parse().unwrap()).collect();
         for index in 0..10 {
-            let having = parts.iter().filter(|part| part.has(index));
-            assert_eq!(having.count(), 1, "{index}");
+            let owners = parts.iter().filter(|part| part.has(index));
+            assert_eq!(owners.count(), 1, "{index}");
         }
     }
 

@@ -38,9 +38,9 @@ pub(super) struct Problem {
     /// The position of each event in the history.
     pub positions: Vec<u32>,
     pub optional_pops: Optional,
-    /// Keyed by value.
+    /// The indeterminate pushes, keyed by value.
     pub optional_pushes: FxHashMap<u32, Optional>,
-    /// Indexed by value.
+    /// The usage of each value, indexed by value.
     pub uses: Vec<Uses>,
 }
 

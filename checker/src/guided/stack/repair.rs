@@ -50,7 +50,7 @@ pub(super) struct Repair {
     violations: Vec<Violation>,
     cost: u32,
     hashes: Vec<u64>,
-    /// The sweep follows the current choices before this time.
+    /// Before this time, the sweep's state reflects the current choices. From here on it must be replayed.
     stale_from: u32,
     /// The choices that the current attempt has replaced.
     replaced: Vec<(OpId, Choice)>,

@@ -148,7 +148,7 @@ impl<'p> Sweep<'p> {
             }
             None => {}
             Some(position) if operation.is_push => {
-                self.settle(position);
+                self.complete_push(position);
                 self.take_pops(operation.value);
             }
             Some(_) => {
@@ -188,7 +188,7 @@ impl<'p> Sweep<'p> {
     }
 
     /// Turns an open push into an element, at its deadline.
-    fn settle(&mut self, position: usize) {
+    fn complete_push(&mut self, position: usize) {
         let (push, earliest) = self.open.remove(position);
         self.put(Element {
             push,
@@ -314,14 +314,14 @@ impl<'p> Sweep<'p> {
                 floor = floor.max(Some(element.earliest));
             }
         }
-        let Some(latest) = self.pushed_by(value) else {
+        let Some(latest) = self.latest_push_time(value) else {
             return false;
         };
         floor < Some(latest) && has_spare(self.blockers(value, latest).count().max(1))
     }
 
     /// Returns the `latest` of the first element with this value, or 0 for the bottom of the stack.
-    fn pushed_by(&self, value: u32) -> Option<u32> {
+    fn latest_push_time(&self, value: u32) -> Option<u32> {
         if value == EMPTY {
             return Some(0);
         }
@@ -361,7 +361,7 @@ impl<'p> Sweep<'p> {
     }
 
     fn uncover_and_remove(&mut self, value: u32) {
-        let latest = self.pushed_by(value).unwrap_or(0);
+        let latest = self.latest_push_time(value).unwrap_or(0);
         loop {
             let Some(depth) = self.blockers(value, latest).next() else {
                 break;
@@ -383,12 +383,12 @@ impl<'p> Sweep<'p> {
         let value = self.problem.get(pop).value;
         let depth = self.stack().position(|element| element.value == value);
         let blockers = self
-            .pushed_by(value)
+            .latest_push_time(value)
             .map(|latest| self.blockers(value, latest).count());
-        let shown = depth.or(blockers).unwrap_or(0) + 2;
+        let element_count = depth.or(blockers).unwrap_or(0) + 2;
         self.violations.push(Violation {
             pop,
-            elements: self.stack().take(shown).copied().collect(),
+            elements: self.stack().take(element_count).copied().collect(),
             cost: blockers.unwrap_or(1).max(1) as u32,
             spare: [Rescue::Push, Rescue::Pops].map(|rescue| (rescue, self.spare(rescue, value))),
         });
@@ -446,7 +446,7 @@ impl<'p> Sweep<'p> {
             .map(|(id, earliest)| mix(pair(*id, *earliest)));
         let counts = pair(self.cost(), self.decisions.len() as u32);
         self.checkpoints.push(Checkpoint {
-            hash: open.fold(self.stack_hash() ^ counts, |all, one| all ^ one),
+            hash: open.fold(self.stack_hash() ^ counts, |all, entry_hash| all ^ entry_hash),
             top: self.top,
             used_pops: self.used_pops,
             elements: self.elements.len() as u32,

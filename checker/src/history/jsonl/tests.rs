@@ -15,7 +15,7 @@ fn read(text: &str) -> Result<History, String> {
     History::from_reader(text.as_bytes(), "h.jsonl").map_err(|error| error.to_string())
 }
 
-fn every_kind() -> History {
+fn sample_history() -> History {
     let key = Key::Int(7);
     let name = Key::Text("a \"b\"\n".into());
     let read = Op::Read { key: key.clone() };
@@ -78,13 +78,13 @@ fn write(history: &History) -> String {
 
 #[test]
 fn a_history_round_trips() {
-    let history = every_kind();
+    let history = sample_history();
     assert_eq!(read(&write(&history)).unwrap(), history);
 }
 
 #[test]
 fn the_lines_are_those_of_the_documented_format() {
-    let text = write(&every_kind());
+    let text = write(&sample_history());
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(
         lines[0],
@@ -106,7 +106,7 @@ fn the_lines_are_those_of_the_documented_format() {
 
 #[test]
 fn a_truncated_file_is_read_up_to_the_truncation() {
-    let history = every_kind();
+    let history = sample_history();
     let text = write(&history);
     for cut in 0..text.len() {
         let part = &text.as_bytes()[..cut];
@@ -232,11 +232,11 @@ fn a_process_whose_operation_ended_unknown_never_invokes_again() {
 #[test]
 fn a_failed_write_neither_loses_nor_duplicates_events() {
     /// A writer that accepts `room` bytes and then fails once.
-    struct Full {
-        taken: Vec<u8>,
+    struct FullDisk {
+        written: Vec<u8>,
         room: usize,
     }
-    impl std::io::Write for Full {
+    impl std::io::Write for FullDisk {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
             if self.room == 0 {
                 self.room = usize::MAX;
@@ -244,18 +244,18 @@ fn a_failed_write_neither_loses_nor_duplicates_events() {
             }
             let n = bytes.len().min(self.room);
             self.room -= n;
-            self.taken.extend_from_slice(&bytes[..n]);
+            self.written.extend_from_slice(&bytes[..n]);
             Ok(n)
         }
         fn flush(&mut self) -> std::io::Result<()> {
             Ok(())
         }
     }
-    let history = every_kind();
+    let history = sample_history();
     let header = history.header.as_ref().unwrap();
     let header_bytes = serde_json::to_vec(header).unwrap().len() + 1;
-    let disk = Full {
-        taken: Vec::new(),
+    let disk = FullDisk {
+        written: Vec::new(),
         room: header_bytes + 10,
     };
     let mut writer = Writer::new(disk, header).unwrap();
@@ -264,15 +264,15 @@ fn a_failed_write_neither_loses_nor_duplicates_events() {
     }
     assert!(writer.flush().is_err());
     let disk = writer.into_inner().unwrap();
-    let read = History::from_reader(disk.taken.as_slice(), "full").unwrap();
+    let read = History::from_reader(disk.written.as_slice(), "full").unwrap();
     assert_eq!(read.events, history.events);
 }
 
 /// Returns one example of each operation with a possible result.
-fn each() -> Vec<(Op, Ret)> {
+fn example_operations() -> Vec<(Op, Ret)> {
     let key = || Key::from("k");
     let one = Value::Int(1);
-    let nobody = Value::Nil;
+    let no_owner = Value::Nil;
     vec![
         (Op::Delete { key: key() }, Ret::Done),
         (
@@ -323,7 +323,7 @@ fn each() -> Vec<(Op, Ret)> {
         (
             Op::Acquire {
                 key: key(),
-                owner: nobody,
+                owner: no_owner,
             },
             Ret::Done,
         ),
@@ -380,7 +380,7 @@ fn each() -> Vec<(Op, Ret)> {
 
 #[test]
 fn every_operation_round_trips() {
-    for (op, ret) in each() {
+    for (op, ret) in example_operations() {
         assert!(op.returns(&ret), "{op:?} {ret:?}");
         let header = Header {
             version: VERSION,
@@ -430,7 +430,7 @@ fn compressed(text: &str) -> Vec<u8> {
 
 #[test]
 fn a_compressed_history_is_read_like_any_other() {
-    let history = every_kind();
+    let history = sample_history();
     let file = compressed(&write(&history));
     assert_eq!(
         History::from_reader(&file[..], "h.jsonl.zst").unwrap(),
@@ -475,7 +475,7 @@ fn an_endless_line_does_not_exhaust_memory() {
 #[test]
 #[allow(deprecated)]
 fn records_are_returned_up_to_the_first_error() {
-    let history = every_kind();
+    let history = sample_history();
     let text = write(&history) + "wrong\n";
     let mut reader = Reader::new(text.as_bytes(), "h");
     let header = history.header.map(Record::Header);
@@ -571,21 +571,21 @@ fn notes(text: &str) -> Vec<String> {
 fn ignored_input_is_reported_once() {
     let text = WRITE.join("\n");
     assert!(notes(&text).is_empty());
-    let noted = notes(&text.replace("\"key\"", "\"k\""));
+    let warnings = notes(&text.replace("\"key\"", "\"k\""));
     assert_eq!(
-        noted,
+        warnings,
         ["ignored unknown fields: \"k\" (line 1, did you mean \"key\"?)"]
     );
-    let noted = notes(r#"{"version":1,"modle":"register"}"#);
-    assert_eq!(noted, ["ignored unknown fields: \"modle\" (line 1)"]);
+    let warnings = notes(r#"{"version":1,"modle":"register"}"#);
+    assert_eq!(warnings, ["ignored unknown fields: \"modle\" (line 1)"]);
     let faults = read(r#"{"process":"nemesis","f":"kill"}"#).unwrap().nemesis;
     assert_eq!((faults.len(), &*faults[0].f), (1, "kill"));
-    let noted = notes(
+    let warnings = notes(
         r#"{"process":1,"type":"invoke","f":"read"}
 {"process":1,"type":"ok","f":"read"}"#,
     );
     assert_eq!(
-        noted,
+        warnings,
         ["a missing \"value\" was treated as nil, first on line 2"]
     );
 }
@@ -600,15 +600,15 @@ fn time_does_not_go_back() {
         });
         lines.collect::<String>()
     };
-    let joined = read(&events([10, 50, 20, 60])).unwrap_err();
+    let concatenation_error = read(&events([10, 50, 20, 60])).unwrap_err();
     assert!(
-        joined.starts_with("h.jsonl:3:1: time goes back from 50 to 20"),
-        "{joined}"
+        concatenation_error.starts_with("h.jsonl:3:1: time goes back from 50 to 20"),
+        "{concatenation_error}"
     );
     // Concurrent threads may write their lines slightly out of order.
     let second = 1_000_000_000;
-    let crossed = read(&events([0, second, second - 2_000_000, second])).unwrap();
-    assert_eq!(crossed.events[2].time, second);
+    let reordered = read(&events([0, second, second - 2_000_000, second])).unwrap();
+    assert_eq!(reordered.events[2].time, second);
 }
 
 #[test]
@@ -641,16 +641,16 @@ fn integers_beyond_64_bits_are_valid_as_keys_and_ids_but_not_as_numbers() {
 
 #[test]
 fn a_history_is_the_same_in_every_encoding() {
-    let plain = write(&every_kind());
-    let windows = plain.replace('\n', "\r\n\r\n");
-    let marked = format!("\u{feff}{windows}");
-    let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for bytes in [windows.into_bytes(), marked.into_bytes(), utf16] {
+    let plain = write(&sample_history());
+    let crlf = plain.replace('\n', "\r\n\r\n");
+    let with_bom = format!("\u{feff}{crlf}");
+    let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [crlf.into_bytes(), with_bom.into_bytes(), utf16] {
         let read = History::from_reader(&bytes[..], "h").unwrap();
-        assert_eq!(read, every_kind());
+        assert_eq!(read, sample_history());
     }
-    let legacy: Vec<u8> = plain.chars().map(|c| u8::try_from(c).unwrap()).collect();
-    let error = History::from_reader(&legacy[..], "h")
+    let latin1: Vec<u8> = plain.chars().map(|c| u8::try_from(c).unwrap()).collect();
+    let error = History::from_reader(&latin1[..], "h")
         .unwrap_err()
         .to_string();
     assert!(error.contains("byte 0xe9 is not UTF-8"), "{error}");

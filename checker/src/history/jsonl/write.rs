@@ -40,7 +40,7 @@ impl<W: Write> Writer<W> {
     /// Appends a client event.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
         write_event(&mut self.buffer, event);
-        self.spill()
+        self.write_if_full()
     }
 
     /// Appends a nemesis event.
@@ -55,12 +55,12 @@ impl<W: Write> Writer<W> {
         text(line, ",\"value\":");
         serde_json::to_writer(&mut *line, &event.value)?;
         text(line, "}\n");
-        self.spill()
+        self.write_if_full()
     }
 
     /// Writes all buffered events and flushes the underlying writer.
     pub fn flush(&mut self) -> io::Result<()> {
-        self.write_through()?;
+        self.write_buffer()?;
         self.out.flush()
     }
 
@@ -74,16 +74,16 @@ impl<W: Write> Writer<W> {
         &self.out
     }
 
-    fn spill(&mut self) -> io::Result<()> {
+    fn write_if_full(&mut self) -> io::Result<()> {
         if self.buffer.len() < BUFFER_BYTES {
             return Ok(());
         }
-        self.write_through()
+        self.write_buffer()
     }
 
     /// Writes the buffer. Unwritten bytes stay buffered, so nothing is lost or duplicated if the caller frees space and
     /// retries.
-    fn write_through(&mut self) -> io::Result<()> {
+    fn write_buffer(&mut self) -> io::Result<()> {
         let mut written = 0;
         let result = loop {
             if written == self.buffer.len() {

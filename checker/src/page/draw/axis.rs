@@ -36,8 +36,8 @@ impl Axis {
 
     pub fn at(&self, value: f64) -> i32 {
         let [from, to, value] = [self.values.0, self.values.1, value].map(self.scale);
-        let part = ((value - from) / (to - from)).clamp(0.0, 1.0);
-        self.pixels.0 + (part * f64::from(self.pixels.1 - self.pixels.0)).round() as i32
+        let fraction = ((value - from) / (to - from)).clamp(0.0, 1.0);
+        self.pixels.0 + (fraction * f64::from(self.pixels.1 - self.pixels.0)).round() as i32
     }
 
     /// Returns ticks at multiples of a round number that divide the axis into at most `parts` intervals.
@@ -83,8 +83,8 @@ fn round_step(span: f64, parts: u32) -> f64 {
     let min_step = span / f64::from(parts);
     let magnitude = 10f64.powf(min_step.log10().floor());
     let steps = [1.0, 2.0, 5.0].map(|n| n * magnitude);
-    let enough = steps.into_iter().find(|step| *step >= min_step);
-    enough.unwrap_or(10.0 * magnitude)
+    let smallest_step = steps.into_iter().find(|step| *step >= min_step);
+    smallest_step.unwrap_or(10.0 * magnitude)
 }
 
 #[cfg(test)]

@@ -300,13 +300,13 @@ impl Canvas {
         let mut y = 12;
         let mut x = left;
         for (name, color) in entries {
-            let wide = 18 + width(name);
-            if x > left && x + wide > self.frame.width {
+            let entry_width = 18 + width(name);
+            if x > left && x + entry_width > self.frame.width {
                 (x, y) = (left, y + 16);
             }
             self.bar((x, x + 12), (y - 2, y + 2), *color, 1.0);
             self.label(name, (x + 18, y), Font::SMALL.size(12.0), Side::Left);
-            x += wide + 18;
+            x += entry_width + 18;
         }
     }
 
@@ -387,7 +387,7 @@ impl Canvas {
     /// Appends a shape, stripping the root element that plotters adds and replacing the color by a CSS class.
     fn shape<E: Debug>(
         &mut self,
-        colored: &str,
+        color_attribute: &str,
         class: &str,
         draw: impl FnOnce(&mut SVGBackend<'_>) -> Result<(), E>,
     ) {
@@ -397,7 +397,7 @@ impl Canvas {
         let (_, shape) = text.split_once('\n').unwrap_or_default();
         let shape = shape.trim_end().trim_end_matches("</svg>");
         let (black, class) = (
-            format!("{colored}=\"#000000\""),
+            format!("{color_attribute}=\"#000000\""),
             format!("class=\"{class}\""),
         );
         self.body.push_str(&shape.replacen(&black, &class, 1));

@@ -45,7 +45,7 @@ impl Belief {
     pub fn first_failed(&self) -> usize {
         self.versions
             .iter()
-            .take_while(|one| one.failed == 0)
+            .take_while(|tally| tally.failed == 0)
             .count()
     }
 
@@ -54,7 +54,7 @@ impl Belief {
         let before = &self.versions[..self.first_failed()];
         before
             .iter()
-            .rposition(|one| one.skipped.is_none())
+            .rposition(|tally| tally.skipped.is_none())
             .map_or(0, |at| at + 1)
     }
 
@@ -63,10 +63,10 @@ impl Belief {
         let bad = self.versions[self.first_failed()..].iter();
         let (failed, runs) = bad.fold(
             (PRIOR_FAILURES, PRIOR_FAILURES / self.stated),
-            |(failed, runs), one| {
+            |(failed, runs), tally| {
                 (
-                    failed + f64::from(one.failed),
-                    runs + f64::from(one.failed + one.passed),
+                    failed + f64::from(tally.failed),
+                    runs + f64::from(tally.failed + tally.passed),
                 )
             },
         );
@@ -75,10 +75,10 @@ impl Belief {
 
     /// Returns, for each version before the first failure, the probability that it is nevertheless bad.
     fn bad_probabilities(&self) -> Vec<f64> {
-        let passes = 1.0 - self.rate();
+        let pass_probability = 1.0 - self.rate();
         let before = self.versions[..self.first_failed()].iter().rev();
-        let weights = before.scan(1.0, |weight, one| {
-            *weight *= passes.powi(one.passed as i32);
+        let weights = before.scan(1.0, |weight, tally| {
+            *weight *= pass_probability.powi(tally.passed as i32);
             Some(*weight)
         });
         let weights: Vec<f64> = weights.collect();
@@ -108,12 +108,12 @@ impl Belief {
             .zip(&self.versions)
             .enumerate();
         let gains = gains
-            .filter(|(_, (_, one))| one.skipped.is_none())
-            .map(|(at, (bad, one))| {
+            .filter(|(_, (_, tally))| tally.skipped.is_none())
+            .map(|(at, (bad, tally))| {
                 let bits = entropy(bad * rate) - bad * entropy(rate);
                 (
                     at,
-                    if one.passed > 0 {
+                    if tally.passed > 0 {
                         bits
                     } else {
                         bits * MIN_RELATIVE_GAIN
@@ -168,12 +168,12 @@ mod tests {
     fn simulate_many(bad: usize, rate: f64) -> (usize, usize) {
         let fresh = Belief::new(8, 0.2, 0.99);
         let (mut random, (_, max_runs)) = (Random::new(bad as u64 + 10), fresh.forecast());
-        (0..1_000).fold((0, 0), |(right, in_time), _| {
+        (0..1_000).fold((0, 0), |(correct, within_forecast), _| {
             let mut belief = fresh.clone();
             let runs = belief.simulate(bad, rate, &mut random);
             (
-                right + usize::from(belief.first_failed() == bad),
-                in_time + usize::from(runs <= max_runs),
+                correct + usize::from(belief.first_failed() == bad),
+                within_forecast + usize::from(runs <= max_runs),
             )
         })
     }
@@ -183,22 +183,22 @@ mod tests {
         // With 0, the supposedly good version is bad. With 8, the supposedly bad version is good.
         let all: Vec<(usize, usize)> = (0..=8).map(|bad| simulate_many(bad, 0.2)).collect();
         println!("right, and within the forecast: {all:?}");
-        assert!(all.iter().all(|(right, _)| *right >= 975), "{all:?}");
+        assert!(all.iter().all(|(correct, _)| *correct >= 975), "{all:?}");
         assert!(
-            all.iter().map(|one| one.0).sum::<usize>() >= 8_900,
+            all.iter().map(|counts| counts.0).sum::<usize>() >= 8_900,
             "{all:?}"
         );
         assert!(
-            all[1..8].iter().map(|one| one.1).sum::<usize>() >= 6_400,
+            all[1..8].iter().map(|counts| counts.1).sum::<usize>() >= 6_400,
             "{all:?}"
         );
     }
 
     #[test]
     fn a_failure_half_as_frequent_as_stated_is_still_located_nine_times_in_ten() {
-        let (right, _) = simulate_many(4, 0.1);
-        println!("right: {right}");
-        assert!(right >= 900, "{right}");
+        let (correct, _) = simulate_many(4, 0.1);
+        println!("right: {correct}");
+        assert!(correct >= 900, "{correct}");
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub struct Trial {
 }
 
 /// A value, or the reason why it could not be produced.
-type Attempted<T> = std::result::Result<T, String>;
+type ValueOrReason<T> = std::result::Result<T, String>;
 
 impl Trial {
     fn record_in(&self, belief: &mut Belief) {
@@ -105,11 +105,11 @@ impl Bisection {
                     lines.append(&trial)?;
                     lines.sync()?;
                     trial.record_in(belief);
-                    let ended = if trial.failed { "fails" } else { "passes" };
+                    let verb = if trial.failed { "fails" } else { "passes" };
                     trials.push(trial);
                     let suspect = self.versions.get(belief.first_failed());
                     progress.note(&format!(
-                        "run {}: {name} {ended}; first bad: {}, {:.0} % confidence",
+                        "run {}: {name} {verb}; first bad: {}, {:.0} % confidence",
                         trials.len(),
                         suspect.map_or("none", |version| &version.name),
                         (belief.certainty() * 100.0).floor()
@@ -145,7 +145,7 @@ impl Bisection {
         at: usize,
         progress: &Progress,
         interrupt: &Interrupt,
-    ) -> Result<Attempted<PathBuf>> {
+    ) -> Result<ValueOrReason<PathBuf>> {
         let version = &self.versions[at];
         let Some(build) = &self.build else {
             return Ok(Ok(std::path::absolute(&version.name)?));
@@ -191,7 +191,7 @@ impl Bisection {
         at: usize,
         program: &Path,
         interrupt: &Interrupt,
-    ) -> Result<Attempted<Trial>> {
+    ) -> Result<ValueOrReason<Trial>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([
             "test",
@@ -256,14 +256,14 @@ impl Bisection {
 async fn run_to_completion(command: &mut Command, interrupt: &Interrupt) -> Result<Output> {
     let child = command.stdin(Stdio::null()).process_group(0).spawn()?;
     let group = child.id().map(|id| Pid::from_raw(id as i32));
-    let mut ended = std::pin::pin!(child.wait_with_output());
+    let mut exit_future = std::pin::pin!(child.wait_with_output());
     tokio::select! {
-        output = &mut ended => return Ok(output?),
+        output = &mut exit_future => return Ok(output?),
         () = interrupt.wait() => {}
     }
     if let Some(group) = group {
         // The process may have exited in the meantime.
         let _ = killpg(group, Signal::SIGTERM);
     }
-    Ok(ended.await?)
+    Ok(exit_future.await?)
 }

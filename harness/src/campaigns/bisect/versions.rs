@@ -16,7 +16,7 @@ pub struct Version {
 
 /// Resolves version names, oldest first. Two commits are expanded to the whole range between them.
 pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
-    let named = |name: &String, id, is_commit| Version {
+    let new_version = |name: &String, id, is_commit| Version {
         name: name.clone(),
         id,
         is_commit,
@@ -26,7 +26,7 @@ pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
             let program = program::identify(Path::new(name)).map_err(|error| {
                 Failure::usage(format!("{error}; releases and commits need --build"))
             })?;
-            Ok(named(name, program.sha256, false))
+            Ok(new_version(name, program.sha256, false))
         });
         return programs.collect();
     }
@@ -48,7 +48,7 @@ pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
         (_, None) => Ok(names
             .iter()
             .zip(commits.iter().flatten())
-            .map(|(name, id)| named(name, id.clone(), true))
+            .map(|(name, id)| new_version(name, id.clone(), true))
             .collect()),
         (_, Some(at)) if commits.iter().any(Option::is_some) => Err(Failure::usage(format!(
             "{}: not a commit of this repository, unlike the other versions",
@@ -56,22 +56,22 @@ pub fn resolve(names: &[String], are_built: bool) -> Result<Vec<Version>> {
         ))),
         _ => Ok(names
             .iter()
-            .map(|name| named(name, name.clone(), false))
+            .map(|name| new_version(name, name.clone(), false))
             .collect()),
     }
 }
 
 /// Lists the commits from `good` to `bad` along first parents, so a merged branch counts as its merge commit.
 fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
-    let here = Path::new(".");
-    if good == bad || git(here, &["merge-base", "--is-ancestor", good, bad]).is_err() {
+    let repository = Path::new(".");
+    if good == bad || git(repository, &["merge-base", "--is-ancestor", good, bad]).is_err() {
         return Err(Failure::usage(
             "the good commit must come before the bad one, and be an ancestor of it",
         ));
     }
     let log = |options: &[&str]| {
         git(
-            here,
+            repository,
             &[
                 &["log", "--no-show-signature", "--format=%H %h %s"],
                 options,
@@ -97,11 +97,11 @@ fn between(good: &str, bad: &str) -> Result<Vec<Version>> {
 /// Checks out a commit in a separate clone, created on first use, so that the user's working tree is not touched.
 pub fn check_out(commit: &str, clone: &Path) -> Result<()> {
     if !clone.exists() {
-        let top = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
+        let repository_root = git(Path::new("."), &["rev-parse", "--show-toplevel"])?;
         std::fs::create_dir_all(clone).harness_at(clone)?;
         git(
             clone,
-            &["clone", "--quiet", "--shared", "--no-checkout", &top, "."],
+            &["clone", "--quiet", "--shared", "--no-checkout", &repository_root, "."],
         )?;
     }
     git(

@@ -25,12 +25,12 @@ const DEFAULT_DURATION: Duration = Duration::from_secs(20);
 /// Aligns both specs and returns a sentence for each omission. `keep_time` is set if the user has specified a duration.
 pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
     let Pair { a, b } = pair;
-    let (ours, theirs) = (a.checked()?, b.checked()?);
+    let (validated_a, validated_b) = (a.checked()?, b.checked()?);
     let (a, b) = (&mut a.spec, &mut b.spec);
     let mut left_out = Vec::new();
     if a.nemesis == b.nemesis && a.schedule.is_empty() && b.schedule.is_empty() {
-        let mut kinds = ours.kinds.clone();
-        for side in [&ours, &theirs] {
+        let mut kinds = validated_a.kinds.clone();
+        for side in [&validated_a, &validated_b] {
             let (supported, missing) = side.faults_in(environment)?;
             kinds.retain(|kind| supported.contains(kind));
             let name = side.system.name();
@@ -59,12 +59,12 @@ pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<
             }
         }
     }
-    let (ours, theirs) = (ours.spec, theirs.spec);
-    if a.workloads == b.workloads && ours.workloads != theirs.workloads {
+    let (validated_a, validated_b) = (validated_a.spec, validated_b.spec);
+    if a.workloads == b.workloads && validated_a.workloads != validated_b.workloads {
         a.workloads = Vec::from_iter(
-            ours.workloads
+            validated_a.workloads
                 .iter()
-                .filter(|name| theirs.workloads.contains(name))
+                .filter(|name| validated_b.workloads.contains(name))
                 .cloned(),
         );
         if a.workloads.is_empty() {
@@ -75,11 +75,11 @@ pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<
         b.workloads.clone_from(&a.workloads);
     }
     if a.probe_every == b.probe_every {
-        a.probe_every = ours.probe_every.max(theirs.probe_every);
+        a.probe_every = validated_a.probe_every.max(validated_b.probe_every);
         b.probe_every = a.probe_every;
     }
     if a.prefill == b.prefill {
-        a.prefill.0 = ours.prefill.0.min(theirs.prefill.0);
+        a.prefill.0 = validated_a.prefill.0.min(validated_b.prefill.0);
         b.prefill = a.prefill;
     }
     Ok(left_out)
@@ -95,13 +95,13 @@ pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
         return Ok(spec.schedule.clone());
     }
     kinds.sort_by_key(|kind| *kind != Kind::Kill);
-    let long = Spec {
+    let default_length_spec = Spec {
         time: Spec::default().time,
         ..spec.clone()
     };
     let mut faults: Vec<PlannedFault> = Vec::new();
     for (number, kind) in (1..).zip(kinds.iter().cycle()) {
-        let drawn = prepare::plan(&long, &[*kind], results::trials::seed(seed, number))?
+        let drawn = prepare::plan(&default_length_spec, &[*kind], results::trials::seed(seed, number))?
             .faults
             .swap_remove(0);
         let fault = PlannedFault {

@@ -192,7 +192,7 @@ impl Rounds {
 
     /// Runs rounds until the recovery result is conclusive, the time is up, or the user interrupts.
     pub async fn run(&self, session: &Session, store: &Store) -> Result<()> {
-        while !session.interrupt().happened() && self.wants_more(store)? {
+        while !session.interrupt().happened() && self.needs_more_rounds(store)? {
             for (original, now) in self.programs.iter().zip(self.pair.programs()?) {
                 same_program(store.path(), original, &now, "start a new comparison")?;
             }
@@ -208,12 +208,12 @@ impl Rounds {
         Ok(())
     }
 
-    fn wants_more(&self, store: &Store) -> Result<bool> {
-        let done = store.lines()?;
-        let seconds = || done.iter().map(|round| round.seconds);
+    fn needs_more_rounds(&self, store: &Store) -> Result<bool> {
+        let completed_rounds = store.lines()?;
+        let seconds = || completed_rounds.iter().map(|round| round.seconds);
         let has_time =
             seconds().sum::<f64>() + seconds().fold(0.0, f64::max) <= self.budget().as_secs_f64();
-        if done.len()
+        if completed_rounds.len()
             < self
                 .repeats
                 .map_or(SUFFICIENT_PAIRS, |repeats| repeats as usize)
@@ -232,13 +232,13 @@ impl Rounds {
 
     /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
     pub fn comparison(&self, store: &Store, recoveries: bool) -> Result<Comparison> {
-        let done = store.lines()?;
+        let completed_rounds = store.lines()?;
         let side = |at: usize, variant: &Variant| {
-            let paths = Vec::from_iter(done.iter().map(|round| store.path().join(&round.runs[at])));
+            let paths = Vec::from_iter(completed_rounds.iter().map(|round| store.path().join(&round.runs[at])));
             let label = Some(variant.flags.trim()).filter(|flags| !flags.is_empty());
             subject::side(label.unwrap_or("the defaults"), &paths, recoveries).map(|read| read.side)
         };
-        let alpha = if done.len() < SUFFICIENT_PAIRS {
+        let alpha = if completed_rounds.len() < SUFFICIENT_PAIRS {
             compare::ALPHA
         } else {
             ALPHA

@@ -55,13 +55,13 @@ enum Record {
 impl Origins {
     pub fn origin_of(&mut self, run: &Path) -> Result<Origin> {
         let run = run.canonicalize()?;
-        for above in run.ancestors().skip(1).take(MAX_DEPTH) {
-            let below = run.strip_prefix(above).unwrap_or(&run);
-            return Ok(match self.record(above)? {
+        for ancestor in run.ancestors().skip(1).take(MAX_DEPTH) {
+            let relative_path = run.strip_prefix(ancestor).unwrap_or(&run);
+            return Ok(match self.record(ancestor)? {
                 Record::None => continue,
-                Record::Sweep(sweep) => in_sweep(sweep, below),
+                Record::Sweep(sweep) => in_sweep(sweep, relative_path),
                 Record::SuiteRun(runs) => {
-                    match runs.iter().find(|created| Path::new(&created.run) == below) {
+                    match runs.iter().find(|created| Path::new(&created.run) == relative_path) {
                         Some(created) if created.because != RunReason::Planned => {
                             Origin::Aside("repeated a seed that had failed before")
                         }
@@ -90,16 +90,16 @@ impl Origins {
 fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
     let repeats = sweep.repeats.iter();
     let mut repeats = repeats.filter(|repeat| Path::new(&repeat.run) == run);
-    let served = repeats.clone().filter_map(|repeat| {
+    let intervals = repeats.clone().filter_map(|repeat| {
         Some(CellInterval {
             cell: sweep.cell(repeat.cell)?.clone(),
             stretch: repeat.stretch?,
             varied: sweep.varied.clone(),
         })
     });
-    let served = Vec::from_iter(served);
+    let intervals = Vec::from_iter(intervals);
     match repeats.next().and_then(|repeat| sweep.cell(repeat.cell)) {
-        _ if !served.is_empty() => Origin::Cells(served),
+        _ if !intervals.is_empty() => Origin::Cells(intervals),
         Some(cell) => Origin::Cell(cell.scenario.to_string()),
         None => Origin::Aside("did not belong to a cell of the sweep"),
     }
@@ -141,11 +141,11 @@ mod tests {
         };
         store.append(&repeat).unwrap();
         let mut origins = Origins::default();
-        let of = |origins: &mut Origins, run: &Path| origins.origin_of(run).unwrap();
-        assert_eq!(of(&mut origins, &cell), Origin::Cell("kill-all".into()));
-        assert!(matches!(of(&mut origins, &calibration), Origin::Aside(_)));
+        let origin = |origins: &mut Origins, run: &Path| origins.origin_of(run).unwrap();
+        assert_eq!(origin(&mut origins, &cell), Origin::Cell("kill-all".into()));
+        assert!(matches!(origin(&mut origins, &calibration), Origin::Aside(_)));
         let alone = dir(root.path().join("test/t-1"));
-        assert_eq!(of(&mut origins, &alone), Origin::Own);
+        assert_eq!(origin(&mut origins, &alone), Origin::Own);
     }
 
     #[test]

@@ -56,19 +56,19 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<LoadedSi
             runs.extend(entries(path, recoveries, &origins.origin_of(path)?)?);
             continue;
         }
-        let mut below = Vec::new();
+        let mut nested_runs = Vec::new();
         for directory in run_store::walk(path) {
             let (directory, contents) = directory?;
             if contents == Contents::Run {
-                below.push(directory);
+                nested_runs.push(directory);
             }
         }
-        if below.is_empty() {
+        if nested_runs.is_empty() {
             return Err("neither a run directory nor a directory that contains runs")
                 .usage_at(path);
         }
         let mut excluded: BTreeMap<&str, usize> = BTreeMap::new();
-        for run in below {
+        for run in nested_runs {
             let origin = if is_finished(&run) {
                 origins.origin_of(&run)?
             } else {
@@ -118,22 +118,22 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let whole = entry(path, false, &Origin::Own)?;
     let directory = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&directory, &whole.results)?;
-    let cell_entry = |served: &CellInterval| {
-        let (part, mut results) = measure_interval(&served.stretch, &recorded, &whole.results);
-        results.run.name = served.cell.scenario.to_string();
+    let cell_entry = |interval: &CellInterval| {
+        let (part, mut results) = measure_interval(&interval.stretch, &recorded, &whole.results);
+        results.run.name = interval.cell.scenario.to_string();
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
         circumstances.remove("time");
         let kinds = results.faults.iter().map(|fault| &fault.kind);
         circumstances.insert("faults".into(), faults(kinds));
         let mut subject = whole.subject.clone();
-        subject.retain(|name, _| !served.varied.contains(name));
+        subject.retain(|name, _| !interval.varied.contains(name));
         // Spec fields are already among the circumstances.
         let is_field = |name: &str| {
             let field = name.split('.').next().unwrap_or(name);
             circumstances.contains_key(field)
         };
-        let settings = served.cell.settings.iter();
+        let settings = interval.cell.settings.iter();
         let settings = settings.filter(|(name, _)| !is_field(name));
         subject.extend(settings.map(|(name, value)| (name.clone(), value.clone())));
         Entry {
@@ -186,23 +186,23 @@ fn recorded(directory: &RunDir, results: &results::Results) -> Result<results::R
 
 fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
     let run = &stored.run;
-    let mut named = BTreeMap::new();
+    let mut facts = BTreeMap::new();
     for (name, value) in &run.machine {
         // The load average and the clock offsets change from minute to minute.
-        let differs = name == "load at start" || name.starts_with("clock of ");
-        if !differs && !name.starts_with(VERSION_PREFIX) {
-            named.insert(format!("{MACHINE}{name}"), value.clone());
+        let is_volatile = name == "load at start" || name.starts_with("clock of ");
+        if !is_volatile && !name.starts_with(VERSION_PREFIX) {
+            facts.insert(format!("{MACHINE}{name}"), value.clone());
         }
     }
-    named.insert(ENVIRONMENT.into(), run.environment.clone());
+    facts.insert(ENVIRONMENT.into(), run.environment.clone());
     if let Some(boots) = stored.host.get(stored::BOOTS) {
-        named.insert(BOOTS.into(), boots.clone());
+        facts.insert(BOOTS.into(), boots.clone());
     }
-    named.insert("version of shakedown".into(), run.version.clone());
+    facts.insert("version of shakedown".into(), run.version.clone());
     let spec = serde_json::to_value(&stored.spec)?;
     for (name, value) in spec.as_object().into_iter().flatten() {
         if !IGNORED_FIELDS.contains(&name.as_str()) {
-            named.insert(name.clone(), plain(value));
+            facts.insert(name.clone(), format_value(value));
         }
     }
     // Use the configured fault kinds, because a short run may not have injected all of them. Exclude unsupported kinds.
@@ -216,15 +216,15 @@ fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
             .iter()
             .any(|sentence| sentence.starts_with(&missing))
     });
-    named.insert("faults".into(), faults(kinds.iter()));
-    Ok(named)
+    facts.insert("faults".into(), faults(kinds.iter()));
+    Ok(facts)
 }
 
 fn subject(stored: &StoredSpec) -> BTreeMap<String, String> {
-    let mut named = stored.spec.system_settings();
-    named.insert("system".into(), stored.spec.system.clone());
+    let mut facts = stored.spec.system_settings();
+    facts.insert("system".into(), stored.spec.system.clone());
     let machine = stored.run.machine.iter();
-    named.extend(
+    facts.extend(
         machine
             .filter(|(name, _)| name.starts_with(VERSION_PREFIX))
             .cloned(),
@@ -234,15 +234,15 @@ fn subject(stored: &StoredSpec) -> BTreeMap<String, String> {
         let sources = stored.host.get(stored::SOURCES);
         let sources = sources.and_then(|sources| sources.get(..program.short().len()));
         let hash = sources.unwrap_or(program.short());
-        named.insert("program".into(), format!("sha256 {hash}"));
+        facts.insert("program".into(), format!("sha256 {hash}"));
     }
-    named
+    facts
 }
 
-fn plain(value: &serde_json::Value) -> String {
+fn format_value(value: &serde_json::Value) -> String {
     match value {
         serde_json::Value::String(text) => text.clone(),
-        serde_json::Value::Array(items) => items.iter().map(plain).join("+"),
+        serde_json::Value::Array(items) => items.iter().map(format_value).join("+"),
         other => other.to_string(),
     }
 }
@@ -274,14 +274,14 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let directory = RunDir::create(root.path(), "cut", 1).unwrap();
         directory.write_spec("spec: {}\n").unwrap();
-        let named = side("base", &[directory.path().to_owned()], false)
+        let run_error = side("base", &[directory.path().to_owned()], false)
             .err()
             .unwrap();
-        assert!(named.to_string().contains("shakedown analyze"), "{named}");
-        let below = side("base", &[root.path().to_owned()], false)
+        assert!(run_error.to_string().contains("shakedown analyze"), "{run_error}");
+        let root_error = side("base", &[root.path().to_owned()], false)
             .err()
             .unwrap();
-        assert_eq!(below.to_string(), "base: no finished run");
+        assert_eq!(root_error.to_string(), "base: no finished run");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use itertools::Itertools;
 use results::explore::Finding;
 
 /// Maximum number of files that the sentence about a missing sync names.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED_FILES: usize = 3;
 
 /// Builds the finding for a scenario from the run in which it failed. If `is_mildest` is set, all shorter and milder
 /// variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the first,
@@ -39,10 +39,10 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
     };
     let point = finding.site.as_ref().map(|site| site.point.as_str());
     if let Some(record) =
-        effective().find(|record| point.is_some() && text(record, "point").as_deref() == point)
+        effective().find(|record| point.is_some() && proof_string(record, "point").as_deref() == point)
     {
-        finding.last_operations = texts(record, "last_operations");
-        finding.operation = text(record, "operation");
+        finding.last_operations = proof_strings(record, "last_operations");
+        finding.operation = proof_string(record, "operation");
     }
     let power_losses = scenario
         .steps
@@ -52,10 +52,10 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
     for record in records.take(power_losses.count()) {
         finding
             .lost_operations
-            .splice(..0, texts(record, "lost_operations"));
+            .splice(..0, proof_strings(record, "lost_operations"));
         finding
             .unsynced_files
-            .splice(..0, texts(record, "unsynced_files"));
+            .splice(..0, proof_strings(record, "unsynced_files"));
     }
     finding.missing_sync = missing_sync(&finding).filter(|_| is_mildest);
     finding
@@ -73,7 +73,7 @@ pub(super) fn repetitions(scenario: &Scenario, checked: &CheckedRun) -> u32 {
     repetitions.unique().count() as u32
 }
 
-/// Names the sync whose absence caused the failure, given that the store survives the same crash if nothing is lost.
+/// Names the sync whose absence caused the failure. Assumes that the store survives the same crash without data loss.
 fn missing_sync(finding: &Finding) -> Option<String> {
     let without_node = |line: &str| {
         line.split_once(": ")
@@ -85,7 +85,7 @@ fn missing_sync(finding: &Finding) -> Option<String> {
             .unsynced_files
             .iter()
             .filter_map(|file| file.strip_suffix(state));
-        named(files.map(without_node))
+        join_quoted(files.map(without_node))
     };
     match finding.conditions.as_str() {
         "lost-data" => match (files(" (closed)"), files(" (open)")) {
@@ -127,19 +127,19 @@ fn missing_sync(finding: &Finding) -> Option<String> {
     }
 }
 
-fn named(names: impl Iterator<Item = String>) -> Option<String> {
+fn join_quoted(names: impl Iterator<Item = String>) -> Option<String> {
     let mut quoted = names
         .unique()
-        .take(MAX_NAMED)
+        .take(MAX_NAMED_FILES)
         .map(|name| format!("`{name}`"));
-    Some(quoted.join(" or ")).filter(|text| !text.is_empty())
+    Some(quoted.join(" or ")).filter(|joined| !joined.is_empty())
 }
 
-fn text(record: &FaultRecord, key: &str) -> Option<String> {
+fn proof_string(record: &FaultRecord, key: &str) -> Option<String> {
     Some(record.proof.get(key)?.as_str()?.to_owned())
 }
 
-fn texts(record: &FaultRecord, key: &str) -> Vec<String> {
+fn proof_strings(record: &FaultRecord, key: &str) -> Vec<String> {
     let list = record.proof.get(key).cloned().map(serde_json::from_value);
     list.and_then(Result::ok).unwrap_or_default()
 }

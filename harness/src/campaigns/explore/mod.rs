@@ -141,11 +141,12 @@ pub(crate) async fn search_until(
         let document = publish(store, &summary)?;
         Ok((summary, document))
     };
-    // A kill must not leave the documents of an earlier, finished search behind.
+    // Publish as unfinished first, so that killing this process cannot leave the reports of an earlier, finished
+    // search.
     publish_as(false)?;
-    let searched = Search::open(store, binary, session)?.run(is_done).await;
-    let published = publish_as(searched.is_ok() && !session.interrupt().happened());
-    searched.and(published)
+    let search_result = Search::open(store, binary, session)?.run(is_done).await;
+    let published = publish_as(search_result.is_ok() && !session.interrupt().happened());
+    search_result.and(published)
 }
 
 /// Writes the results and the report of an exploration into its directory, and returns the report.
@@ -176,7 +177,7 @@ impl<'a> Search<'a> {
         }
         let summary = Summary::new(&header, &entries);
         for known in &summary.sites {
-            // Skip sites in a format of a later release.
+            // Skip sites that a later release wrote in a format that this one cannot parse.
             let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
                 continue;
             };
@@ -213,10 +214,10 @@ impl<'a> Search<'a> {
         let mut errors = ConsecutiveErrors::default();
         loop {
             let summary = self.summary();
-            let left =
+            let remaining =
                 Duration::from_secs_f64(self.header.time_s).saturating_sub(self.began.elapsed());
-            let left = left.saturating_sub(self.overhead.unwrap_or_default());
-            let is_over = left < MIN_ROUND_TIME && !summary.rounds.is_empty()
+            let remaining = remaining.saturating_sub(self.overhead.unwrap_or_default());
+            let is_over = remaining < MIN_ROUND_TIME && !summary.rounds.is_empty()
                 || self.header.fail_fast && !summary.findings.is_empty()
                 || is_done(&summary)
                 || summary.rounds.last().is_some_and(|round| round.bypassed)
@@ -227,9 +228,9 @@ impl<'a> Search<'a> {
             }
             let seed = variation::round_seed(&self.header, summary.rounds.len());
             let began = Instant::now();
-            match self.round(seed, left, &summary).await {
+            match self.round(seed, remaining, &summary).await {
                 Ok(()) => drop(errors.should_stop(true)),
-                // A store that cannot be deployed at all is a usage error, not bad luck.
+                // If a round fails to run before any injection, the setup is wrong, so do not retry.
                 Err(failure) if summary.injections == 0 || errors.should_stop(false) => {
                     return Err(failure);
                 }
@@ -258,24 +259,24 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    async fn round(&mut self, seed: u64, left: Duration, before: &Summary) -> Result<()> {
+    async fn round(&mut self, seed: u64, remaining: Duration, summary_before: &Summary) -> Result<()> {
         let mut spec = variation::draw(
             &self.spec,
             self.binary.clone(),
             self.session.environment(),
             seed,
-            before.rounds.len(),
+            summary_before.rounds.len(),
             self.explorer.recovery_time(),
         )?;
-        let usual = (ROUND_TIME * spec.stretch.unwrap_or(1))
+        let default_time = (ROUND_TIME * spec.stretch.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
-        spec.time = Span::whole_seconds(usual.min(left).max(MIN_ROUND_TIME));
+        spec.time = Span::whole_seconds(default_time.min(remaining).max(MIN_ROUND_TIME));
         let (began, progress) = (Instant::now(), self.session.progress());
-        progress.phase("explore", &format!("round {}", before.rounds.len() + 1));
+        progress.phase("explore", &format!("round {}", summary_before.rounds.len() + 1));
         let run = self.run_once(spec.clone(), seed, Some(self.explorer.clone()));
         let mut checked = tokio::select! {
             checked = run => checked?,
-            never = self.show_progress(before) => never,
+            never = self.show_progress(summary_before) => never,
         };
         outcome::excuse_outage(&mut checked.results, crate::run::machine::load_per_cpu());
         let log = self.explorer.take_round();
@@ -313,7 +314,7 @@ impl<'a> Search<'a> {
         if round.valid == Some(Validity::Unknown) && !self.session.interrupt().happened() {
             progress.note(&format!(
                 "round {} is undecided: {}",
-                before.rounds.len() + 1,
+                summary_before.rounds.len() + 1,
                 round.reason
             ));
         }
@@ -323,7 +324,7 @@ impl<'a> Search<'a> {
             return self.reduce_findings(false).await;
         }
         let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
-        self.note_violation(round, &checked, spec, episodes.collect())?;
+        self.record_violation(round, &checked, spec, episodes.collect())?;
         self.reduce_findings(false).await
     }
 
@@ -340,20 +341,20 @@ impl<'a> Search<'a> {
             .await
     }
 
-    async fn show_progress<T>(&self, before: &Summary) -> T {
+    async fn show_progress<T>(&self, summary_before: &Summary) -> T {
         let injections_before = self.explorer.injections();
         loop {
             let injections =
-                before.injections + (self.explorer.injections() - injections_before) as usize;
+                summary_before.injections + (self.explorer.injections() - injections_before) as usize;
             let (tried, known) = self.explorer.coverage();
             self.session.progress().show(format!(
                 "{}/{:.0} s, round {}, {}, {tried} of {} tried, {}",
                 self.began.elapsed().as_secs(),
                 self.header.time_s,
-                before.rounds.len() + 1,
+                summary_before.rounds.len() + 1,
                 pluralize(injections, "injection"),
                 pluralize(known, "crash point"),
-                pluralize(before.findings.len(), "finding"),
+                pluralize(summary_before.findings.len(), "finding"),
             ));
             tokio::time::sleep(PROGRESS_INTERVAL).await;
         }

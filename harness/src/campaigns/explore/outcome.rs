@@ -11,7 +11,8 @@ use results::suite::Blame;
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
 const MAX_SUSPECTS: usize = 3;
 
-/// Symptoms by the check that proves them, most specific first. All other checks are about data.
+/// Each symptom with the check that detects it, most specific first. `None` stands for all other checks, which verify
+/// data.
 const SYMPTOMS: [(&str, Option<&str>); 6] = [
     ("does-not-recover", Some("recovery")),
     (WRONG_DATA, None),
@@ -21,8 +22,8 @@ const SYMPTOMS: [(&str, Option<&str>); 6] = [
     ("outage", Some("availability")),
 ];
 const WRONG_DATA: &str = "wrong-data";
-/// Load average per CPU at which an outage proves nothing. An exploration by itself causes about half as much.
-const OVERLOAD: f64 = 10.0;
+/// Load average per CPU from which an outage is inconclusive. An exploration by itself causes about half this load.
+const OVERLOAD_PER_CPU: f64 = 10.0;
 
 /// Returns the symptoms of a run, most specific first, each with the first line of a check that proves it.
 pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
@@ -48,7 +49,7 @@ pub(super) fn excuse_outage(results: &mut Results, load_per_cpu: f64) {
     if let Some(verdict) = results
         .checks
         .get_mut("availability")
-        .filter(|_| is_only_outage && load_per_cpu >= OVERLOAD)
+        .filter(|_| is_only_outage && load_per_cpu >= OVERLOAD_PER_CPU)
     {
         verdict.reason += &format!(
             "; but this machine was overloaded (a load average of {load_per_cpu:.0} per CPU)"
@@ -65,8 +66,8 @@ pub(super) fn site(site: &nemesis::explore::Site) -> Site {
 pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
     let actions = explorer.actions();
     let with_actions = |known| {
-        let applying = actions.iter().filter(|action| action.applies_at(known));
-        (site(known), applying.map(ToString::to_string).collect())
+        let applicable = actions.iter().filter(|action| action.applies_at(known));
+        (site(known), applicable.map(ToString::to_string).collect())
     };
     let sites = log.sites.iter().map(with_actions).collect();
     Entry::Sites { sites }
@@ -78,7 +79,8 @@ pub(super) fn suspects(checked: &CheckedRun, log: &RoundLog) -> Vec<usize> {
     if results.valid != Validity::Invalid {
         return Vec::new();
     }
-    // A round ends at a violation that it notices. One that only the final checks found may be older.
+    // A round stops as soon as it detects a violation. A violation that only the final checks found may come from an
+    // earlier episode.
     let ended_early = log
         .episodes
         .last()
@@ -96,8 +98,8 @@ pub(super) fn suspects(checked: &CheckedRun, log: &RoundLog) -> Vec<usize> {
 /// Returns the record of a round, given the index of the episode that its violation is attributed to.
 pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>) -> Round {
     let results = &checked.results;
-    // Gates check that a planned run did what it planned. An exploration ignores them, and does not count a fault
-    // without effect.
+    // Ignore gates, which verify that a run followed its fault schedule. An exploration simply does not count a fault
+    // that had no effect.
     let undecided = results
         .checks
         .iter()

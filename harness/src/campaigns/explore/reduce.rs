@@ -14,11 +14,11 @@ use crate::spec::Spec;
 use results::explore::{Attempt, Finding};
 use std::time::{Duration, Instant};
 
-/// The duration and the number of repetitions of a scenario: to confirm it, to try a variant, and in the spec of a
-/// finding. A run ends at its first violation, so the last can be generous.
-const CONFIRMATION: (Duration, u32) = (Duration::from_secs(15), 5);
-const VARIANT: (Duration, u32) = (Duration::from_secs(8), 3);
-const REPETITION: (Duration, u32) = (Duration::from_secs(60), 20);
+/// The duration and the number of repetitions for confirming a scenario, for trying a variant, and for the spec of a
+/// finding. A run stops at its first violation, so the budget of a finding can be generous.
+const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
+const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
+const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
 
 /// A scenario, and a run in which it has failed.
 type Failing = (Scenario, CheckedRun);
@@ -59,7 +59,7 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
         repetitions_needed: 0,
     };
     let mut finding = violation.finding.clone();
-    if let Some(confirmed) = reduction.first_failing(candidates, CONFIRMATION).await? {
+    if let Some(confirmed) = reduction.first_failing(candidates, CONFIRMATION_BUDGET).await? {
         finding = reduction.simplify(confirmed).await?;
     } else if !search.session.interrupt().happened() {
         finding.spec = format!("{}/spec.yaml", finding.round);
@@ -70,13 +70,13 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
 
 impl Search<'_> {
     /// Writes the spec that repeats a scenario into the directory of the run in which it failed, and returns its path.
-    pub(super) fn keep_spec(
+    pub(super) fn write_finding_spec(
         &self,
         scenario: &Scenario,
         round: &Spec,
         failed: &CheckedRun,
     ) -> Result<String> {
-        let (spec, _) = scenario.spec(round, REPETITION.0, REPETITION.1);
+        let (spec, _) = scenario.spec(round, FINDING_BUDGET.0, FINDING_BUDGET.1);
         let path = failed.folder.path().join("finding.yaml");
         std::fs::write(&path, serde_yaml::to_string(&spec)?).harness_at(&path)?;
         Ok(self.relative(&path))
@@ -92,7 +92,7 @@ impl Reduction<'_> {
             Scenario::milder,
         ] {
             failing = self
-                .first_failing(variants(&failing.0), VARIANT)
+                .first_failing(variants(&failing.0), VARIANT_BUDGET)
                 .await?
                 .unwrap_or(failing);
         }
@@ -104,12 +104,12 @@ impl Reduction<'_> {
             violation.finding.found_after_s,
         );
         finding.run = search.relative(failed.folder.path());
-        finding.spec = search.keep_spec(&scenario, &violation.round, &failed)?;
+        finding.spec = search.write_finding_spec(&scenario, &violation.round, &failed)?;
         finding.is_reproduced = true;
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
-        if let Some(anywhere) = scenario.without_points() {
-            let fails = self.first_failing(vec![anywhere], VARIANT).await?.is_some();
+        if let Some(untargeted) = scenario.without_points() {
+            let fails = self.first_failing(vec![untargeted], VARIANT_BUDGET).await?.is_some();
             finding.needs_point = (fails || is_complete()).then_some(!fails);
         } else if finding.site.is_none() {
             finding.needs_point = Some(false);
@@ -117,7 +117,7 @@ impl Reduction<'_> {
         if finding.needs_point == Some(false)
             && !scenario.steps.is_empty()
             && let Some((control, _)) = self
-                .first_failing(vec![scenario.without_faults()], VARIANT)
+                .first_failing(vec![scenario.without_faults()], VARIANT_BUDGET)
                 .await?
         {
             (finding.conditions, finding.missing_sync) = (control.conditions(), None);
@@ -162,7 +162,7 @@ impl Reduction<'_> {
             self.attempts
                 .extend((has_failed || !session.interrupt().happened()).then_some(attempt));
             if has_failed {
-                self.repetitions_needed = repetitions.min(CONFIRMATION.1);
+                self.repetitions_needed = repetitions.min(CONFIRMATION_BUDGET.1);
                 return Ok(Some((scenario, checked)));
             }
             remove_data(checked.folder.path())?;

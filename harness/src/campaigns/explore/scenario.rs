@@ -13,7 +13,7 @@ const MIN_PAUSE_MS: u64 = 600;
 
 #[derive(Clone, Debug)]
 pub(super) struct Scenario {
-    /// Each fault with its site and action, if it hits at a crash point.
+    /// The faults, each with its site and action if it is injected at a crash point.
     pub steps: Vec<(PlannedFault, Option<Hit>)>,
     pub filesystem: Option<Filesystem>,
 }
@@ -40,12 +40,12 @@ impl Scenario {
         self.steps.iter().filter_map(|(_, hit)| hit.as_ref())
     }
 
-    fn has(&self, is_wanted: impl Fn(&PlannedFault) -> bool) -> bool {
-        self.steps.iter().any(|(fault, _)| is_wanted(fault))
+    fn has_fault(&self, predicate: impl Fn(&PlannedFault) -> bool) -> bool {
+        self.steps.iter().any(|(fault, _)| predicate(fault))
     }
 
     fn loses_power(&self) -> bool {
-        self.has(|fault| fault.kind == Kind::PowerLoss)
+        self.has_fault(|fault| fault.kind == Kind::PowerLoss)
     }
 
     /// Returns the name of the harshest conditions among its faults.
@@ -57,11 +57,11 @@ impl Scenario {
             .rfind(|(_, hit)| hit.is_some())
             .or(self.steps.first());
         match self.filesystem {
-            _ if self.has(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) => {
+            _ if self.has_fault(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) => {
                 "io-error"
             }
             Some(level) if self.loses_power() => level.name(),
-            _ if self.has(is_torn) => "torn-write",
+            _ if self.has_fault(is_torn) => "torn-write",
             _ if self.loses_power() => "lost-data",
             _ => injected.map_or("no-fault", |(fault, _)| fault.kind.name()),
         }
@@ -146,14 +146,14 @@ impl Scenario {
     /// kill needs no namespaces, so the script that `shakedown evidence` writes can reproduce it.
     pub fn without_network_faults(&self) -> Vec<Variant> {
         let mut scenario = self.clone();
-        let [(absence, None), (_, Some(_)), ..] = &mut scenario.steps[..] else {
+        let [(lag_fault, None), (_, Some(_)), ..] = &mut scenario.steps[..] else {
             return Vec::new();
         };
-        if ![Kind::Partition, Kind::Hold].contains(&absence.kind) {
+        if ![Kind::Partition, Kind::Hold].contains(&lag_fault.kind) {
             return Vec::new();
         }
-        let change = format!("a kill instead of the {}", absence.kind);
-        (absence.kind, absence.variant, absence.details.peers) = (Kind::Kill, None, None);
+        let change = format!("a kill instead of the {}", lag_fault.kind);
+        (lag_fault.kind, lag_fault.variant, lag_fault.details.peers) = (Kind::Kill, None, None);
         vec![Variant { change, scenario }]
     }
 
@@ -169,25 +169,25 @@ impl Scenario {
         if !self.loses_power() {
             return variants;
         }
-        let with = |filesystem| Self {
+        let with_filesystem = |filesystem| Self {
             filesystem,
             ..self.clone()
         };
         add(
             "kills instead of power losses",
-            with(None).with_power_losses(Kind::Kill),
+            with_filesystem(None).with_power_losses(Kind::Kill),
         );
-        if self.has(is_torn) {
+        if self.has_fault(is_torn) {
             add(
                 "no torn writes and no lost names",
-                with(None).with_power_losses(Kind::PowerLoss),
+                with_filesystem(None).with_power_losses(Kind::PowerLoss),
             );
         }
         if self.filesystem.is_some() {
-            add("no lost names", with(None));
+            add("no lost names", with_filesystem(None));
         }
         if self.filesystem == Some(Filesystem::Posix) {
-            add("the file system `ordered`", with(Some(Filesystem::Ordered)));
+            add("the file system `ordered`", with_filesystem(Some(Filesystem::Ordered)));
         }
         variants
     }
@@ -211,7 +211,8 @@ impl Scenario {
         self
     }
 
-    /// Returns the same faults at arbitrary moments, one after the other, unless they have no points or need them.
+    /// Returns the same faults at arbitrary moments, one after the other. Returns `None` if no fault has a crash point,
+    /// or if one cannot do without it.
     pub fn without_points(&self) -> Option<Variant> {
         self.hits().next()?;
         let mut steps = Vec::new();
@@ -277,7 +278,8 @@ mod tests {
     use nemesis::Plan;
     use serde_json::json;
 
-    /// A follower is left behind, loses power in its catch-up with torn writes, is killed once more, and is made the leader.
+    /// Builds a scenario in which a follower lags, loses power with torn writes while catching up, is killed again, and
+    /// becomes the leader.
     fn scenario() -> Scenario {
         let when = |point: &str| json!({"file": point, "on": "same", "optional": true});
         let hit = |fault: u32, action: &str, point: &str| json!({"fault": fault, "action": action, "site": {"phase": "catch-up", "role": "follower", "point": point}});

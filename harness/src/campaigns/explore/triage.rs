@@ -18,7 +18,8 @@ use std::time::Duration;
 /// novel one.
 const MAX_SHARE: f64 = 0.15;
 const MAX_SHARE_FOR_NOVEL: f64 = 0.35;
-/// After the search, reductions may start for another half of its duration, and at least for this long.
+/// Minimum time after the search during which reductions may still start. The limit is half of the search's duration if
+/// that is longer.
 const MIN_OVERTIME: Duration = Duration::from_secs(120);
 /// Estimates for a reduction: the number of runs that fail, and the total time of those that pass.
 const FAILING_RUNS: u32 = 2;
@@ -38,7 +39,7 @@ pub(super) struct Violation {
 impl Violation {
     /// Returns whether this violation duplicates a known finding. If any injection of its last episode matches, it
     /// adopts that finding's site.
-    fn repeats(&mut self, known: &Finding) -> bool {
+    fn duplicates(&mut self, known: &Finding) -> bool {
         let point = known.site.as_ref().map(|site| site.point.clone());
         let mut hits = self
             .suspects
@@ -56,7 +57,7 @@ impl Violation {
 
 impl Search<'_> {
     /// Records an invalid round with its finding.
-    pub(super) fn note_violation(
+    pub(super) fn record_violation(
         &mut self,
         round: Round,
         checked: &CheckedRun,
@@ -69,14 +70,14 @@ impl Search<'_> {
         );
         let mut finding = finding::describe(&scenario, checked, false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
-        finding.spec = self.keep_spec(&scenario, &spec, checked)?;
+        finding.spec = self.write_finding_spec(&scenario, &spec, checked)?;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
-        let before_culprit = scenario
+        let culprit_start_ms = scenario
             .steps
             .first()
             .map_or(0, |(fault, _)| fault.start_ms);
-        let to_fail = Duration::from_secs_f64(round.seconds)
-            .saturating_sub(Duration::from_millis(before_culprit));
+        let time_to_fail = Duration::from_secs_f64(round.seconds)
+            .saturating_sub(Duration::from_millis(culprit_start_ms));
         let mut violation = Violation {
             finding,
             round: spec,
@@ -86,9 +87,9 @@ impl Search<'_> {
                 .map(|(symptom, _)| symptom)
                 .collect(),
             suspects,
-            expected_reduction: to_fail * FAILING_RUNS + PASSING_TIME,
+            expected_reduction: time_to_fail * FAILING_RUNS + PASSING_TIME,
         };
-        let is_known = self.findings().iter().any(|known| violation.repeats(known));
+        let is_known = self.findings().iter().any(|known| violation.duplicates(known));
         let finding = &violation.finding;
         let at = finding.action.as_ref().zip(finding.site.as_ref());
         let cause = at
@@ -117,7 +118,7 @@ impl Search<'_> {
             let mut reduced = self.findings();
             reduced.retain(|known| known.is_reproduced);
             for mut violation in std::mem::take(&mut self.unreduced) {
-                if reduced.iter().any(|known| violation.repeats(known)) {
+                if reduced.iter().any(|known| violation.duplicates(known)) {
                     self.append(Entry::Finding(Box::new(violation.finding)))?;
                 } else {
                     self.unreduced.push(violation);
@@ -162,17 +163,17 @@ impl Search<'_> {
                 .all(|merged| merged.finding.attempts.is_empty());
             return is_first || is_novel && elapsed < time + MIN_OVERTIME.max(time / 2);
         }
-        let searching = Duration::from_secs_f64(
+        let search_time = Duration::from_secs_f64(
             self.summary()
                 .rounds
                 .iter()
                 .map(|round| round.seconds)
                 .sum(),
         );
-        let afterwards = elapsed + violation.expected_reduction;
-        let share = afterwards
-            .saturating_sub(searching)
-            .div_duration_f64(afterwards);
+        let elapsed_after_reduction = elapsed + violation.expected_reduction;
+        let share = elapsed_after_reduction
+            .saturating_sub(search_time)
+            .div_duration_f64(elapsed_after_reduction);
         share
             <= if is_novel {
                 MAX_SHARE_FOR_NOVEL

@@ -102,10 +102,10 @@ pub(super) fn draw(
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
 
-    let (requested, usual) = (&spec.nemesis, Spec::default().nemesis);
+    let (requested, default_faults) = (&spec.nemesis, Spec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
     let kinds = checked.available(
-        if *requested == usual {
+        if *requested == default_faults {
             &OTHER_FAULTS
         } else {
             &kinds
@@ -117,7 +117,7 @@ pub(super) fn draw(
         .filter(|_| stream.coin())
         .map(Kind::to_string)
         .collect();
-    if spec.nemesis == usual {
+    if spec.nemesis == default_faults {
         // The default list means "whichever of these are possible". Reordering it makes it an explicit list.
         spec.nemesis.reverse();
     }
@@ -131,7 +131,7 @@ pub(super) fn draw(
             keys: BACKGROUND_KEYS,
         });
     }
-    // Some bugs need writes during a recovery. Others are repaired by the snapshot that these make necessary.
+    // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
     let loaded_every = if recovery_time > SLOW_RECOVERY { 4 } else { 2 };
     if spec.nodes >= 3 && index % loaded_every != 1 {
         let rule = LoadRule {
@@ -151,13 +151,13 @@ pub(super) fn draw(
             set_unless_given(&mut spec, interval.key, low_value(interval, writes, tenths));
         }
     }
-    let sometimes = system
+    let optional_settings = system
         .recovery_settings()
         .into_iter()
         .map(|setting| (setting, 1));
-    let mostly = system.small_sizes().into_iter().map(|setting| (setting, 2));
-    for ((key, values), thirds) in sometimes.chain(mostly) {
-        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) < thirds) {
+    let size_settings = system.small_sizes().into_iter().map(|setting| (setting, 2));
+    for ((key, values), probability_thirds) in optional_settings.chain(size_settings) {
+        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) < probability_thirds) {
             set_unless_given(&mut spec, key, value.clone());
         }
     }
@@ -172,10 +172,10 @@ fn set_unless_given(spec: &mut Spec, key: &str, value: String) {
 
 /// Returns a value of the setting that triggers a snapshot after `tenths` tenths of a second.
 fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
-    /// Roughly what one write adds to a log.
+    /// Approximate size of one write's log entry, in bytes.
     const ENTRY_BYTES: u64 = 400;
     let entries = writes_per_second * tenths / 10;
-    let wanted = match interval.unit {
+    let target = match interval.unit {
         Unit::Entries => entries,
         Unit::Bytes => entries * ENTRY_BYTES,
         Unit::Percent => tenths * 2,
@@ -183,7 +183,7 @@ fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) ->
     };
     interval
         .unit
-        .text(wanted.clamp(interval.from, interval.to.max(interval.from)))
+        .text(target.clamp(interval.from, interval.to.max(interval.from)))
 }
 
 #[cfg(test)]

@@ -16,43 +16,43 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
     let headers: Vec<Exploration> = headers.map_err(Failure::usage)?;
     let lines = parts.iter().map(Store::lines).try_collect();
     let lines: Vec<Vec<Entry>> = lines.map_err(Failure::usage)?;
-    let mut all = joined(&headers, directories)?;
-    spec::check_name(&all.name).usage_at(&directories[0])?;
+    let mut merged = merge_headers(&headers, directories)?;
+    spec::check_name(&merged.name).usage_at(&directories[0])?;
     let path;
-    (path, all.resume) = new_dir(runs, "explore", &all.name, all.seed, None);
+    (path, merged.resume) = new_dir(runs, "explore", &merged.name, merged.seed, None);
     let spec = spec::settings(&Store::spec(&directories[0]))?;
-    // It counts as finished only when all runs have been copied.
-    let finished = std::mem::take(&mut all.finished);
-    let store = Store::create(&path, &spec, &all)?;
+    // Mark the merged exploration as finished only after all runs have been copied.
+    let finished = std::mem::take(&mut merged.finished);
+    let store = Store::create(&path, &spec, &merged)?;
     for (directory, entries) in directories.iter().zip(lines) {
-        let mut retained = BTreeMap::new();
+        let mut copied = BTreeMap::new();
         for mut entry in entries {
             relocate(&mut entry, |run| {
-                // `gc` may have removed it.
-                if !retained.contains_key(run) && directory.join(run).exists() {
-                    retained.insert(run.to_owned(), copy_run(directory, &path, run)?);
+                // `shakedown gc` may have removed the run directory.
+                if !copied.contains_key(run) && directory.join(run).exists() {
+                    copied.insert(run.to_owned(), copy_run(directory, &path, run)?);
                 }
-                Ok(retained.get(run).map_or(run, String::as_str).to_owned())
+                Ok(copied.get(run).map_or(run, String::as_str).to_owned())
             })?;
             store.append(&entry)?;
         }
     }
-    all.finished = finished;
-    store.write_header(&all)?;
+    merged.finished = finished;
+    store.write_header(&merged)?;
     Ok(store)
 }
 
 /// Replaces the directory of every run that an entry refers to.
-fn relocate(entry: &mut Entry, mut moved: impl FnMut(&str) -> Result<String>) -> Result<()> {
+fn relocate(entry: &mut Entry, mut new_path: impl FnMut(&str) -> Result<String>) -> Result<()> {
     match entry {
-        Entry::Round(round) => round.run = moved(&round.run)?,
+        Entry::Round(round) => round.run = new_path(&round.run)?,
         Entry::Finding(finding) => {
-            (finding.round, finding.run) = (moved(&finding.round)?, moved(&finding.run)?);
+            (finding.round, finding.run) = (new_path(&finding.round)?, new_path(&finding.run)?);
             if let Some((run, file)) = finding.spec.rsplit_once('/') {
-                finding.spec = format!("{}/{file}", moved(run)?);
+                finding.spec = format!("{}/{file}", new_path(run)?);
             }
             for attempt in &mut finding.attempts {
-                attempt.run = moved(&attempt.run)?;
+                attempt.run = new_path(&attempt.run)?;
             }
         }
         _ => {}
@@ -61,11 +61,11 @@ fn relocate(entry: &mut Entry, mut moved: impl FnMut(&str) -> Result<String>) ->
 }
 
 /// Returns the merged header, or an error if the parts do not belong together.
-fn joined(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploration> {
-    let mut all = headers[0].clone();
+fn merge_headers(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploration> {
+    let mut merged = headers[0].clone();
     for (position, (header, directory)) in headers.iter().zip(directories).enumerate().skip(1) {
-        same_program(directory, &all.program, &header.program, BUILD_ONCE)?;
-        if !header.has_subject_of(&all) {
+        same_program(directory, &merged.program, &header.program, BUILD_ONCE)?;
+        if !header.has_subject_of(&merged) {
             let why = format!(
                 "its system, nodes, file system, excluded faults or settings differ from those of {}",
                 directories[0].display()
@@ -82,20 +82,20 @@ fn joined(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploratio
             );
             return Err(why).usage_at(directory);
         }
-        all.time_s += header.time_s;
-        all.finished &= header.finished;
-        merge_coverage(&mut all.earlier, &header.earlier);
+        merged.time_s += header.time_s;
+        merged.finished &= header.finished;
+        merge_coverage(&mut merged.earlier, &header.earlier);
     }
-    all.part = None;
-    Ok(all)
+    merged.part = None;
+    Ok(merged)
 }
 
 /// Merges coverage. Parts may share earlier explorations, so this takes the larger of two tallies to avoid double
 /// counting.
-fn merge_coverage(all: &mut Vec<SiteCoverage>, others: &[SiteCoverage]) {
+fn merge_coverage(merged: &mut Vec<SiteCoverage>, others: &[SiteCoverage]) {
     for other in others {
-        let Some(known) = all.iter_mut().find(|known| known.site == other.site) else {
-            all.push(other.clone());
+        let Some(known) = merged.iter_mut().find(|known| known.site == other.site) else {
+            merged.push(other.clone());
             continue;
         };
         for (action, tally) in &other.actions {

@@ -31,8 +31,8 @@ pub(crate) enum PartKind {
 }
 
 /// Returns the newest suite run or sweep in or below each of these directories. All must be of the same kind.
-pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
-    match newest_parts(named)? {
+pub fn parts(directories: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
+    match newest_parts(directories)? {
         (PartKind::SuiteRun, parts) => Ok((Kind::Suite, parts)),
         (PartKind::Sweep, parts) => Ok((Kind::Sweep, parts)),
         (PartKind::Exploration, parts) => {
@@ -42,9 +42,9 @@ pub fn parts(named: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
 }
 
 /// Like [`parts`], but also accepts explorations. An exploration within a suite run counts as part of that suite run.
-pub(crate) fn newest_parts(named: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)> {
+pub(crate) fn newest_parts(directories: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)> {
     let mut found: Option<(PartKind, Vec<PathBuf>)> = None;
-    for dir in named {
+    for dir in directories {
         let mut parts: Vec<(PathBuf, PartKind)> = Vec::new();
         for below in run_store::walk(dir) {
             let (path, contents) = below?;
@@ -130,11 +130,11 @@ mod tests {
             fs::create_dir_all(in_root(part).join("runs/a")).unwrap();
             fs::write(in_root(part).join("runs/a/seed"), part).unwrap();
         }
-        let retained =
+        let copied =
             ["one", "two"].map(|part| copy_run(&in_root(part), &in_root("all"), "runs/a").unwrap());
-        assert_eq!(retained, ["runs/a", "runs/a.2"]);
+        assert_eq!(copied, ["runs/a", "runs/a.2"]);
         let read = |path: PathBuf| fs::read_to_string(path.join("seed")).unwrap();
         assert_eq!(read(in_root("one/runs/a")), "one");
-        assert_eq!(read(in_root("all").join(&retained[1])), "two");
+        assert_eq!(read(in_root("all").join(&copied[1])), "two");
     }
 }

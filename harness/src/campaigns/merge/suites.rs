@@ -14,21 +14,21 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     let suite_runs: Vec<SuiteRunDir> = dirs.iter().map(|dir| SuiteRunDir::at(dir)).collect();
     let plans = suite_runs.iter().map(SuiteRunDir::header).try_collect();
     let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
-    let mut plan = joined(&plans, dirs)?;
+    let mut plan = merge_plans(&plans, dirs)?;
     let suite_dir = campaigns::suite::open(runs, &plan.name)?;
     let mut history = suite_dir.history().map_err(Failure::usage)?;
     let suite_run = suite_dir.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
     plan.night = suite_run.name();
     let mut merged_runs: Vec<Run> = Vec::new();
     let mut remarks = Vec::new();
-    for (part, own) in suite_runs.iter().zip(&plans) {
+    for (part, part_plan) in suite_runs.iter().zip(&plans) {
         let runs = part.lines().map_err(Failure::usage)?;
-        let tests: Vec<&str> = own.tests.iter().map(|test| test.name.as_str()).collect();
+        let tests: Vec<&str> = part_plan.tests.iter().map(|test| test.name.as_str()).collect();
         remarks.push(format!(
             "{} ran on {}: {}.",
             tests.join(", "),
-            describe_machine(&own.machine),
-            Summary::new(own, runs.clone(), false, Vec::new()).size()
+            describe_machine(&part_plan.machine),
+            Summary::new(part_plan, runs.clone(), false, Vec::new()).size()
         ));
         for run in runs {
             let run = Run {
@@ -52,9 +52,9 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
 }
 
 /// Returns a plan with the tests of all parts.
-fn joined(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
+fn merge_plans(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
     let first = &plans[0];
-    let mut all = Plan {
+    let mut merged = Plan {
         tests: Vec::new(),
         machine: Vec::new(),
         ..first.clone()
@@ -69,15 +69,15 @@ fn joined(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
             return Err(why).usage_at(dir);
         }
         for test in &plan.tests {
-            if all.tests.iter().any(|known| known.name == test.name) {
+            if merged.tests.iter().any(|known| known.name == test.name) {
                 let why = format!(
                     "test {} was run in another part as well; give each machine its own --part",
                     test.name
                 );
                 return Err(why).usage_at(dir);
             }
-            all.tests.push(test.clone());
+            merged.tests.push(test.clone());
         }
     }
-    Ok(all)
+    Ok(merged)
 }

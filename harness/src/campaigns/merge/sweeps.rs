@@ -16,19 +16,19 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         parts.push((Store::read(dir).map_err(Failure::usage)?, spec));
     }
     let (first, spec) = &parts[0];
-    let whole = |spec: &SweepSpec| SweepSpec {
+    let without_part = |spec: &SweepSpec| SweepSpec {
         part: None,
         ..spec.clone()
     };
-    let mut all = Sweep {
+    let mut merged = Sweep {
         cells: Vec::new(),
         machine: Vec::new(),
         repeats: Vec::new(),
         ..first.clone()
     };
-    for ((part, own), dir) in parts.iter().zip(dirs) {
+    for ((part, part_spec), dir) in parts.iter().zip(dirs) {
         same_program(dir, &first.program, &part.program, BUILD_ONCE)?;
-        if whole(own) != whole(spec) {
+        if without_part(part_spec) != without_part(spec) {
             let why = format!(
                 "its sweep.yaml differs from that of {}; give all parts the same file and the same --seed",
                 dirs[0].display()
@@ -37,38 +37,38 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         }
         let numbers = part.cells.iter().map(|cell| cell.number.to_string());
         let cells = format!("cells {}", Vec::from_iter(numbers).join(", "));
-        all.machine.push((cells, describe_machine(&part.machine)));
+        merged.machine.push((cells, describe_machine(&part.machine)));
         for cell in &part.cells {
-            if all.cells.iter().any(|known| known.number == cell.number) {
+            if merged.cells.iter().any(|known| known.number == cell.number) {
                 let why = format!("cell {} was run in another part as well", cell.number);
                 return Err(why).usage_at(dir);
             }
-            all.cells.push(cell.clone());
+            merged.cells.push(cell.clone());
         }
     }
-    all.cells.sort_by_key(|cell| cell.number);
+    merged.cells.sort_by_key(|cell| cell.number);
     let path;
-    (path, all.resume) = new_dir(runs, "sweep", &first.name, first.seed, None);
-    let store = Store::create(&path, &serde_yaml::to_string(&whole(spec))?, &all)?;
+    (path, merged.resume) = new_dir(runs, "sweep", &first.name, first.seed, None);
+    let store = Store::create(&path, &serde_yaml::to_string(&without_part(spec))?, &merged)?;
     for ((part, _), dir) in parts.iter().zip(dirs) {
         let from = Store::at(dir);
         // One run may have measured several cells.
-        let mut retained: BTreeMap<String, String> = BTreeMap::new();
-        let mut keep_once = |run: &str| -> Result<String> {
-            if let Some(known) = retained.get(run) {
+        let mut copied: BTreeMap<String, String> = BTreeMap::new();
+        let mut copy_once = |run: &str| -> Result<String> {
+            if let Some(known) = copied.get(run) {
                 return Ok(known.clone());
             }
             let name = copy_run(dir, &path, run)?;
-            retained.insert(run.to_owned(), name.clone());
+            copied.insert(run.to_owned(), name.clone());
             Ok(name)
         };
         for mut calibrated in from.calibrated()? {
-            calibrated.repeat.run = keep_once(&calibrated.repeat.run)?;
+            calibrated.repeat.run = copy_once(&calibrated.repeat.run)?;
             store.append_calibration(&calibrated)?;
         }
         for repeat in &part.repeats {
             store.append(&Repeat {
-                run: keep_once(&repeat.run)?,
+                run: copy_once(&repeat.run)?,
                 ..repeat.clone()
             })?;
         }

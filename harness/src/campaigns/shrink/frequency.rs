@@ -33,14 +33,14 @@ fn frequency(failures: &[bool]) -> Option<f64> {
 /// Returns whether a candidate counts as failing. `frequency` is the failure rate of `from`, the spec that it was
 /// derived from.
 fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) -> Option<bool> {
-    let (retained, all) = (candidate.schedule.len(), from.schedule.len());
-    let (min, share) = if retained < all {
-        (1, retained as f64 / all as f64)
+    let (retained, total) = (candidate.schedule.len(), from.schedule.len());
+    let (min, share) = if retained < total {
+        (1, retained as f64 / total as f64)
     } else {
         (2, 1.0)
     };
     let repeats = match frequency {
-        // Large steps get few runs, because several smaller steps can reach the same result.
+        // Large reductions get few runs, because several smaller reductions can reach the same result.
         _ if share < 0.5 => MIN_REPEATS,
         Some(frequency) => (MISS_PROBABILITY.ln() / (1.0 - frequency * share).ln()).ceil() as u32,
         None => MAX_REPEATS,
@@ -54,15 +54,15 @@ fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) ->
 /// Returns the next step of the search. `failures` returns whether each past run of a spec failed.
 pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool>) -> NextStep {
     let count = |spec: &Spec| Count::from_failures(&failures(spec));
-    let again = |smallest: Spec, trial| {
+    let rerun = |smallest: Spec, trial| {
         NextStep::Run(Box::new(PendingCandidate {
             candidate: smallest.clone(),
             smallest,
             trial,
         }))
     };
-    let adapts = rule == Rule::BY_FREQUENCY;
-    let (base_rule, final_runs) = if adapts {
+    let is_adaptive = rule == Rule::BY_FREQUENCY;
+    let (base_rule, final_runs) = if is_adaptive {
         (
             Rule {
                 repeats: MAX_ESTIMATE_RUNS,
@@ -75,11 +75,11 @@ pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool
     };
     match count(base).fails(base_rule) {
         Some(false) => return NextStep::End(StopReason::NotReproduced, base.clone().into()),
-        None => return again(base.clone(), "the original run"),
+        None => return rerun(base.clone(), "the original run"),
         Some(true) => {}
     }
     let reduced = reduce_by(base, |from, candidate| {
-        if adapts {
+        if is_adaptive {
             fails(
                 from,
                 frequency(&failures(from)),
@@ -97,9 +97,9 @@ pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool
         Ok(smallest) if count(&smallest).runs >= final_runs => {
             NextStep::End(StopReason::Smallest, smallest.into())
         }
-        Ok(smallest) => again(smallest, "confirming the smallest spec"),
-        Err(run) if adapts && needs_frequency(&run) => {
-            again(run.smallest, "measuring the failure rate")
+        Ok(smallest) => rerun(smallest, "confirming the smallest spec"),
+        Err(run) if is_adaptive && needs_frequency(&run) => {
+            rerun(run.smallest, "measuring the failure rate")
         }
         Err(run) => NextStep::Run(run),
     }
@@ -152,14 +152,14 @@ mod tests {
 
     #[test]
     fn a_rare_failure_shrinks_to_one_fault_where_three_repeats_stop_early() {
-        let to_one = |rule| {
+        let count_single_fault = |rule| {
             (0..40)
                 .filter(|seed| shrunk(rule, 0.05, *seed).0 == 1)
                 .count()
         };
         let (adapted, fixed) = (
-            to_one(Rule::BY_FREQUENCY),
-            to_one(Rule {
+            count_single_fault(Rule::BY_FREQUENCY),
+            count_single_fault(Rule {
                 repeats: 3,
                 least: 1,
             }),

@@ -117,7 +117,7 @@ fn with_faults(spec: &Spec, schedule: Vec<PlannedFault>) -> Spec {
         };
         rule.during = (1..)
             .zip(&schedule)
-            .find_map(|(now, fault)| (fault.number == during).then_some(now));
+            .find_map(|(new_number, fault)| (fault.number == during).then_some(new_number));
         rule.during.is_some()
     });
     let schedule = (1..)
@@ -143,8 +143,8 @@ fn less_time(spec: &Spec) -> Vec<Spec> {
         .map(|(part, of)| whole_seconds(spec.time.0 * part / of))
         .filter(|time| *time >= MIN_DURATION && *time < spec.time.0)
         .map(|time| {
-            let begun = |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
-            let faults = spec.schedule.iter().filter(begun).cloned().collect();
+            let starts_in_time = |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
+            let faults = spec.schedule.iter().filter(starts_in_time).cloned().collect();
             Spec {
                 time: Span(time),
                 ..with_faults(spec, faults)
@@ -189,17 +189,17 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
 
 /// Moves each fault as early as the previous one allows, and ends the run soon after the last.
 fn closer(spec: &Spec) -> Vec<Spec> {
-    let (mut free_from, mut ended, mut earlier) = (LEAD_MS, 0, 0);
+    let (mut free_from, mut latest_end_ms, mut shift_ms) = (LEAD_MS, 0, 0);
     let moved: Vec<_> = spec
         .schedule
         .iter()
         .map(|fault| {
             // Faults that overlap move together.
-            if fault.start_ms >= ended {
-                earlier = fault.start_ms.saturating_sub(free_from);
+            if fault.start_ms >= latest_end_ms {
+                shift_ms = fault.start_ms.saturating_sub(free_from);
             }
-            ended = ends_ms(fault).max(ended);
-            let start_ms = fault.start_ms.saturating_sub(earlier);
+            latest_end_ms = ends_ms(fault).max(latest_end_ms);
+            let start_ms = fault.start_ms.saturating_sub(shift_ms);
             let fault = PlannedFault {
                 start_ms,
                 ..fault.clone()
