@@ -111,7 +111,7 @@ fn arguments(command: &str) -> Option<Vec<String>> {
         .skip_while(|word| word.contains('=') || word == "sudo")
         .peekable();
     let program = args.next()?;
-    let own = match program.rsplit('/').next()? {
+    let prefix = match program.rsplit('/').next()? {
         "shakedown" => vec!["shakedown".to_owned()],
         "strata" => vec!["shakedown".to_owned(), "strata".to_owned()],
         "cargo" if args.next_if(|word| word == "run").is_some() => {
@@ -122,7 +122,7 @@ fn arguments(command: &str) -> Option<Vec<String>> {
     };
     let is_shell_operator = |word: &String| [">", "&", "|"].contains(&word.as_str());
     Some(
-        own.into_iter()
+        prefix.into_iter()
             .chain(args.take_while(|word| !is_shell_operator(word)))
             .collect(),
     )

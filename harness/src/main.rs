@@ -26,9 +26,9 @@ fn main() -> ExitCode {
             });
         }
     };
-    let ended = catch_unwind(AssertUnwindSafe(|| harness::cli::run(cli)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| harness::cli::run(cli)));
     vagrant::halt_started_machines();
-    match (ended, OUTPUT_FAILURE.load(Ordering::Relaxed)) {
+    match (outcome, OUTPUT_FAILURE.load(Ordering::Relaxed)) {
         (Ok(Ok(code)), _) => ExitCode::from(code),
         (Ok(Err(failure)), _) => {
             report(&failure.to_string());
@@ -65,11 +65,11 @@ static OUTPUT_FAILURE: AtomicU8 = AtomicU8::new(0);
 /// other Unix programs. Other write errors, such as a full disk, are harness failures. The main thread still unwinds,
 /// so cleanup runs.
 fn install_output_error_hook() {
-    let usual = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let text = panic.payload().downcast_ref::<String>();
         let Some(text) = text.filter(|text| text.starts_with("failed printing to std")) else {
-            return usual(panic);
+            return default_hook(panic);
         };
         let code = if text.contains("Broken pipe") {
             CLOSED_PIPE

@@ -91,15 +91,15 @@ pub fn run(args: &Bisect) -> Result<u8> {
         )?)?;
     }
     let mut belief = Belief::new(versions.len(), args.fails, args.confidence);
-    let ((usual, max), each) = (belief.forecast(), expected_time(&spec));
+    let ((typical_runs, max), run_time) = (belief.forecast(), expected_time(&spec));
     let forecast = format!(
-        "{} versions; if a bad one fails {:.0} % of its runs, reaching {} confidence takes about {usual} runs ({}), \
+        "{} versions; if a bad one fails {:.0} % of its runs, reaching {} confidence takes about {typical_runs} runs ({}), \
          and in 19 of 20 cases at most {max} ({}){}",
         versions.len(),
         args.fails * 100.0,
         percent(args.confidence),
-        approximate_duration(each * usual as u32),
-        approximate_duration(each * max as u32),
+        approximate_duration(run_time * typical_runs as u32),
+        approximate_duration(run_time * max as u32),
         if args.build.is_some() {
             ", plus the builds"
         } else {
@@ -108,7 +108,7 @@ pub fn run(args: &Bisect) -> Result<u8> {
     );
     if args.plan {
         let names: Vec<&String> = versions.iter().map(|version| &version.name).collect();
-        let plan = json!({"versions": names, "runs": usual, "runs_most": max, "run_s": each.as_secs(), "confidence": args.confidence});
+        let plan = json!({"versions": names, "runs": typical_runs, "runs_most": max, "run_s": run_time.as_secs(), "confidence": args.confidence});
         args.output.print(&plan, || println!("{forecast}"))?;
         return Ok(exit::VALID);
     }
@@ -125,7 +125,7 @@ pub fn run(args: &Bisect) -> Result<u8> {
         build: args.build.clone(),
         spec: file,
         checks,
-        time: args.time.map(|time| time.0.saturating_sub(each)),
+        time: args.time.map(|time| time.0.saturating_sub(run_time)),
     };
     let progress = Progress::new(args.output.quiet);
     progress.note(&forecast);
@@ -160,14 +160,14 @@ fn conclusion<'a>(
         belief.first_failed(),
         belief.versions.len(),
     );
-    let sure = format!("{} confidence", percent(belief.certainty()));
+    let confidence_text = format!("{} confidence", percent(belief.certainty()));
     let sentence = match (belief.next().is_some(), failed == all) {
-        _ if runs == 0 && belief.versions.iter().any(|one| one.skipped.is_some()) => {
+        _ if runs == 0 && belief.versions.iter().any(|version_tally| version_tally.skipped.is_some()) => {
             "no version could be tested".to_owned()
         }
         (true, true) => "no version has failed yet; repeat the command to continue".to_owned(),
         (true, false) => format!(
-            "{} is the first that has failed so far ({sure}); repeat the command to continue",
+            "{} is the first that has failed so far ({confidence_text}); repeat the command to continue",
             name(failed)
         ),
         (false, true) if suspect < all => format!(
@@ -180,14 +180,14 @@ fn conclusion<'a>(
         ),
         _ if failed == 0 => format!("{} fails too; start from an older version", name(0)),
         _ if suspect < failed => format!(
-            "the first bad version is one from {} to {} ({sure}); only the last of these could be tested",
+            "the first bad version is one from {} to {} ({confidence_text}); only the last of these could be tested",
             name(suspect),
             name(failed)
         ),
         _ => {
             return (
                 Some(name(failed)),
-                format!("the first bad version is {} ({sure})", name(failed)),
+                format!("the first bad version is {} ({confidence_text})", name(failed)),
             );
         }
     };

@@ -65,7 +65,7 @@ pub fn run(args: &Check) -> Result<u8> {
             .map_or(default.memory, |size| size.0 as usize),
     };
     progress.phase("read", &args.history.display().to_string());
-    let began = Instant::now();
+    let started_at = Instant::now();
     let options = history_file::options(&args.input, None);
     let direct = match &args.model {
         _ if args.stream => Some(stream(args, budget, &|message| {
@@ -80,8 +80,8 @@ pub fn run(args: &Check) -> Result<u8> {
         }
         _ => None,
     };
-    let (checked, cut, took) = match direct {
-        Some(checked) => (checked, false, began.elapsed()),
+    let (checked, cut, check_duration) = match direct {
+        Some(checked) => (checked, false, started_at.elapsed()),
         None => check_in_memory(args, budget, &|message| progress.phase("check", message))?,
     };
     let FileVerdicts {
@@ -119,7 +119,7 @@ pub fn run(args: &Check) -> Result<u8> {
         "valid": worst, "model": model, "format": format.name(),
         "events": events, "truncated": truncated,
         "notes": notes, "checks": verdicts,
-        "seconds": took.as_secs_f64(), "memory_max": watchdog::peak_resident_bytes(),
+        "seconds": check_duration.as_secs_f64(), "memory_max": watchdog::peak_resident_bytes(),
     });
     args.output.print(&document, || {
         print(&model, events, &verdicts, worst);
@@ -203,7 +203,7 @@ fn check_in_memory(
     };
     let checkers = checker::checkers_for(&model).map_err(Failure::usage)?;
     report_progress(&format!("{} events, model {model}", history.events.len()));
-    let began = Instant::now();
+    let started_at = Instant::now();
     let job = CheckJob {
         history: Arc::new(history),
         checkers,
@@ -219,7 +219,7 @@ fn check_in_memory(
         notes,
         verdicts: job.verdicts()?,
     };
-    Ok((verdicts, cut, began.elapsed()))
+    Ok((verdicts, cut, started_at.elapsed()))
 }
 
 /// A history and the checkers to run on it.
@@ -235,8 +235,8 @@ impl CheckJob {
     /// Runs the checkers within the budget and returns their verdicts, with explanations if requested.
     fn verdicts(self) -> Result<BTreeMap<String, Verdict>> {
         let limit = self.budget.memory as u64;
-        let held = watchdog::resident_bytes().unwrap_or(0);
-        let memory = limit.saturating_sub(held);
+        let resident = watchdog::resident_bytes().unwrap_or(0);
+        let memory = limit.saturating_sub(resident);
         let memory = memory.max(limit / MEMORY_SHARE).max(MEMORY_MIN);
         let names = self.checkers.iter().map(|checker| checker.name());
         let names: Vec<&str> = names.filter(|name| *name != "stats").collect();
@@ -248,7 +248,7 @@ impl CheckJob {
         let bounds = watchdog::Bounds {
             // Leave some slack: a checker that stops at its own limit gives a better reason.
             time: time + time / 20 + Duration::from_millis(50),
-            memory: held + memory,
+            memory: resident + memory,
         };
         let checked = watchdog::within(bounds, move |results| {
             self.run_checkers(budget, time, results)
@@ -274,7 +274,7 @@ impl CheckJob {
         time: Duration,
         results: &std::sync::mpsc::Sender<BTreeMap<String, Verdict>>,
     ) {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut verdicts = evaluation::verdicts(&self.history, &self.checkers, budget);
         // The receiver is gone if a limit was reached.
         let _ = results.send(verdicts.clone());
@@ -287,7 +287,7 @@ impl CheckJob {
         let _ = results.send(verdicts.clone());
         if self.explains {
             let left = Budget {
-                time: time.saturating_sub(began.elapsed()),
+                time: time.saturating_sub(started_at.elapsed()),
                 ..budget
             };
             evaluation::explain(&self.history, &self.checkers, &mut verdicts, left);

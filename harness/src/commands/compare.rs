@@ -102,21 +102,21 @@ fn label(paths: &[PathBuf]) -> String {
 /// Parses a string of `shakedown test` flags. `letter` names the variant in errors and in the comparison's directory.
 /// Also returns whether a flag or a spec file sets the length of a run.
 fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
-    let named = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
-    let args = shell::split(flags).ok_or_else(|| named(&"a quote is not closed"))?;
+    let variant_error = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
+    let args = shell::split(flags).ok_or_else(|| variant_error(&"a quote is not closed"))?;
     let command = clap::Command::new("test").no_binary_name(true);
     let matches = Test::augment_args(command.bin_name("shakedown test")).try_get_matches_from(args);
     let test = matches.and_then(|matches| Test::from_arg_matches(&matches));
-    let test = test.map_err(|error| named(&error.render()))?;
+    let test = test.map_err(|error| variant_error(&error.render()))?;
     let refused = [
         (test.seed.is_some(), "--seed"),
         (test.count != 1, "--count"),
         (test.plan, "--plan"),
         (test.name.is_some(), "--name"),
     ];
-    if let Some((_, flag)) = refused.into_iter().find(|(given, _)| *given) {
+    if let Some((_, flag)) = refused.into_iter().find(|(is_set, _)| *is_set) {
         let why = format!("{flag} belongs to the comparison, not to a variant");
-        return Err(named(&why));
+        return Err(variant_error(&why));
     }
     let mut spec = test.resolve()?;
     spec.name = letter.to_owned();
@@ -171,7 +171,7 @@ async fn run_alternately(
     rounds: &Rounds,
     store: &Store,
 ) -> Result<u8> {
-    let _held = campaigns::lock(store.path())?;
+    let _lock = campaigns::lock(store.path())?;
     store.write_header(rounds)?;
     let resume = campaigns::command_line("compare", store.path(), None);
     let progress = session.progress();

@@ -131,14 +131,14 @@ fn print(args: &Gc, found: &[StoredRun], decisions: &[Decision]) {
     println!("{verb} {}, {}", runs(removed.0), size(removed.1));
     println!("keeps {}, {}", runs(retained.0), size(retained.1));
     for (reason, count) in reasons {
-        let frees = |also: &&Also| {
+        let waives_claim = |also: &&Also| {
             also.claims()
                 .iter()
                 .any(|claim| claim.to_string() == reason)
         };
         let flag = Also::value_variants()
             .iter()
-            .find(frees)
+            .find(waives_claim)
             .and_then(Also::to_possible_value);
         let flag = flag.map(|flag| format!(" (unless --also {})", flag.get_name()));
         println!("{count:>10}  {reason}{}", flag.unwrap_or_default());

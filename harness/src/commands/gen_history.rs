@@ -42,7 +42,7 @@ pub struct GenHistory {
 }
 
 pub fn run(args: &GenHistory) -> Result<u8> {
-    let wanted = History {
+    let parameters = History {
         model: args.model,
         operations: args.operations,
         processes: args.processes,
@@ -53,9 +53,9 @@ pub fn run(args: &GenHistory) -> Result<u8> {
         seed: args.seed,
     };
     let sink = history_file::create(&args.to)?;
-    let mut writer = Writer::new(sink, &wanted.header()).usage_at(&args.to)?;
+    let mut writer = Writer::new(sink, &parameters.header()).usage_at(&args.to)?;
     let mut written: io::Result<u64> = Ok(0);
-    let taken = |event| {
+    let write_event = |event| {
         if let Ok(events) = &mut written {
             match writer.append(&event) {
                 Ok(()) => *events += 1,
@@ -63,7 +63,7 @@ pub fn run(args: &GenHistory) -> Result<u8> {
             }
         }
     };
-    wanted.stream(taken).map_err(Failure::usage)?;
+    parameters.stream(write_event).map_err(Failure::usage)?;
     let events = written
         .and_then(|events| writer.into_inner()?.flush().map(|()| events))
         .usage_at(&args.to)?;

@@ -29,11 +29,11 @@ pub fn run(args: &Heal) -> Result<u8> {
     let Some(name) = args.env.as_deref() else {
         return heal_local(args);
     };
-    let wanted: EnvironmentKind = name
+    let kind: EnvironmentKind = name
         .parse()
         .map_err(|error| Failure::usage(format!("--env: {error}")))?;
-    if wanted.is_remote() {
-        machines(name, wanted, args)
+    if kind.is_remote() {
+        machines(name, kind, args)
     } else if args.inventory.is_some() {
         Err(Failure::usage(format!(
             "--inventory: the environment {name} takes no inventory"
@@ -44,14 +44,14 @@ pub fn run(args: &Heal) -> Result<u8> {
 }
 
 /// Cleans up remote machines. Their agents find and report the leftovers, which the local runs do not record.
-fn machines(name: &str, wanted: EnvironmentKind, args: &Heal) -> Result<u8> {
-    doctor::choose(wanted).map_err(Failure::usage)?;
+fn machines(name: &str, kind: EnvironmentKind, args: &Heal) -> Result<u8> {
+    doctor::choose(kind).map_err(Failure::usage)?;
     let logins = machines::all(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
     let healed = session::runtime()?.block_on(machines::heal(logins));
     let clean = healed.iter().all(|(_, outcome)| match outcome {
         Ok(agent_report) => agent_report
             .as_deref()
-            .is_none_or(|agent_report| failed(agent_report).is_empty()),
+            .is_none_or(|agent_report| cleanup_failures(agent_report).is_empty()),
         Err(_) => false,
     });
     let found = |text: &String| serde_json::from_str(text).unwrap_or(Value::String(text.clone()));
@@ -74,7 +74,7 @@ fn machines(name: &str, wanted: EnvironmentKind, args: &Heal) -> Result<u8> {
 }
 
 /// Returns the cleanup failures in an agent's JSON report.
-fn failed(agent_report: &str) -> Vec<String> {
+fn cleanup_failures(agent_report: &str) -> Vec<String> {
     match serde_json::from_str::<Value>(agent_report) {
         Ok(found) => serde_json::from_value(found["failed"].clone()).unwrap_or_default(),
         Err(_) => vec![format!(
@@ -114,7 +114,7 @@ fn summarize(agent_report: &str) -> String {
             "; {directory} does not belong to shakedown and was left alone"
         ));
     }
-    for failure in failed(agent_report) {
+    for failure in cleanup_failures(agent_report) {
         text.push_str(&format!("; FAILED: {failure}"));
     }
     text

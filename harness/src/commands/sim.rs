@@ -93,7 +93,7 @@ fn workload(name: &str) -> Result<Box<dyn workloads::Workload>> {
 }
 
 /// Simulates one seed, with the workload's clients if `--workload` is given.
-fn play(args: &Sim, seed: u64) -> Report {
+fn simulate(args: &Sim, seed: u64) -> Report {
     let options = Options::from_seed(seed);
     match args.workload.as_deref().map(workload) {
         Some(Ok(workload)) => {
@@ -111,9 +111,9 @@ fn threads(args: &Sim) -> usize {
 
 /// Simulates one seed and prints its details.
 fn run_one(args: &Sim, seed: u64) -> Result<u8> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let options = Options::from_seed(seed);
-    let report = play(args, seed);
+    let report = simulate(args, seed);
     let document = json!({
         "seed": seed, "violation": report.violation.as_ref().map(ToString::to_string),
         "trace": format!("{:016x}", report.trace), "events": report.events,
@@ -126,7 +126,7 @@ fn run_one(args: &Sim, seed: u64) -> Result<u8> {
         println!(
             "seed {seed}: {} events, {simulated:.1} s simulated in {:.2} s, {} requests acknowledged, trace {:016x}",
             report.events,
-            began.elapsed().as_secs_f64(),
+            started_at.elapsed().as_secs_f64(),
             report.acknowledged,
             report.trace
         );
@@ -147,16 +147,16 @@ fn run_many(args: &Sim) -> Result<u8> {
     if args.seeds == 0 {
         return Err(Failure::usage("--seeds must be at least 1"));
     }
-    let over = AtomicBool::new(false);
-    let shown = Mutex::new(Instant::now());
+    let timed_out = AtomicBool::new(false);
+    let last_shown = Mutex::new(Instant::now());
     let terminal = std::io::stderr().is_terminal();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let limit = args.time.as_ref().map(|span| span.0);
     let progress = |seeds: u64, violations: usize| {
-        if limit.is_some_and(|limit| began.elapsed() >= limit) {
-            over.store(true, Ordering::Relaxed);
+        if limit.is_some_and(|limit| started_at.elapsed() >= limit) {
+            timed_out.store(true, Ordering::Relaxed);
         }
-        let Ok(mut last) = shown.lock() else {
+        let Ok(mut last) = last_shown.lock() else {
             return;
         };
         let every = if terminal {
@@ -166,7 +166,7 @@ fn run_many(args: &Sim) -> Result<u8> {
         };
         if last.elapsed() >= every {
             *last = Instant::now();
-            let rate = seeds as f64 / began.elapsed().as_secs_f64();
+            let rate = seeds as f64 / started_at.elapsed().as_secs_f64();
             let end = if terminal { "\r" } else { "\n" };
             eprint!(
                 "{seeds} of {} seeds, {rate:.0}/s, {violations} violations{end}",
@@ -179,9 +179,9 @@ fn run_many(args: &Sim) -> Result<u8> {
         args.seeds,
         threads(args),
         args.stop,
-        &over,
+        &timed_out,
         &progress,
-        &|seed| play(args, seed),
+        &|seed| simulate(args, seed),
     );
     if terminal {
         eprintln!();
@@ -269,7 +269,7 @@ fn list(args: &Sim) -> Result<u8> {
 }
 
 fn hunt(args: &Sim) -> Result<u8> {
-    let wanted: Vec<&PlantedBug> = match &args.bug {
+    let selected_bugs: Vec<&PlantedBug> = match &args.bug {
         None => bugs::ALL.iter().collect(),
         Some(name) => {
             let entry = bugs::find(name).ok_or_else(|| {
@@ -280,10 +280,10 @@ fn hunt(args: &Sim) -> Result<u8> {
             vec![entry]
         }
     };
-    let never = AtomicBool::new(false);
+    let never_stop = AtomicBool::new(false);
     let mut detections: Vec<(&PlantedBug, Detection)> = Vec::new();
-    for entry in wanted {
-        let hunt = campaign::detect(entry, args.trials.max(1), args.limit, &never).ok_or_else(|| {
+    for entry in selected_bugs {
+        let hunt = campaign::detect(entry, args.trials.max(1), args.limit, &never_stop).ok_or_else(|| {
             Failure::usage(
                 "this build has no planted bugs; use `cargo run --release -p harness --features bugs -- sim --bugs`",
             )

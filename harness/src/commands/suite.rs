@@ -252,23 +252,23 @@ fn read_failure(error: run_dir::Error) -> Failure {
 fn check_unchanged(
     suite: &Suite,
     args: &SuiteArgs,
-    begun: &Plan,
+    original: &Plan,
     suite_run: &SuiteRunDir,
 ) -> Result<()> {
-    let now = runner::plan(suite, begun.seed, &[], &[])?;
+    let now = runner::plan(suite, original.seed, &[], &[])?;
     let tests = |plan: &Plan| {
         let tests = plan.tests.clone().into_iter();
         Vec::from_iter(tests.map(|test| (test.name, test.seeds, test.expect, test.spec)))
     };
     let seed = args.seed.or(suite.seed);
-    let differs = match () {
-        () if seed.is_some_and(|seed| seed != begun.seed) => "the seed",
-        () if args.time.is_some() != begun.budget_s.is_some() => "the use of --for",
-        () if tests(&now) != tests(begun) => "the suite",
+    let changed_part = match () {
+        () if seed.is_some_and(|seed| seed != original.seed) => "the seed",
+        () if args.time.is_some() != original.budget_s.is_some() => "the use of --for",
+        () if tests(&now) != tests(original) => "the suite",
         () => return Ok(()),
     };
     Err(Failure::usage(format!(
-        "--resume: {differs} has changed since {} started; omit --resume to start a new suite run",
+        "--resume: {changed_part} has changed since {} started; omit --resume to start a new suite run",
         suite_run.path().display()
     )))
 }
@@ -277,8 +277,8 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
     let seed = args.seed.or(suite.seed);
     let suite_dir = SuiteDir::path_of(&args.store.runs, &suite.name);
     let (failing, history) = peek(&suite_dir).map_err(read_failure)?;
-    let drawn = seed.unwrap_or_else(prepare::fresh_seed);
-    let mut plan = runner::plan(suite, drawn, &failing, &history)?;
+    let plan_seed = seed.unwrap_or_else(prepare::fresh_seed);
+    let mut plan = runner::plan(suite, plan_seed, &failing, &history)?;
     plan.budget_s = args.time.map(|time| time.0.as_secs());
     args.output.print(&plan, || {
         print!("{}", table::plan(&plan));
@@ -295,7 +295,7 @@ fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
             ),
         }
         if seed.is_none() {
-            println!("each suite run draws new seeds; use --seed {drawn} to get these");
+            println!("each suite run draws new seeds; use --seed {plan_seed} to get these");
         }
     })?;
     Ok(exit::VALID)

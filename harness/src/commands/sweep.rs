@@ -94,7 +94,7 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
         } else {
             begin(args, spec, &grid, seed)?
         };
-        let _held = campaigns::lock(store.path())?;
+        let _lock = campaigns::lock(store.path())?;
         let existing = Store::read(store.path())?;
         let program = grid.base.program()?;
         let remedy = "pass the original with --binary, or start a new sweep";
@@ -146,14 +146,14 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
             ..spec
         });
     }
-    let settled = [
+    let fixed_flags = [
         (args.recoveries.is_some(), "--recoveries"),
         (args.controls.is_some(), "--controls"),
         (args.seed.is_some(), "--seed"),
         (args.part.is_some(), "--part"),
         (args.precision.is_some(), "--precision"),
     ];
-    if let Some((_, flag)) = settled.iter().find(|(given, _)| *given) {
+    if let Some((_, flag)) = fixed_flags.iter().find(|(is_set, _)| *is_set) {
         return Err(Failure::usage(format!(
             "{flag}: the sweep in {} has already started, so its spec cannot change",
             args.sweep.display()
@@ -276,7 +276,7 @@ fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
         exit::UNKNOWN
     } else if recommendation.target.is_given() && recommendation.chosen.is_none() {
         exit::THRESHOLD
-    } else if lacks(sweep) {
+    } else if has_incomplete_cell(sweep) {
         exit::UNKNOWN
     } else {
         exit::VALID
@@ -284,13 +284,13 @@ fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
 }
 
 /// Returns whether a cell has fewer recoveries, or a control fewer runs, than requested.
-fn lacks(sweep: &Sweep) -> bool {
+fn has_incomplete_cell(sweep: &Sweep) -> bool {
     sweep.cells.iter().any(|cell| {
         let found: u32 = sweep
             .repeats_of(cell.number)
             .map(|repeat| queue::contribution(cell.scenario, repeat))
             .sum();
-        let known = |precision| queue::relative_half_width(cell, &sweep.repeats) <= precision;
-        found < cell.wanted && !sweep.precision.is_some_and(known)
+        let is_precise = |precision| queue::relative_half_width(cell, &sweep.repeats) <= precision;
+        found < cell.wanted && !sweep.precision.is_some_and(is_precise)
     })
 }

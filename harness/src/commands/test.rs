@@ -128,11 +128,11 @@ impl Test {
     /// refers to one of them, the schedule is left as it is, and refused later.
     fn shorten_schedule(&self, spec: &mut Spec) {
         let end_ms = spec.time.0.as_millis() as u64;
-        let in_time = spec
+        let last_in_time = spec
             .schedule
             .iter()
             .rposition(|fault| fault.start_ms < end_ms);
-        let (kept, all) = (in_time.map_or(0, |last| last + 1), spec.schedule.len());
+        let (kept, all) = (last_in_time.map_or(0, |last| last + 1), spec.schedule.len());
         let mut shortened = spec.clone();
         shortened.schedule.truncate(kept);
         if (1..all).contains(&kept) && shortened.validate().is_ok() {
@@ -153,7 +153,7 @@ impl Test {
         };
         let problem = failure.to_string();
         match Spec::read(path).and_then(|spec| check(&spec)) {
-            Err(alone) if alone.to_string() == problem => {
+            Err(file_failure) if file_failure.to_string() == problem => {
                 crate::spec::with_location(path, &problem)
             }
             _ => failure,

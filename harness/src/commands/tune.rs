@@ -109,7 +109,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
                 begin(args, &base, &checked, setting, sizing.as_ref())?
             }
         };
-        let _held = campaigns::lock(store.path())?;
+        let _lock = campaigns::lock(store.path())?;
         if let Some((_, tuning)) = &existing {
             store.write_header(tuning).map_err(Failure::usage)?;
         }
@@ -215,22 +215,22 @@ fn setting(
     args: &TuneArgs,
 ) -> Result<IntervalSetting> {
     let settings = checked.system.intervals();
-    let wanted = existing
+    let requested_key = existing
         .map(|tuning| &tuning.setting)
         .or(args.vary.as_ref());
     let others = checked.system.recovery_settings();
     let is_other =
         |key: &str| !args.values.is_empty() || others.iter().any(|(other, _)| *other == key);
-    let wanted =
-        wanted.filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
-    let found = match wanted {
+    let requested_key =
+        requested_key.filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
+    let found = match requested_key {
         Some(key) => settings.iter().find(|setting| setting.key == key),
         None => settings.first(),
     };
     found.copied().ok_or_else(|| {
         let name = &checked.spec.system;
         let keys: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
-        Failure::usage(match (wanted, keys.is_empty()) {
+        Failure::usage(match (requested_key, keys.is_empty()) {
             (_, true) => format!(
                 "system: {name} has no setting for its checkpoint interval; mark one in its description with `means: \
                  interval-entries`"
@@ -251,13 +251,13 @@ fn check_targets(args: &TuneArgs, checked: &ValidatedSpec) -> Result<()> {
             "--rto is missing: pass the maximum recovery time, for example --rto 2s",
         ));
     }
-    let lost = match checked.system.guarantees().durability {
+    let max_loss_s = match checked.system.guarantees().durability {
         Some(Durability::WithinSeconds(seconds)) => seconds,
         Some(Durability::Checkpointed) => f64::MIN_POSITIVE,
         Some(Durability::Always) | None => 0.0,
     };
     match args.rpo {
-        Some(rpo) if lost > rpo.0.as_secs_f64() => Err(Failure::usage(format!(
+        Some(rpo) if max_loss_s > rpo.0.as_secs_f64() => Err(Failure::usage(format!(
             "--rpo {rpo}: the settings of {} allow a power loss to lose more than that; for strata, pass --set sync=always, or \
              sync=interval={rpo}",
             checked.spec.system
@@ -370,9 +370,9 @@ fn begin(
 ) -> Result<Store> {
     let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
     if time < MIN_TIME {
-        let [given, min] = [time, MIN_TIME].map(humantime::format_duration);
+        let [requested, min] = [time, MIN_TIME].map(humantime::format_duration);
         return Err(Failure::usage(format!(
-            "--for {given}: at least {min} are needed for a few runs"
+            "--for {requested}: at least {min} are needed for a few runs"
         )));
     }
     let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
@@ -383,7 +383,7 @@ fn begin(
     let mut design = design(args, checked, &path)?;
     if let Some(sizing) = sizing {
         design.prefill_bytes = sizing.state_bytes;
-        // First, because a directory with a `tune.json` counts as complete.
+        // Write the sizing first, because a directory with a `tune.json` counts as complete.
         std::fs::create_dir_all(&path).usage_at(&path)?;
         sizing.write(&path).map_err(Failure::usage)?;
     }
@@ -419,10 +419,10 @@ fn begin(
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {
     let mut known = Vec::from(Scenario::ALL);
-    known.retain(|one| *one != Scenario::Control);
-    let found = known.iter().find(|one| one.name() == name);
+    known.retain(|scenario| *scenario != Scenario::Control);
+    let found = known.iter().find(|scenario| scenario.name() == name);
     found.copied().ok_or_else(|| {
-        let names = Vec::from_iter(known.iter().map(|one| one.name()));
+        let names = Vec::from_iter(known.iter().map(|scenario| scenario.name()));
         format!("expected one of {}", names.join(", "))
     })
 }

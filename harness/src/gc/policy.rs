@@ -33,7 +33,7 @@ pub struct Decision {
 }
 
 impl Decision {
-    fn stays(because: impl fmt::Display) -> Self {
+    fn keep(because: impl fmt::Display) -> Self {
         Self {
             goes: false,
             because: because.to_string(),
@@ -51,13 +51,13 @@ impl Decision {
 /// Returns a decision for each run, in the same order.
 pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
     let newest_first = Vec::from_iter((0..found.len()).sorted_by_key(|at| found[*at].age));
-    let mut decisions = vec![Decision::stays(""); found.len()];
+    let mut decisions = vec![Decision::keep(""); found.len()];
     let mut seen: BTreeMap<&str, usize> = BTreeMap::new();
     for at in &newest_first {
         let run = &found[*at];
         if run.empty {
             decisions[*at] = match run.claims.first() {
-                Some(claim) => Decision::stays(claim),
+                Some(claim) => Decision::keep(claim),
                 None => Decision::remove("its run never started"),
             };
             continue;
@@ -67,15 +67,15 @@ pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
         decisions[*at] = decide_run(run, *rank, rules);
     }
     if let Some(max_bytes) = rules.bytes {
-        let mut held: u64 = found.iter().map(|run| run.bytes).sum();
+        let mut total_bytes: u64 = found.iter().map(|run| run.bytes).sum();
         for at in newest_first.iter().rev().filter(|at| found[**at].bytes > 0) {
             if found[*at].empty || !decisions[*at].goes {
                 continue;
             }
-            if held > max_bytes {
-                held -= found[*at].bytes
+            if total_bytes > max_bytes {
+                total_bytes -= found[*at].bytes
             } else {
-                decisions[*at] = Decision::stays("the store is within its limit")
+                decisions[*at] = Decision::keep("the store is within its limit")
             }
         }
     }
@@ -85,14 +85,14 @@ pub fn decide(found: &[StoredRun], rules: &Rules) -> Vec<Decision> {
 /// Decides about one run. `rank` is 1 for the newest run of its group.
 fn decide_run(run: &StoredRun, rank: usize, rules: &Rules) -> Decision {
     if let Some(claim) = run.claims.difference(&rules.waived).next() {
-        return Decision::stays(claim);
+        return Decision::keep(claim);
     }
     match (rules.last, rules.younger) {
         (Some(last), _) if rank <= last => {
-            Decision::stays(format!("one of the newest {last} of its name"))
+            Decision::keep(format!("one of the newest {last} of its name"))
         }
         (_, Some(younger)) if run.age < younger => {
-            Decision::stays(format!("younger than {} days", younger.as_secs() / 86_400))
+            Decision::keep(format!("younger than {} days", younger.as_secs() / 86_400))
         }
         _ => Decision::remove(if run.finished {
             "no rule keeps it"
@@ -173,11 +173,11 @@ mod tests {
             empty: true,
             ..run("a", 0, &[])
         };
-        let begins = StoredRun {
+        let starting = StoredRun {
             empty: true,
             ..run("b", 0, &[Claim::GoingOn])
         };
-        found.extend([empty, begins]);
+        found.extend([empty, starting]);
         let rules = Rules {
             last: Some(9),
             bytes: Some(u64::MAX),

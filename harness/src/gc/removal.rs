@@ -21,14 +21,14 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
         }
     }
     // Without `results.json` the run counts as unfinished, and without `spec.yaml` it is no longer recognized.
-    let last = |name: &std::ffi::OsStr| match name.to_str() {
+    let deletion_order = |name: &std::ffi::OsStr| match name.to_str() {
         Some("results.json") => 0,
         Some("spec.yaml" | crate::run_store::CACHED_STATE) => 2,
         _ => 1,
     };
     let entries = fs::read_dir(path).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
     let mut entries = entries.harness_at(path)?;
-    entries.sort_by_key(|entry| last(&entry.file_name()));
+    entries.sort_by_key(|entry| deletion_order(&entry.file_name()));
     for entry in entries {
         // Remove a symlink itself, never its target.
         let removed = entry.file_type().and_then(|kind| {

@@ -70,28 +70,28 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
     // Claims on runs that come from the records of suites.
     let mut claimed: BTreeSet<(PathBuf, Claim)> = BTreeSet::new();
     // The suites and sweeps that contain the current directory.
-    let mut above: Vec<(PathBuf, Claim)> = Vec::new();
+    let mut enclosing: Vec<(PathBuf, Claim)> = Vec::new();
     for dir in run_store::walk(&root) {
         let (dir, contents) = dir?;
-        above.retain(|(parent_dir, _)| dir.starts_with(parent_dir));
+        enclosing.retain(|(parent_dir, _)| dir.starts_with(parent_dir));
         match contents {
             Contents::Run => {
                 if let Some(started) = started(&dir) {
-                    found.push(stored(dir, started, false, &root, above.last())?);
+                    found.push(stored(dir, started, false, &root, enclosing.last())?);
                 }
             }
             Contents::Night => {
                 let runs = SuiteRunDir::at(&dir).lines().map_err(Failure::usage)?;
-                let red = runs
+                let failed_runs = runs
                     .iter()
                     .filter(|run| run.blame.is_some() || run.missed().next().is_some());
-                claimed.extend(red.map(|run| (dir.join(&run.run), Claim::Failed)));
-                above.push((dir, Claim::Suite));
+                claimed.extend(failed_runs.map(|run| (dir.join(&run.run), Claim::Failed)));
+                enclosing.push((dir, Claim::Suite));
             }
-            Contents::Sweep | Contents::Tuning => above.push((dir, Claim::Sweep)),
+            Contents::Sweep | Contents::Tuning => enclosing.push((dir, Claim::Sweep)),
             // The rounds of an exploration within a suite run belong to that suite run.
-            _ if above.is_empty() && results::explore::Store::exists_at(&dir) => {
-                above.push((dir, Claim::Sweep));
+            _ if enclosing.is_empty() && results::explore::Store::exists_at(&dir) => {
+                enclosing.push((dir, Claim::Sweep));
             }
             _ if dir.join(run_store::CACHED_STATE).is_file() => {
                 // A cached state is complete, and nothing depends on it.
@@ -105,11 +105,11 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 let corpus =
                     read_lines::<FailingSeed>(&dir.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();
-                let runs = failing.map(|one| dir.join(&one.night).join(&one.run));
+                let runs = failing.map(|failing_seed| dir.join(&failing_seed.night).join(&failing_seed.run));
                 claimed.extend(runs.map(|run| (run, Claim::Corpus)));
                 let start_time = never_started(&dir).harness_at(&dir)?;
                 if start_time.is_some() {
-                    found.push(stored(dir, start_time, true, &root, above.last())?);
+                    found.push(stored(dir, start_time, true, &root, enclosing.last())?);
                 }
             }
         }
@@ -123,33 +123,33 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
     Ok(found)
 }
 
-/// Inspects a run. `above` is the suite run or sweep that contains it.
+/// Inspects a run. `enclosing` is the suite run or sweep that contains it.
 fn stored(
     path: PathBuf,
     started: Option<Timestamp>,
     empty: bool,
     root: &Path,
-    above: Option<&(PathBuf, Claim)>,
+    enclosing: Option<&(PathBuf, Claim)>,
 ) -> Result<StoredRun> {
-    let (bytes, touched) = size(&path)?;
+    let (bytes, modified_at) = size(&path)?;
     let results = path.join("results.json");
     let finished = results.is_file();
     let now = SystemTime::now();
     let since = |time: SystemTime| now.duration_since(time).unwrap_or_default();
-    let free = DirLock::take(&path).harness_at(&path)?.is_some();
+    let is_unlocked = DirLock::take(&path).harness_at(&path)?.is_some();
     let mut claims = BTreeSet::new();
-    if !free || (!finished && !empty && since(touched) < IDLE_LIMIT) {
+    if !is_unlocked || (!finished && !empty && since(modified_at) < IDLE_LIMIT) {
         claims.insert(Claim::GoingOn);
     }
-    if finished && !is_harmless(&results) {
+    if finished && !has_no_violation(&results) {
         claims.insert(Claim::Failed);
     }
     if !empty {
-        claims.extend(above.map(|(_, claim)| *claim));
+        claims.extend(enclosing.map(|(_, claim)| *claim));
     }
     Ok(StoredRun {
-        group: group(&path, root, above),
-        age: started.map_or_else(|| since(touched), |time| since(time.into())),
+        group: group(&path, root, enclosing),
+        age: started.map_or_else(|| since(modified_at), |time| since(time.into())),
         path,
         bytes,
         finished,
@@ -159,21 +159,21 @@ fn stored(
 }
 
 /// Returns the retention group of a run: its parent directory, without the component that names the suite run.
-fn group(run: &Path, root: &Path, above: Option<&(PathBuf, Claim)>) -> String {
+fn group(run: &Path, root: &Path, enclosing: Option<&(PathBuf, Claim)>) -> String {
     let parent = run.parent().unwrap_or(root);
-    let below = |path: &Path, root: &Path| {
-        let below = path.strip_prefix(root).unwrap_or(path);
-        below.display().to_string()
+    let relative = |path: &Path, root: &Path| {
+        let relative = path.strip_prefix(root).unwrap_or(path);
+        relative.display().to_string()
     };
-    match above {
+    match enclosing {
         Some((suite_run, Claim::Suite)) => {
             let suite = suite_run.parent().unwrap_or(suite_run);
             // The rounds of an exploration are nested deeper in the directory of their test.
-            let path = below(parent, suite_run);
+            let path = relative(parent, suite_run);
             let test = path.split('/').next().unwrap_or_default();
-            format!("{}/{test}", below(suite, root))
+            format!("{}/{test}", relative(suite, root))
         }
-        _ => below(parent, root),
+        _ => relative(parent, root),
     }
 }
 
@@ -186,10 +186,10 @@ fn started(dir: &Path) -> Option<Option<Timestamp>> {
     let text = fs::read_to_string(spec).ok()?;
     // Parse as loosely as possible, because other versions write different fields.
     let value: serde_yaml::Value = text::yaml::parse(&text, "spec.yaml").ok()?;
-    let ours = value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
+    let is_shakedown_spec = value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
     let run = value
         .get("run")
-        .filter(|run| ours && run.get("seed").is_some())?;
+        .filter(|run| is_shakedown_spec && run.get("seed").is_some())?;
     Some(
         run.get("started")
             .and_then(|time| time.as_str()?.parse().ok()),
@@ -221,14 +221,14 @@ fn never_started(dir: &Path) -> std::io::Result<Option<Timestamp>> {
 /// Parses the time in the name of a run directory, such as `20261122T000000Z-7` or `20261122T000000Z-7.2`.
 fn start_time(name: &str) -> Option<Timestamp> {
     let (time, seed) = name.split_once('-')?;
-    let plain = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let time = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", time).ok()?;
     let time = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?;
-    seed.split('.').all(plain).then(|| time.timestamp())
+    seed.split('.').all(is_number).then(|| time.timestamp())
 }
 
 /// Returns whether the results report no violation. Unreadable results count as a violation, so the run is kept.
-fn is_harmless(results: &Path) -> bool {
+fn has_no_violation(results: &Path) -> bool {
     let text = fs::read_to_string(results).unwrap_or_default();
     let value: Option<serde_json::Value> = serde_json::from_str(&text).ok();
     let valid = value
@@ -239,7 +239,7 @@ fn is_harmless(results: &Path) -> bool {
 
 /// Returns the disk usage of a directory in bytes, and its latest modification time.
 fn size(dir: &Path) -> Result<(u64, SystemTime)> {
-    let (mut bytes, mut touched) = (0, SystemTime::UNIX_EPOCH);
+    let (mut bytes, mut modified_at) = (0, SystemTime::UNIX_EPOCH);
     let mut pending = vec![dir.to_owned()];
     while let Some(path) = pending.pop() {
         let meta = match fs::symlink_metadata(&path) {
@@ -248,14 +248,14 @@ fn size(dir: &Path) -> Result<(u64, SystemTime)> {
             meta => meta.harness_at(&path)?,
         };
         bytes += meta.blocks() * 512;
-        touched = touched.max(meta.modified().harness_at(&path)?);
+        modified_at = modified_at.max(meta.modified().harness_at(&path)?);
         if meta.is_dir() {
             for entry in fs::read_dir(&path).harness_at(&path)? {
                 pending.push(entry.harness_at(&path)?.path());
             }
         }
     }
-    Ok((bytes, touched))
+    Ok((bytes, modified_at))
 }
 
 #[cfg(test)]

@@ -71,9 +71,9 @@ impl Recorder {
         Ok(recorder)
     }
 
-    /// Passes every further client event to `take`, until it returns false.
-    pub fn subscribe(&mut self, take: impl Fn(&Event) -> bool + Send + 'static) {
-        self.subscriber = Some(Box::new(take));
+    /// Passes every further client event to `subscriber`, until it returns false.
+    pub fn subscribe(&mut self, subscriber: impl Fn(&Event) -> bool + Send + 'static) {
+        self.subscriber = Some(Box::new(subscriber));
     }
 
     /// Appends a client's event. Times never decrease: if the event's time is earlier than that of the previous event,
@@ -90,7 +90,7 @@ impl Recorder {
         let written = self.writer.append(&event);
         written.or_else(|error| self.failed(error))?;
         // The online checker unsubscribes when it has reached a verdict or given up.
-        self.subscriber.take_if(|take| !take(&event));
+        self.subscriber.take_if(|subscriber| !subscriber(&event));
         self.history.events.push(event.clone());
         self.flush_if_due()?;
         Ok(event)
@@ -208,12 +208,12 @@ mod tests {
     use super::*;
 
     /// Waits until the writer thread has written `wanted` lines or a timeout expires, and returns the number of lines.
-    fn lines(path: &Path, wanted: usize) -> usize {
+    fn lines(path: &Path, min_lines: usize) -> usize {
         let end = Instant::now() + Duration::from_secs(20);
         loop {
             let text = std::fs::read_to_string(path).unwrap();
             let lines = text.lines().count();
-            if lines >= wanted || Instant::now() > end {
+            if lines >= min_lines || Instant::now() > end {
                 return lines;
             }
             std::thread::yield_now();

@@ -12,8 +12,7 @@ use tokio::sync::mpsc;
 const CONNECT_BACKOFF: Duration = Duration::from_millis(50);
 
 pub enum Completion {
-    /// An operation completed. If `resting` is set, the worker is backing off and accepts no operation until it sends
-    /// `BackoffEnded`.
+    /// An operation completed. If `backing_off` is set, the worker accepts no operation until it sends `BackoffEnded`.
     Outcome {
         thread: usize,
         time: u64,

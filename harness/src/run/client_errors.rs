@@ -14,9 +14,10 @@ const MAX_DISTINCT: usize = 100;
 const MAX_CHARS: usize = 300;
 const OTHERS: &str = "(further distinct errors)";
 
-/// Returns the errors, the most frequent first. Errors that differ only in numbers count as one, shown by its first.
+/// Returns the errors, the most frequent first. Errors that differ only in numbers are grouped under their first
+/// occurrence.
 pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError> {
-    let of_clients = history
+    let client_errors = history
         .events
         .iter()
         .filter_map(|event| match &event.phase {
@@ -28,7 +29,7 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
             )),
             _ => None,
         });
-    let of_probes = probes.iter().filter_map(|probe| {
+    let probe_errors = probes.iter().filter_map(|probe| {
         Some((
             probe.done,
             probe.error.as_deref()?,
@@ -37,8 +38,8 @@ pub fn count(run: &Run, history: &History, probes: &[Probe]) -> Vec<ClientError>
         ))
     });
     let mut errors: HashMap<String, ClientError> = HashMap::new();
-    for (time, mut text, node, is_probe) in of_clients
-        .chain(of_probes)
+    for (time, mut text, node, is_probe) in client_errors
+        .chain(probe_errors)
         .sorted_by_key(|(time, ..)| *time)
     {
         let mut pattern = pattern(text);

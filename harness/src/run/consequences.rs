@@ -36,7 +36,7 @@ pub(super) enum FailedHeal {
 }
 
 impl Consequences {
-    /// A disruption that excuses nothing.
+    /// The default: the servers must recover from the fault, and it excuses no failure.
     const STRICT: Self = Self {
         disk: DiskEffect::None,
         stalls: false,
@@ -44,7 +44,7 @@ impl Consequences {
         failed_heal: FailedHeal::StaysInForce,
     };
 
-    /// Looks up a fault by its name in the journal. A name from a later release excuses nothing.
+    /// Looks up a fault by its name in the journal. An unknown name, from a later release, gets [`Self::STRICT`].
     pub fn from_name(name: &str) -> Self {
         name.parse().map_or(Self::STRICT, Self::new)
     }

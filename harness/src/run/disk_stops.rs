@@ -13,7 +13,8 @@ use std::path::Path;
 
 /// A server may take this long to stop after the last error that it saw.
 const GRACE: u64 = 3 * SECOND;
-/// A server may notice an error this long after the fault, for example at its next sync, if it then names the error.
+/// Maximum delay after the fault with which a server may notice an error, for example at its next sync, provided that
+/// it logs the error.
 const MAX_DELAY: u64 = 60 * SECOND;
 /// In a log without times, a stop must be within this many lines of a disk error.
 const NEARBY_LINES: u64 = 40;
@@ -81,14 +82,14 @@ impl DiskStops {
         if self.periods.is_empty() {
             return ranges;
         }
-        // The search for patterns reports a log that cannot be read.
+        // Ignore read errors: the `log-patterns` check reports them.
         let _ = logs.read(node, file, |line| {
-            let reach = match line.time {
+            let margin = match line.time {
                 Some(time) if self.allows(time) => 0,
                 None if names_disk_error(&line.text) => NEARBY_LINES,
                 _ => return,
             };
-            let (first, last) = (line.number.saturating_sub(reach), line.number + reach);
+            let (first, last) = (line.number.saturating_sub(margin), line.number + margin);
             match ranges.last_mut().filter(|range| range.end() + 1 >= first) {
                 Some(range) => *range = *range.start()..=last,
                 None => ranges.push(first..=last),
@@ -98,8 +99,9 @@ impl DiskStops {
     }
 }
 
-/// Returns whether a line that matched a pattern of this category can be part of a deliberate stop. Memory errors, data
-/// races and Go's runtime errors never are. A pattern of the description is only if the line names the disk error.
+/// Returns whether a line that matched a pattern of this category can be part of a deliberate stop. That excludes
+/// memory errors, data races and Go's runtime errors. A pattern from the description qualifies only if the line
+/// mentions a disk error.
 pub fn can_be_deliberate(category: &str, line: &str) -> bool {
     match category {
         "panic" | "fatal" | "assertion" => !line.contains("runtime error:"),

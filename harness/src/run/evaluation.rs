@@ -38,7 +38,7 @@ pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<
     progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
     let budget = spec.check_budget();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let faults = directory.read_faults()?.items;
     let samples = directory.read_status()?.items;
     let spans = rollback::spans(&faults, &samples);
@@ -53,12 +53,12 @@ pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<
     if any_invalid(&verdicts) {
         progress.phase("explain", "finding a minimal violation");
         let left = Budget {
-            time: total_time_limit(&checkers, budget).saturating_sub(began.elapsed()),
+            time: total_time_limit(&checkers, budget).saturating_sub(started_at.elapsed()),
             ..budget
         };
         explain(&checked, &checkers, &mut verdicts, left);
     }
-    // Processes are renumbered where writes were taken back, so only the original history identifies their clients.
+    // Marking writes as indeterminate renumbers processes, so only the original history identifies their clients.
     let node_of = |index: u64| {
         let events = &history.events;
         let at = events.binary_search_by_key(&index, |event| event.index);
@@ -170,8 +170,8 @@ pub fn verdicts(
 
 /// Returns the total time limit of the checkers, each of which gets the whole budget.
 pub fn total_time_limit(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
-    let online = checkers.iter().filter(|checker| checker.name() != "stats");
-    budget.time.saturating_mul(online.count().max(1) as u32)
+    let timed_checkers = checkers.iter().filter(|checker| checker.name() != "stats");
+    budget.time.saturating_mul(timed_checkers.count().max(1) as u32)
 }
 
 /// Explains the invalid verdicts within the remaining budget.
@@ -194,5 +194,5 @@ pub fn read_history(path: &Path) -> Result<History> {
 }
 
 fn any_invalid(verdicts: &BTreeMap<String, Verdict>) -> bool {
-    verdicts.values().any(|one| one.valid == Validity::Invalid)
+    verdicts.values().any(|verdict| verdict.valid == Validity::Invalid)
 }

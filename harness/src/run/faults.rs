@@ -37,11 +37,11 @@ impl ActiveFaults {
     /// Returns the number of the newest fault, and a label for each active fault.
     pub fn now(&self) -> (u32, Vec<String>) {
         let active = self.0.lock();
-        let named = active.1.values().map(|record| {
+        let labels = active.1.values().map(|record| {
             let name = format!("{} {}", record.kind, record.variant);
             format!("{} {}", name.trim_end(), record.targets.join(","))
         });
-        (active.0, named.collect())
+        (active.0, labels.collect())
     }
 
     /// Returns the targets of the fault with this number, or of all active faults. Returns `None` if no such fault is
@@ -83,16 +83,16 @@ pub async fn run(
         return Ok(nemesis::Summary::default());
     };
     let journal = nemesis::FaultJournal::create(directory.path())?;
-    let changing = prepared.plan.faults.iter();
-    let changing = changing.filter(|fault| !fault.settings.is_empty());
+    let reconfiguring_faults = prepared.plan.faults.iter();
+    let reconfiguring_faults = reconfiguring_faults.filter(|fault| !fault.settings.is_empty());
     let recovery = listeners.recovery.clone();
     let mut observer = StepForwarder {
         listeners,
         clock: context.clock,
-        before: Vec::new(),
+        baselines: Vec::new(),
         restores_backups: prepared.system.backups().is_some(),
         restoring: None,
-        changing: changing.map(|fault| fault.number).collect(),
+        reconfiguring_faults: reconfiguring_faults.map(|fault| fault.number).collect(),
     };
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
     let summary = match &prepared.explorer {
@@ -129,13 +129,14 @@ pub fn write_replay(
     }
     let mut replay = stored.clone();
     replay.spec.schedule.clone_from(&summary.replay);
-    // Each server is upgraded once, and the last one joins late, so the names must stay.
+    // Keep the node names fixed, because each server is upgraded exactly once, and the last node is the one that joins
+    // late.
     let faults = &mut replay.spec.schedule;
     if faults
         .iter()
-        .any(|one| matches!(one.kind, nemesis::Kind::Upgrade | nemesis::Kind::Join))
+        .any(|planned| matches!(planned.kind, nemesis::Kind::Upgrade | nemesis::Kind::Join))
     {
-        faults.iter_mut().for_each(|one| one.details.led_by = None);
+        faults.iter_mut().for_each(|planned| planned.details.led_by = None);
     }
     // A generated plan may start its last fault after `time`, but an explicit schedule may not.
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
@@ -147,7 +148,8 @@ pub fn write_replay(
     Ok(std::fs::write(directory.path().join(REPLAY), replay.yaml()?).context(REPLAY)?)
 }
 
-/// Makes the faults that an exploration has chosen the schedule of its round, which can then be repeated and shrunk like any run.
+/// Stores the faults that an exploration chose as the schedule of its round, so that it can be repeated and shrunk like
+/// any run.
 pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
     let spec = &mut stored.spec;
@@ -174,9 +176,9 @@ struct StepForwarder {
     listeners: Listeners,
     clock: Clock,
     /// The service level before each fault since the servers' settings last changed.
-    before: Vec<ServiceLevel>,
+    baselines: Vec<ServiceLevel>,
     /// The faults that change the servers' settings.
-    changing: BTreeSet<u32>,
+    reconfiguring_faults: BTreeSet<u32>,
     restores_backups: bool,
     /// The last fault that has begun to restore the cluster.
     restoring: Option<u32>,
@@ -193,7 +195,7 @@ impl nemesis::Observer for StepForwarder {
     fn is_steady(&mut self) -> bool {
         let now = self.clock.now();
         self.listeners.recent.is_caught_up(now)
-            && self.level(CURRENT_WINDOW).is_as_good_as(&self.before)
+            && self.level(CURRENT_WINDOW).is_as_good_as(&self.baselines)
     }
 
     fn waiting(&mut self, why: &str) {
@@ -226,8 +228,8 @@ impl nemesis::Observer for StepForwarder {
         }
         self.listeners.recovering.note(record);
         match record.step {
-            Step::Intend => self.before.push(self.level(BASELINE_WINDOW)),
-            Step::Heal if self.changing.contains(&record.fault) => self.before.clear(),
+            Step::Intend => self.baselines.push(self.level(BASELINE_WINDOW)),
+            Step::Heal if self.reconfiguring_faults.contains(&record.fault) => self.baselines.clear(),
             _ => {}
         }
         tracing::info!(

@@ -24,7 +24,7 @@ pub fn unused(spec: &Spec, kinds: &[Kind]) -> Option<&'static str> {
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 
-/// Lets power losses undo directory operations from now on. Those of the setup stay durable.
+/// Lets power losses undo directory operations from now on. Operations during the setup remain durable.
 pub async fn apply(prepared: &Prepared) -> Result<()> {
     if let (Some(filesystem), Some(environment)) =
         (prepared.spec.filesystem(), &prepared.environment)

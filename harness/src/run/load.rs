@@ -49,10 +49,10 @@ pub async fn run(
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
-            if let Some(less) =
+            if let Some(shortfall) =
                 prefill::run_with_progress(prepared, prepared.spec.prefill.0, progress).await?
             {
-                progress.note(&format!("prefill: {less}"));
+                progress.note(&format!("prefill: {shortfall}"));
             }
         }
         super::warm_up::run(prepared).await;
@@ -65,10 +65,10 @@ pub async fn run(
     }
     let mut run =
         RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let (clock, load) = (
         run.clock,
-        maintenance.run_during(|| began.elapsed(), run.load()),
+        maintenance.run_during(|| started_at.elapsed(), run.load()),
     );
     let summary = super::backups::run_during(prepared, directory, clock, progress, load).await??;
     run.quiet(&summary).await?;
@@ -365,7 +365,7 @@ impl<'a> RunState<'a> {
         } else {
             FINAL_READS_TIMEOUT
         };
-        let bound = tokio::spawn(async move {
+        let timeout_task = tokio::spawn(async move {
             tokio::time::sleep(limit).await;
             stop.send_replace(true);
         });
@@ -374,9 +374,9 @@ impl<'a> RunState<'a> {
         if prepared.system.servers().is_none() {
             nodes.truncate(1);
         }
-        let more = prepared.clients(spec.clients..nodes.len()).await?;
-        if !more.is_empty() {
-            self.stored.run.final_readers_from = Some(self.interpreter.add(more, spec.deadline.0));
+        let extra_clients = prepared.clients(spec.clients..nodes.len()).await?;
+        if !extra_clients.is_empty() {
+            self.stored.run.final_readers_from = Some(self.interpreter.add(extra_clients, spec.deadline.0));
         }
         let threads = spec.clients.max(nodes.len()) as u64;
         let mut final_reads = EveryServer::new(
@@ -387,7 +387,7 @@ impl<'a> RunState<'a> {
         self.interpreter
             .run(&mut final_reads, &mut self.recorder, &mut stopped)
             .await?;
-        bound.abort();
+        timeout_task.abort();
         let unresponsive: Vec<&str> = final_reads
             .incomplete_servers()
             .map(|at| nodes[at].as_str())
@@ -411,7 +411,7 @@ impl<'a> RunState<'a> {
         let spec = &self.prepared.spec;
         if spec.nodes > 1 && self.prepared.environment.is_some() {
             let objects = replicas::chosen(self.prepared, &self.written);
-            let why_not = if !spec.compare_replicas {
+            let skip_reason = if !spec.compare_replicas {
                 Some("`compare_replicas` is false".to_owned())
             } else if objects.is_empty() {
                 Some("the system has no `local-reads` for what was written".to_owned())
@@ -431,11 +431,11 @@ impl<'a> RunState<'a> {
             self.stored
                 .run
                 .not_exercised
-                .extend(why_not.map(|why| format!("Replicas: not compared, since {why}.")));
+                .extend(skip_reason.map(|why| format!("Replicas: not compared, since {why}.")));
         }
         if let Some(online) = self.online {
             let verdicts = tokio::task::spawn_blocking(|| online.finish()).await;
-            self.remarks.extend(gave_up(verdicts));
+            self.remarks.extend(online_checker_remarks(verdicts));
         }
         if self.stored.run.unprobed {
             let why = "no probes were sent, since the system declares no operation that they can use: availability and \
@@ -487,7 +487,7 @@ fn online(
 }
 
 /// Returns a remark for each online checker that gave up.
-fn gave_up(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) -> Vec<String> {
+fn online_checker_remarks(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) -> Vec<String> {
     let verdicts = verdicts.unwrap_or_default().into_iter();
     verdicts
         .filter(|verdict| verdict.valid == Validity::Unknown)
@@ -543,9 +543,9 @@ fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
         .collect()
 }
 
-/// Sets `stop` when `interrupted` becomes true.
-async fn forward_flag(mut interrupted: watch::Receiver<bool>, stop: watch::Sender<bool>) {
-    if interrupted.wait_for(|happened| *happened).await.is_ok() {
+/// Sets `stop` when `flag` becomes true.
+async fn forward_flag(mut flag: watch::Receiver<bool>, stop: watch::Sender<bool>) {
+    if flag.wait_for(|happened| *happened).await.is_ok() {
         stop.send_replace(true);
     }
 }

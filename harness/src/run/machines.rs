@@ -12,11 +12,11 @@ use testbed::remote::inventory::{self, Home, Login};
 use testbed::remote::requirements::Requirements;
 
 /// Validates the inventory and the presence of the agent without contacting any machine.
-pub fn check(wanted: EnvironmentKind, spec: &Spec) -> Result<()> {
-    if !wanted.is_remote() {
+pub fn check(kind: EnvironmentKind, spec: &Spec) -> Result<()> {
+    if !kind.is_remote() {
         return Ok(());
     }
-    match wanted {
+    match kind {
         // Only vagrant knows the machines, and it may have to create them first.
         EnvironmentKind::Vagrant => vagrant::directory(spec.inventory.as_deref()).map(|_| ())?,
         _ => logins("ssh", spec, &|_| {}).map(|_| ())?,

@@ -46,7 +46,7 @@ impl<'a> Maintenance<'a> {
         elapsed: impl Fn() -> Duration,
         load: impl Future<Output = T>,
     ) -> T {
-        let regularly = async {
+        let periodic_tasks = async {
             let mut due: Vec<Duration> = self.tasks.iter().map(|(_, every)| *every).collect();
             loop {
                 tokio::time::sleep(TICK).await;
@@ -60,7 +60,7 @@ impl<'a> Maintenance<'a> {
         };
         tokio::select! {
             done = load => done,
-            never = regularly => never,
+            never = periodic_tasks => never,
         }
     }
 

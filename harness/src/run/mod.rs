@@ -71,7 +71,7 @@ pub async fn test(
 ) -> Result<CheckedRun> {
     let spec = prepared.spec.clone();
     let (mut stored, processes) = match begin(&prepared, &directory, progress).await {
-        Ok(begun) => begun,
+        Ok(initialized) => initialized,
         Err(failure) => {
             // Release the machines. The original error is the one that is returned.
             if let Err(other) = prepared.teardown().await {

@@ -27,14 +27,14 @@ pub struct OnlineCheckers {
 #[derive(Clone)]
 pub struct Events {
     sender: Sender<Event>,
-    waiting: Arc<AtomicUsize>,
+    queued: Arc<AtomicUsize>,
 }
 
 impl Events {
     /// Submits the next event. Returns false if online checking has stopped.
     #[must_use]
     pub fn send(&self, event: &Event) -> bool {
-        self.waiting.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_EVENTS
+        self.queued.fetch_add(1, Ordering::Relaxed) < MAX_QUEUED_EVENTS
             && self.sender.send(event.clone()).is_ok()
     }
 }
@@ -54,14 +54,14 @@ impl OnlineCheckers {
             return Ok(None);
         }
         let (sender, receiver) = channel();
-        let waiting = Arc::new(AtomicUsize::new(0));
+        let queued = Arc::new(AtomicUsize::new(0));
         let events = Events {
             sender,
-            waiting: waiting.clone(),
+            queued: queued.clone(),
         };
         let thread = std::thread::Builder::new()
             .name("online".into())
-            .spawn(move || run_checkers(watches, &receiver, &waiting, &progress, &violated))?;
+            .spawn(move || run_checkers(watches, &receiver, &queued, &progress, &violated))?;
         Ok(Some(Self { events, thread }))
     }
 
@@ -81,26 +81,26 @@ impl OnlineCheckers {
 fn run_checkers(
     mut watches: Vec<Box<dyn OnlineChecker>>,
     events: &Receiver<Event>,
-    waiting: &AtomicUsize,
+    queued: &AtomicUsize,
     progress: &Progress,
     violated: &watch::Sender<bool>,
 ) -> Vec<Verdict> {
     for event in events {
-        waiting.fetch_sub(1, Ordering::Relaxed);
-        let mut certain = 0;
+        queued.fetch_sub(1, Ordering::Relaxed);
+        let mut decided = 0;
         for watch in &mut watches {
-            let before = watch.early().is_some();
+            let was_decided = watch.early().is_some();
             watch.observe(&event);
             let Some(verdict) = watch.early() else {
                 continue;
             };
-            certain += 1;
-            if !before && verdict.valid == Validity::Invalid {
+            decided += 1;
+            if !was_decided && verdict.valid == Validity::Invalid {
                 progress.note(&format!("violation: {}", verdict.reason));
                 violated.send_replace(true);
             }
         }
-        if certain == watches.len() {
+        if decided == watches.len() {
             break;
         }
     }

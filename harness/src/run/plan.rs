@@ -7,7 +7,7 @@ use nemesis::{Kind, Plan};
 use std::time::Duration;
 use systems::System;
 
-/// The other faults of an exploration are drawn as for a run of this length, and taken one by one.
+/// The faults to mix into an exploration are generated as for a run of this length, and then used one at a time.
 pub(super) const OTHER_FAULTS_TIME: Span = Span(Duration::from_secs(120));
 
 /// Returns the plan of an exploration's round: its length, and the faults to mix in.
@@ -31,7 +31,7 @@ pub(super) fn other_faults(
     Ok(plan)
 }
 
-/// Like [`plan`], with the faults of a seed fitted to the system.
+/// Like [`plan`], but adapts the generated faults to the system.
 pub(crate) fn plan_for(
     spec: &Spec,
     kinds: &[Kind],

@@ -199,7 +199,7 @@ impl Prepared {
         let Some(environment) = &self.environment else {
             return Ok(());
         };
-        let ended = environment.teardown().await;
+        let teardown_result = environment.teardown().await;
         if let Some(directory) = environment.client_folder() {
             let nodes = self
                 .nodes()
@@ -209,6 +209,6 @@ impl Prepared {
                 testbed::container::clean_up(&directory)?;
             }
         }
-        Ok(ended?)
+        Ok(teardown_result?)
     }
 }

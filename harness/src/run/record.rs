@@ -115,6 +115,6 @@ pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
 
 /// Returns a path as an absolute, shell-quoted argument.
 fn absolute_argument(path: &Path) -> String {
-    let whole = std::path::absolute(path).ok();
-    text::shell::quoted(&whole.as_deref().unwrap_or(path).display().to_string())
+    let absolute_path = std::path::absolute(path).ok();
+    text::shell::quoted(&absolute_path.as_deref().unwrap_or(path).display().to_string())
 }

@@ -36,9 +36,9 @@ pub fn base(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec
 
 /// Opens the record of the attempts to shrink this run.
 pub fn attempts(run: &Path) -> Result<Attempts> {
-    let saved = run.join(SHRINK_DIR);
-    std::fs::create_dir_all(&saved).harness_at(&saved)?;
-    Attempts::open(&saved.join("attempts.jsonl"))
+    let shrink_dir = run.join(SHRINK_DIR);
+    std::fs::create_dir_all(&shrink_dir).harness_at(&shrink_dir)?;
+    Attempts::open(&shrink_dir.join("attempts.jsonl"))
 }
 
 /// Saves the smallest spec, provided that it has failed at least once, and returns its path.

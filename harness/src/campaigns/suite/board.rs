@@ -61,7 +61,8 @@ pub fn control_of(test: &str) -> String {
     format!("{test}-control")
 }
 
-/// Returns a planned spec without its environment, and the faults that it excludes if it is that of an exploration.
+/// Normalizes a planned spec for comparison. Returns it without its environment and, for an exploration, the excluded
+/// faults.
 fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<serde_json::Value>)> {
     let fields = planned.as_object_mut()?;
     fields.remove("env");
@@ -144,15 +145,15 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
             .clone()
             .filter(|_| control.release != test.release),
     );
-    let (before, now) = (&test.spec, &control.spec);
-    let settings = before.system_settings();
-    let others = now
+    let (test_spec, control_spec) = (&test.spec, &control.spec);
+    let settings = test_spec.system_settings();
+    let overridden = control_spec
         .system_settings()
         .into_iter()
         .filter(|(name, value)| settings.get(name) != Some(value));
-    changed.extend(others.map(|(name, value)| format!("{name}={value}")));
-    if (&now.schedule, &now.nemesis) != (&before.schedule, &before.nemesis) {
-        let is_fault_free = now.schedule.is_empty() && now.nemesis.is_empty();
+    changed.extend(overridden.map(|(name, value)| format!("{name}={value}")));
+    if (&control_spec.schedule, &control_spec.nemesis) != (&test_spec.schedule, &test_spec.nemesis) {
+        let is_fault_free = control_spec.schedule.is_empty() && control_spec.nemesis.is_empty();
         changed.push(
             if is_fault_free {
                 "no fault"
@@ -162,8 +163,8 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
             .to_owned(),
         );
     }
-    if now.workloads != before.workloads {
-        changed.push(now.workloads.join("+"));
+    if control_spec.workloads != test_spec.workloads {
+        changed.push(control_spec.workloads.join("+"));
     }
     changed
 }

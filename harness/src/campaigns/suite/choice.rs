@@ -73,11 +73,11 @@ impl SchedulerState<'_> {
             let test = self.position(&run.test);
             let test = test.filter(|test| !self.suite.tests[*test].is_exploration())?;
             seen[test] += 1;
-            let again = self.made.iter().filter(|other| {
+            let previous_reruns = self.made.iter().filter(|other| {
                 other.because == RunReason::Rerun
                     && (&other.test, other.seed) == (&run.test, run.seed)
             });
-            let pending = seen[test] <= RERUN_SEEDS && again.count() < self.plan.reruns as usize;
+            let pending = seen[test] <= RERUN_SEEDS && previous_reruns.count() < self.plan.reruns as usize;
             pending.then_some(NextRun {
                 test,
                 seed: run.seed,

@@ -42,12 +42,12 @@ pub async fn explore(
             store
         }
         last => {
-            let is_blind = test.finds.is_some();
+            let starts_fresh = test.finds.is_some();
             let last =
-                last.filter(|(_, last)| !is_blind && last.exploration.has_subject_of(&header));
+                last.filter(|(_, last)| !starts_fresh && last.exploration.has_subject_of(&header));
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
             header.environment = session.environment().to_owned();
-            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), !is_blind);
+            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), !starts_fresh);
             header.program = checked.program()?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = suite_run.path().join(test.name()).join(name);
@@ -57,20 +57,20 @@ pub async fn explore(
     };
     let _lock = lock(store.path())?;
     let directory = store.path();
-    let wanted = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
-    let is_done = |summary: &Summary| wanted(summary).is_some();
+    let expected_violation = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
+    let is_done = |summary: &Summary| expected_violation(summary).is_some();
     let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
-    let below = directory
+    let relative = directory
         .strip_prefix(suite_run.path())
         .unwrap_or(directory);
-    (run.ended, run.run) = (summary.valid.into(), below.display().to_string());
+    (run.ended, run.run) = (summary.valid.into(), relative.display().to_string());
     let absolute = std::path::absolute(directory).harness_at(directory)?;
     run.repeat = results::explore::repeat_command(&summary, &absolute).unwrap_or_default();
     if let Some(first) = summary.findings.first() {
         let results = RunDir::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();
     }
-    let found = wanted(&summary);
+    let found = expected_violation(&summary);
     let mut rounds = summary.rounds.iter();
     let undecided = rounds.find(|round| round.valid != Some(Validity::Valid));
     let is_unknown = summary.valid == Validity::Unknown;

@@ -188,10 +188,10 @@ impl File<'_> {
             };
             let path = format!("tests[{at}]");
             let entry = Entry { label, path };
-            let (own, fields): (Mapping, Mapping) = (fields.clone().into_iter())
+            let (extra_fields, fields): (Mapping, Mapping) = (fields.clone().into_iter())
                 .partition(|(key, _)| key.as_str().is_some_and(|key| EXTRAS.contains(&key)));
             let extras: Extras = (self.yaml)
-                .read_merged(&Value::Mapping(own), std::slice::from_ref(&entry.path))
+                .read_merged(&Value::Mapping(extra_fields), std::slice::from_ref(&entry.path))
                 .map_err(|error| error.in_section(&entry.label))?;
             if extras.name.is_empty() && extras.vary.is_empty() {
                 return Err(self.refuse(&entry, "name: every test needs a name"));
@@ -201,7 +201,7 @@ impl File<'_> {
                 ("expect", !extras.expect.is_empty()),
             ];
             if extras.explore.is_some()
-                && let Some((field, _)) = not_for_explorations.iter().find(|(_, given)| *given)
+                && let Some((field, _)) = not_for_explorations.iter().find(|(_, is_set)| *is_set)
             {
                 let problem = format!("{field}: cannot be combined with `explore`");
                 return Err(self.refuse(&entry, problem));
@@ -210,8 +210,8 @@ impl File<'_> {
                 return Err(self.refuse(&entry, "without: requires `explore`"));
             }
             let fields = resolve_fields(fields, self.origin);
-            let fields = self.over_file(&entry, extras.from.as_deref(), fields)?;
-            tests.extend(self.tests_of(&entry, &extras, &fields)?);
+            let fields = self.merge_over_file(&entry, extras.from.as_deref(), fields)?;
+            tests.extend(self.expand_entry(&entry, &extras, &fields)?);
             tests.extend(self.control(&entry, extras, fields)?);
         }
         if !document.vary.is_empty() {
@@ -223,7 +223,7 @@ impl File<'_> {
                 vary: document.vary.clone(),
                 ..Extras::default()
             };
-            tests.extend(self.tests_of(&entry, &extras, &Mapping::new())?);
+            tests.extend(self.expand_entry(&entry, &extras, &Mapping::new())?);
         }
         match tests.iter().map(Test::name).duplicates().next() {
             Some(name) => {
@@ -235,7 +235,7 @@ impl File<'_> {
     }
 
     /// Merges the fields of a test over those of the spec file that its `from` names.
-    fn over_file(
+    fn merge_over_file(
         &self,
         entry: &Entry,
         from: Option<&str>,
@@ -278,7 +278,7 @@ impl File<'_> {
             label: format!("test {}", extras.name),
             path: entry.field_path("control"),
         };
-        self.tests_of(&entry, &extras, &fields)
+        self.expand_entry(&entry, &extras, &fields)
     }
 
     /// Keeps only the tests that `--only` and `--part` select.
@@ -368,7 +368,7 @@ impl File<'_> {
     }
 
     /// Returns one test, or one for each combination of the values in `vary`.
-    fn tests_of(
+    fn expand_entry(
         &self,
         entry: &Entry,
         extras: &Extras,
@@ -409,7 +409,7 @@ impl File<'_> {
                 spec = exploration_fields(&spec, time).map_err(|why| self.refuse(&entry, why))?;
             }
             let mut test = Test {
-                spec: self.spec_of(&entry, spec, &name)?,
+                spec: self.build_spec(&entry, spec, &name)?,
                 seeds: seeds.clone(),
                 expect: expect.clone(),
                 finds: extras.finds.clone(),
@@ -429,12 +429,12 @@ impl File<'_> {
         Ok(tests)
     }
 
-    fn spec_of(&self, entry: &Entry, mut fields: Mapping, name: &str) -> Result<Spec, Error> {
+    fn build_spec(&self, entry: &Entry, mut fields: Mapping, name: &str) -> Result<Spec, Error> {
         for field in ["name", "seed"] {
             if fields.contains_key(field) {
-                let whose =
+                let explanation =
                     "belongs to the suite or to a test of the list, not to fields of a test spec";
-                return Err(self.refuse(entry, format!("{field}: {whose}")));
+                return Err(self.refuse(entry, format!("{field}: {explanation}")));
             }
         }
         fields.insert("name".into(), name.into());
@@ -461,7 +461,8 @@ impl File<'_> {
 /// Returns whether a name under `vary` is a spec field rather than a setting of the test's system.
 fn is_field(name: &str, test: &Mapping) -> bool {
     let field = name.split('.').next().unwrap_or(name);
-    // The current name of a renamed field must not hide a setting that suites could vary before.
+    // If the system has a setting with the new name of a renamed field, the setting wins, so that existing suites keep
+    // working.
     let is_setting = || {
         let system = test.get("system").and_then(Value::as_str);
         let description = system.and_then(|system| systems::registry::described(system).ok()?);
@@ -539,20 +540,20 @@ fn seeds(extras: &Extras, document: &Document) -> Result<Seeds, String> {
 
 /// Returns the suite's thresholds, overridden by the test's own. A test removes a threshold by setting it to null.
 fn expectations(suite_level: &Mapping, test_level: &Mapping) -> Result<Expectations, String> {
-    let mut written: BTreeMap<&str, String> = BTreeMap::new();
+    let mut thresholds: BTreeMap<&str, String> = BTreeMap::new();
     for (key, value) in suite_level.iter().chain(test_level) {
-        let no_name = || format!("expect: {key:?} is not a metric name");
-        let name = key.as_str().ok_or_else(no_name)?;
+        let not_a_name = || format!("expect: {key:?} is not a metric name");
+        let name = key.as_str().ok_or_else(not_a_name)?;
         match value {
             Value::String(_) | Value::Number(_) => {
-                written.insert(name, vary::text(value));
+                thresholds.insert(name, vary::text(value));
             }
             // A removed threshold must name an existing metric too, or a typo would go unnoticed.
             Value::Null if Metric::by_name(name).is_none() => {
                 Expectations::parse([(name, "0")]).map_err(|error| format!("expect: {error}"))?;
             }
             Value::Null => {
-                written.remove(name);
+                thresholds.remove(name);
             }
             _ => {
                 return Err(format!(
@@ -561,6 +562,6 @@ fn expectations(suite_level: &Mapping, test_level: &Mapping) -> Result<Expectati
             }
         }
     }
-    let written = written.iter().map(|(name, text)| (*name, text.as_str()));
-    Expectations::parse(written).map_err(|error| format!("expect: {error}"))
+    let thresholds = thresholds.iter().map(|(name, text)| (*name, text.as_str()));
+    Expectations::parse(thresholds).map_err(|error| format!("expect: {error}"))
 }

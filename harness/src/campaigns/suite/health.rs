@@ -27,19 +27,19 @@ impl Health {
             .filter(|disk| disk.blocks() > 0);
         let disk =
             disk.map(|disk| (disk.blocks_available() as f64 * disk.fragment_size() as f64) as u64);
-        let scarce = [("disk", disk), ("memory", machine::free_memory())].map(|(what, free)| {
+        let shortages = [("disk", disk), ("memory", machine::free_memory())].map(|(what, free)| {
             let free = free.filter(|free| *free < MIN_FREE_BYTES)?;
             Some(format!("only {} of {what} were left", size(free)))
         });
-        let off = SystemTime::now().duration_since(self.1 + self.0.elapsed());
-        let off = off.unwrap_or_else(|back| back.duration());
-        let jump = (off > MAX_CLOCK_DRIFT).then(|| {
+        let drift = SystemTime::now().duration_since(self.1 + self.0.elapsed());
+        let drift = drift.unwrap_or_else(|negative| negative.duration());
+        let jump = (drift > MAX_CLOCK_DRIFT).then(|| {
             format!(
                 "the machine slept, or its clock jumped, by {}",
-                duration(off.as_secs_f64() * 1e3)
+                duration(drift.as_secs_f64() * 1e3)
             )
         });
-        scarce.into_iter().chain([jump]).flatten().join("; ")
+        shortages.into_iter().chain([jump]).flatten().join("; ")
     }
 }
 

@@ -43,8 +43,8 @@ pub fn open(runs: &Path, suite: &str) -> Result<SuiteDir> {
 
 /// Returns the given command line with `--resume` appended.
 pub fn resume_command(argv: impl Iterator<Item = String>) -> String {
-    let given = argv.skip(1).filter(|word| word != "--resume");
-    let args = ["shakedown".to_owned()].into_iter().chain(given);
+    let original_args = argv.skip(1).filter(|word| word != "--resume");
+    let args = ["shakedown".to_owned()].into_iter().chain(original_args);
     let args: Vec<String> = args.chain(["--resume".to_owned()]).collect();
     shell::command(args.iter().map(String::as_str))
 }

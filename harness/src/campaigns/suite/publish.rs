@@ -36,14 +36,14 @@ impl Copies {
             .into_iter()
             .filter_map(|(path, name)| Some((path.as_deref()?, name)));
         requested
-            .filter(|(path, _)| fs::symlink_metadata(path).map_or(true, |there| there.is_file()))
+            .filter(|(path, _)| fs::symlink_metadata(path).map_or(true, |existing| existing.is_file()))
     }
 
     /// Removes stale copies. Call this before anything can fail, so that old reports are not mistaken for new ones.
     pub fn withdraw(&self) -> Result<()> {
-        let mut there = self.files().filter(|(path, _)| path.exists());
+        let mut existing = self.files().filter(|(path, _)| path.exists());
         // A bind-mounted file cannot be removed, only truncated.
-        there.try_for_each(|(path, _)| {
+        existing.try_for_each(|(path, _)| {
             fs::remove_file(path)
                 .or_else(|_| fs::write(path, ""))
                 .usage_at(path)
@@ -52,8 +52,8 @@ impl Copies {
 
     pub fn renew(&self, suite_run: &SuiteRunDir) -> Result<()> {
         for (path, name) in self.files() {
-            let own = suite_run.path().join(name);
-            let bytes = fs::read(&own).harness_at(&own)?;
+            let source = suite_run.path().join(name);
+            let bytes = fs::read(&source).harness_at(&source)?;
             replace(path, &bytes)
                 .or_else(|_| fs::write(path, &bytes))
                 .usage_at(path)?;
@@ -140,8 +140,8 @@ pub fn write_index(suite_dir: &Path) -> Result<()> {
 
 /// Rewrites the pages that link to these removed runs.
 pub fn refresh_after_removal<'a>(runs: impl Iterator<Item = &'a Path>) -> Result<()> {
-    let above = runs.filter_map(|run| run.ancestors().nth(2));
-    let suite_runs: BTreeSet<&Path> = above
+    let suite_run_dirs = runs.filter_map(|run| run.ancestors().nth(2));
+    let suite_runs: BTreeSet<&Path> = suite_run_dirs
         .filter(|directory| SuiteRunDir::exists_at(directory))
         .collect();
     for suite_dir in

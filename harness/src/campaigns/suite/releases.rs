@@ -10,7 +10,7 @@ const MAX_DEPTH: usize = 3;
 
 /// Extracts the version number from a program's version output.
 pub fn number(version: &str) -> Option<&str> {
-    let tokens = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
+    let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
     tokens
         .map(|word| word.trim_matches('.'))
         .find(|word| word.contains('.'))

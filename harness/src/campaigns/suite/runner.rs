@@ -44,17 +44,17 @@ pub struct Runner<'a> {
 
 /// Returns the plan of a suite run. `corpus` holds the previously failing seeds of all tests.
 pub fn plan(suite: &Suite, seed: u64, corpus: &[FailingSeed], history: &[Run]) -> Result<Plan> {
-    let mut room = suite.corpus;
+    let mut corpus_slots = suite.corpus;
     let mut tests = Vec::new();
     for test in &suite.tests {
         let seeds = test.seeds(seed);
         let failing = corpus
             .iter()
             .filter(|failing| failing.test == test.name() && !seeds.contains(&failing.seed));
-        // The seed of an exploration does not determine where it injects.
+        // Rerunning an exploration's seed would not inject at the same points.
         let failing = failing.filter(|_| !test.is_exploration());
-        let failing: Vec<u64> = failing.map(|failing| failing.seed).take(room).collect();
-        room -= failing.len();
+        let failing: Vec<u64> = failing.map(|failing| failing.seed).take(corpus_slots).collect();
+        corpus_slots -= failing.len();
         tests.push(suite::Test {
             name: test.name().to_owned(),
             expect: (test.expect.iter())
@@ -102,20 +102,20 @@ impl Runner<'_> {
         let mut interrupted = false;
         let left =
             |budget: Option<Duration>| budget.map(|all| all.saturating_sub(started_at.elapsed()));
-        let mut to_shrink = shrinking::time(self.suite.shrink.map(|time| time.0), self.budget);
+        let mut shrink_budget = shrinking::time(self.suite.shrink.map(|time| time.0), self.budget);
         let explorations = self.suite.tests.iter().filter(|test| test.is_exploration());
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         report_cleanup(session, self.clean_up_after_kill());
         while !interrupted {
-            let mut so_far = Summary::new(self.plan, completed.clone(), true, Vec::new());
-            super::publish::complete(self.night, &mut so_far, &self.history.runs);
-            super::write_reports(self.night, &so_far, &[])?;
+            let mut partial_summary = Summary::new(self.plan, completed.clone(), true, Vec::new());
+            super::publish::complete(self.night, &mut partial_summary, &self.history.runs);
+            super::write_reports(self.night, &partial_summary, &[])?;
             self.copies.renew(self.night)?;
-            let pending = shrinking::pending(&so_far, &shrunk);
+            let pending = shrinking::pending(&partial_summary, &shrunk);
             // Reserve time for shrinking only after every test has run once.
-            let all_ran = so_far.tests.iter().all(|test| test.runs > 0);
+            let all_ran = partial_summary.tests.iter().all(|test| test.runs > 0);
             let reserved = if all_ran && !pending.is_empty() {
-                to_shrink
+                shrink_budget
             } else {
                 Duration::ZERO
             };
@@ -128,14 +128,14 @@ impl Runner<'_> {
                 left: left(self.budget).map(|left| left.saturating_sub(reserved)),
             };
             let Some(next) = state.next() else {
-                let Some(violation) = pending.first().filter(|_| !to_shrink.is_zero()) else {
+                let Some(violation) = pending.first().filter(|_| !shrink_budget.is_zero()) else {
                     break;
                 };
-                let time = left(self.budget).map_or(to_shrink, |left| left.min(to_shrink));
+                let time = left(self.budget).map_or(shrink_budget, |left| left.min(shrink_budget));
                 let shrink_started = Instant::now();
                 self.shrink(session, violation, time / pending.len() as u32)
                     .await;
-                to_shrink = to_shrink.saturating_sub(shrink_started.elapsed());
+                shrink_budget = shrink_budget.saturating_sub(shrink_started.elapsed());
                 shrunk.insert(violation.test.clone());
                 interrupted = session.interrupt().happened();
                 continue;
@@ -184,9 +184,9 @@ impl Runner<'_> {
                 );
                 self.remarks.push(remark);
             }
-            let is_too_much = errors.should_stop(run.ended != RunOutcome::Broken);
+            let should_abort = errors.should_stop(run.ended != RunOutcome::Broken);
             completed.push(run);
-            if is_too_much {
+            if should_abort {
                 self.remarks
                     .push(format!("The suite run was aborted: {errors}."));
                 interrupted = true;
@@ -203,7 +203,7 @@ impl Runner<'_> {
         })
     }
 
-    fn binary_of(&self, name: &str) -> Option<PathBuf> {
+    fn binary_for(&self, name: &str) -> Option<PathBuf> {
         let test = self.suite.tests.iter().find(|test| test.name() == name);
         self.binary.clone().or_else(|| test?.binary.clone())
     }
@@ -232,7 +232,7 @@ impl Runner<'_> {
             session,
             self.night,
             violation,
-            self.binary_of(&violation.test),
+            self.binary_for(&violation.test),
             time,
         );
         if let Err(failure) = shrunk.await {
@@ -261,7 +261,7 @@ impl Runner<'_> {
             load: test.load(),
             ..Run::default()
         };
-        let binary = self.binary_of(test.name());
+        let binary = self.binary_for(test.name());
         let completed = if test.is_exploration() {
             exploring::explore(session, self.night, test, binary, &mut run).await
         } else {
@@ -269,7 +269,7 @@ impl Runner<'_> {
                 session.run(test.spec.clone(), next.seed, binary, self.night.path());
             run_with_checks
                 .await
-                .map(|run_with_checks| self.fill(&mut run, test, &run_with_checks))
+                .map(|run_with_checks| self.record_results(&mut run, test, &run_with_checks))
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
         run.trouble = health.problems(self.night.path());
@@ -300,7 +300,7 @@ impl Runner<'_> {
     }
 
     /// Records the results in `run`, and returns the cause of a failure if it is known.
-    fn fill(&self, run: &mut Run, test: &Test, run_with_checks: &CheckedRun) -> Option<Blame> {
+    fn record_results(&self, run: &mut Run, test: &Test, run_with_checks: &CheckedRun) -> Option<Blame> {
         let results = &run_with_checks.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
@@ -313,8 +313,8 @@ impl Runner<'_> {
         run.measured(results);
         // Neither path is canonicalized, so both start with the same run store prefix.
         let path = run_with_checks.folder.path();
-        let below = path.strip_prefix(self.night.path()).unwrap_or(path);
-        run.run = below.display().to_string();
+        let relative = path.strip_prefix(self.night.path()).unwrap_or(path);
+        run.run = relative.display().to_string();
         missed.or_else(|| Blame::for_inconclusive(results))
     }
 
@@ -354,8 +354,8 @@ impl Runner<'_> {
 }
 
 /// Reports a failed cleanup as a note, because leftover data is no reason to abort a suite run.
-fn report_cleanup(session: &Session, report_cleanup: Result<()>) {
-    if let Err(failure) = report_cleanup {
+fn report_cleanup(session: &Session, result: Result<()>) {
+    if let Err(failure) = result {
         session
             .progress()
             .note(&format!("cannot remove the servers' data: {failure}"));

@@ -104,8 +104,8 @@ impl Suite {
             );
         }
         let has_servers = |checked: &ValidatedSpec| checked.system.servers().is_some();
-        let decisive = all.into_iter().find_or_last(has_servers);
-        decisive
+        let representative = all.into_iter().find_or_last(has_servers);
+        representative
             .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))
     }
 }
@@ -148,7 +148,7 @@ impl Test {
         } else {
             self.spec.clone()
         };
-        // Where a release is kept differs between machines.
+        // Omit the installation directory, which differs between machines.
         if self.release.is_some() {
             spec.settings.remove(super::releases::HOME);
         }
@@ -166,7 +166,7 @@ impl Test {
 
     /// Verifies that `finds` names one of this test's checks.
     fn check_finds(&self, origin: &str) -> Result<()> {
-        let Some(wanted) = &self.finds else {
+        let Some(expected_check) = &self.finds else {
             return Ok(());
         };
         let checkers = workload::checkers(&self.spec.workloads)?;
@@ -181,11 +181,11 @@ impl Test {
                     .filter(|_| self.is_exploration()),
             )
             .collect();
-        if names.contains(&wanted.as_str()) {
+        if names.contains(&expected_check.as_str()) {
             Ok(())
         } else {
             Err(Failure::usage(format!(
-                "{origin}: test {}: finds: `{wanted}` is not a check of this test; its checks are {}",
+                "{origin}: test {}: finds: `{expected_check}` is not a check of this test; its checks are {}",
                 self.name(),
                 names.join(", ")
             )))

@@ -92,33 +92,33 @@ impl RunExecutor {
         planned: &PlannedRun<'_>,
         seed: u64,
     ) -> Result<Option<Vec<Repeat>>> {
-        let (spec, began) = (planned.spec.clone(), Instant::now());
+        let (spec, started_at) = (planned.spec.clone(), Instant::now());
         let checked = session
             .run(spec, seed, self.binary.clone(), &self.runs)
             .await;
         if session.interrupt().happened() {
             return Ok(None);
         }
-        let (records, why_not) = match checked {
+        let (records, failure_reason) = match checked {
             Ok(checked) => {
-                let overhead = began.elapsed().saturating_sub(planned.expected);
-                let why_not = "the servers could not be started with these settings";
+                let overhead = started_at.elapsed().saturating_sub(planned.expected);
+                let failure_reason = "the servers could not be started with these settings";
                 (
-                    self.keep(session, planned, &checked, overhead)?,
-                    why_not.to_owned(),
+                    self.extract_records(session, planned, &checked, overhead)?,
+                    failure_reason.to_owned(),
                 )
             }
             Err(Failure::Harness(error)) if !self.errors.should_stop(false) => {
-                let why_not = format!("the run failed: {error:#}");
-                session.progress().note(&why_not);
-                (vec![None; planned.pieces.len()], why_not)
+                let failure_reason = format!("the run failed: {error:#}");
+                session.progress().note(&failure_reason);
+                (vec![None; planned.pieces.len()], failure_reason)
             }
             Err(failure) => return Err(failure),
         };
-        let nothing = || Repeat {
+        let empty_record = || Repeat {
             seed,
             valid: Validity::Unknown,
-            reason: why_not.clone(),
+            reason: failure_reason.clone(),
             ..Repeat::default()
         };
         let repeats = planned
@@ -128,13 +128,13 @@ impl RunExecutor {
             .map(|(segment, records)| Repeat {
                 cell: segment.point.cell.number,
                 number: segment.task.number,
-                ..records.unwrap_or_else(nothing)
+                ..records.unwrap_or_else(empty_record)
             });
         Ok(Some(repeats.collect()))
     }
 
     /// Extracts the record of each cell. `overhead` is the time that the run took beyond its load.
-    fn keep(
+    fn extract_records(
         &mut self,
         session: &Session,
         planned: &PlannedRun<'_>,

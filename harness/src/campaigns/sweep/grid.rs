@@ -63,7 +63,7 @@ impl Point {
     pub fn runs(&self) -> u32 {
         match self.per_run {
             0 => self.recoveries,
-            some => self.recoveries.div_ceil(some),
+            faults_per_run => self.recoveries.div_ceil(faults_per_run),
         }
     }
 }
@@ -80,30 +80,30 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
         system: system.as_ref(),
         binary,
     };
-    let of_scenarios = sweep.scenarios.iter().flat_map(|one| one.vary.names());
+    let scenario_axes = sweep.scenarios.iter().flat_map(|scenario_spec| scenario_spec.vary.names());
     let mut grid = Grid {
         points: Vec::new(),
         left_out: Vec::new(),
         varied: sweep
             .vary
             .names()
-            .chain(of_scenarios)
+            .chain(scenario_axes)
             .unique()
             .map_into()
             .collect(),
         cases: Vec::new(),
         base: checked,
     };
-    let plain = |planned: &&ScenarioSpec| planned.vary.is_empty();
+    let has_no_axes = |planned: &&ScenarioSpec| planned.vary.is_empty();
     let (common, own): (Vec<&ScenarioSpec>, Vec<&ScenarioSpec>) =
-        sweep.scenarios.iter().partition(plain);
+        sweep.scenarios.iter().partition(has_no_axes);
     builder.add(&mut grid, &sweep.vary, &common)?;
     for planned in own {
         let axes = sweep.vary.overridden(&planned.vary);
         builder.add(&mut grid, &axes, &[planned])?;
     }
     if let Some(part) = sweep.part {
-        keep(part, &mut grid.points)?;
+        retain_part(part, &mut grid.points)?;
     }
     for (number, case) in (1..).zip(&sweep.calibrate) {
         let with = texts(&case.with);
@@ -120,7 +120,7 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
 
 /// Keeps only the cells of one part. Cells stay with their control, because they are only comparable on the same
 /// machine.
-fn keep(part: Part, points: &mut Vec<Point>) -> Result<()> {
+fn retain_part(part: Part, points: &mut Vec<Point>) -> Result<()> {
     let cells: Vec<Cell> = points.iter().map(|point| point.cell.clone()).collect();
     let controls = cells
         .iter()

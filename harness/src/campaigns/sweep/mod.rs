@@ -67,9 +67,9 @@ impl SweepEngine<'_> {
                 self.grid.cases.len(),
                 first.number,
                 case.cell.scenario,
-                others(&next)
+                others_suffix(&next)
             ));
-            let Some(records) = self.make(session, &mut executor, &next).await? else {
+            let Some(records) = self.execute(session, &mut executor, &next).await? else {
                 return Ok(SweepEnd::Early);
             };
             for (segment, repeat) in next.pieces.iter().zip(records) {
@@ -100,9 +100,9 @@ impl SweepEngine<'_> {
                 self.grid.points.len(),
                 first.number,
                 grid::title(point.cell.scenario, &point.cell.settings),
-                others(&next)
+                others_suffix(&next)
             ));
-            let Some(records) = self.make(session, &mut executor, &next).await? else {
+            let Some(records) = self.execute(session, &mut executor, &next).await? else {
                 return Ok(SweepEnd::Early);
             };
             for repeat in &records {
@@ -117,7 +117,7 @@ impl SweepEngine<'_> {
         let task = queue::next(point, &done, self.seed);
         let planner = self.planner(self.write_rate()?);
         let next = PlannedRun::own(point, task, planner.schedule(point, &task));
-        let records = self.make(session, &mut self.executor(), &next).await?;
+        let records = self.execute(session, &mut self.executor(), &next).await?;
         for repeat in records.iter().flatten() {
             self.store.append(repeat)?;
         }
@@ -134,7 +134,7 @@ impl SweepEngine<'_> {
         if let Some(precision) = self.spec.precision {
             tasks = queue::by_need(tasks, points, done, precision);
         }
-        of_points(tasks, points)
+        pair_with_points(tasks, points)
     }
 
     /// Returns the remaining calibration runs.
@@ -153,7 +153,7 @@ impl SweepEngine<'_> {
     }
 
     /// Returns `None` if the run was interrupted or would not finish in time.
-    async fn make(
+    async fn execute(
         &self,
         session: &Session,
         executor: &mut RunExecutor,
@@ -245,14 +245,14 @@ impl Planner<'_> {
 }
 
 /// Returns a suffix such as `, and 5 others` for a shared run.
-fn others(next: &PlannedRun<'_>) -> String {
+fn others_suffix(next: &PlannedRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
         segments => format!(", and {}", pluralize(segments - 1, "other")),
     }
 }
 
-fn of_points(tasks: Vec<Task>, points: &[Point]) -> Vec<(&Point, Task)> {
+fn pair_with_points(tasks: Vec<Task>, points: &[Point]) -> Vec<(&Point, Task)> {
     let with_point = |task: Task| {
         let mut points = points.iter();
         Some((points.find(|point| point.cell.number == task.cell)?, task))
@@ -289,10 +289,10 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
         let cases = grid.cases.iter();
         cases.map(move |case| (case, calibration(case, number, seed)))
     });
-    let calibrating = planner.runs(cases.collect());
+    let calibration_runs = planner.runs(cases.collect());
     let tasks = queue::planned(&grid.points, &[], seed);
-    let runs = planner.runs(of_points(tasks, &grid.points));
-    let all = calibrating.iter().chain(&runs);
+    let runs = planner.runs(pair_with_points(tasks, &grid.points));
+    let all = calibration_runs.iter().chain(&runs);
     let time: Duration = all.map(|load| executor.total(*load)).sum();
     (runs.len(), Duration::from_secs(time.as_secs()))
 }

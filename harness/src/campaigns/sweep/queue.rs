@@ -42,7 +42,7 @@ const MIN_RECOVERIES: u64 = 5;
 /// Keeps the tasks whose cells have not [reached](relative_half_width) the precision, the least precise first. Controls
 /// are always kept.
 pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f64) -> Vec<Task> {
-    let width_of = |cell: u32| {
+    let cell_width = |cell: u32| {
         let point = points.iter().find(|point| point.cell.number == cell);
         point.map_or(f64::INFINITY, |point| {
             relative_half_width(&point.cell, done)
@@ -50,7 +50,7 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
     };
     let mut needed: Vec<(f64, Task)> = tasks
         .into_iter()
-        .map(|task| (width_of(task.cell), task))
+        .map(|task| (cell_width(task.cell), task))
         .filter(|(width, _)| *width > precision)
         .collect();
     // The sort is stable, so ties keep their random order.
@@ -62,8 +62,8 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
 pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
     let measure = cell.scenario.measure();
     let of = |repeat: &&Repeat| repeat.cell == cell.number;
-    let waited = done.iter().filter(of).flat_map(|one| one.waited(measure));
-    let summary = Summary::new(&Vec::from_iter(waited));
+    let recovery_times = done.iter().filter(of).flat_map(|record| record.waited(measure));
+    let summary = Summary::new(&Vec::from_iter(recovery_times));
     let known = summary
         .mean_ms
         .zip(summary.mean_low_ms.zip(summary.mean_high_ms));

@@ -140,7 +140,7 @@ pub(super) fn bare(scenario: Scenario) -> Option<PlannedFault> {
 }
 
 pub fn fault(scenario: Scenario) -> Option<Fault> {
-    let alone = Variant::Partition(Shape::LeaderAlone);
+    let isolate_leader = Variant::Partition(Shape::LeaderAlone);
     Some(match scenario {
         Scenario::Control => return None,
         Scenario::KillLeader => (Kind::Kill, Target::Leader, None),
@@ -148,7 +148,7 @@ pub fn fault(scenario: Scenario) -> Option<Fault> {
         Scenario::KillAll => (Kind::Kill, Target::All, None),
         Scenario::PowerLoss => (Kind::PowerLoss, Target::All, None),
         Scenario::Lag => (Kind::Lag, Target::Follower, None),
-        Scenario::Partition => (Kind::Partition, Target::Leader, Some(alone)),
+        Scenario::Partition => (Kind::Partition, Target::Leader, Some(isolate_leader)),
         Scenario::LoseEverything => (Kind::LoseEverything, Target::All, None),
     })
 }

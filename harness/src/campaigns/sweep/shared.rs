@@ -124,7 +124,7 @@ impl<'a> PlannedRun<'a> {
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
     pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
-        let of_segment = |segment: &RunSegment| {
+        let segment_record = |segment: &RunSegment| {
             if self.is_own {
                 let scenario = segment.point.cell.scenario;
                 Some(repeat(scenario, &checked.recorded, &checked.results))
@@ -132,7 +132,7 @@ impl<'a> PlannedRun<'a> {
                 segment.repeat(checked)
             }
         };
-        self.pieces.iter().map(of_segment).collect()
+        self.pieces.iter().map(segment_record).collect()
     }
 }
 
@@ -175,13 +175,13 @@ impl RunSegment<'_> {
         })
     }
 
-    /// Returns the part of `interval` whose writes its power loss could lose; later writes belong to the next one.
-    /// Returns `None` if the cell has no power loss, or the fault had no effect.
+    /// Returns the part of `interval` whose writes this segment's power loss could lose; later writes belong to the
+    /// next power loss. Returns `None` if the cell has no power loss, or the fault had no effect.
     pub fn at_stake(&self, interval: &RunInterval, results: &Results) -> Option<RunInterval> {
         let mut faults = results.faults.iter();
-        let hit = faults.find(|fault| fault.id == self.last)?.effective_ms?;
+        let effective_at_ms = faults.find(|fault| fault.id == self.last)?.effective_ms?;
         (self.point.cell.scenario == Scenario::PowerLoss).then_some(RunInterval {
-            to: (hit * 1e6) as u64,
+            to: (effective_at_ms * 1e6) as u64,
             ..*interval
         })
     }
@@ -198,7 +198,7 @@ fn groups<'a>(
     let common = tasks.first()?.0.common.as_ref()?;
     let mut groups: Vec<Group> = Vec::new();
     let mut length = Duration::ZERO;
-    let never = |point: &Point| point.cell.interval == Some(Interval::Never);
+    let has_no_checkpoints = |point: &Point| point.cell.interval == Some(Interval::Never);
     for (point, _) in tasks {
         let Some(own) = point.common.as_ref().filter(|own| own.shares_with(common)) else {
             continue;
@@ -206,37 +206,37 @@ fn groups<'a>(
         if groups.iter().any(|group| group.common == own) {
             continue;
         }
-        let first_of = |at: &usize| {
+        let is_first_of_cell = |at: &usize| {
             let cell = tasks[*at].0.cell.number;
             !tasks[..*at]
                 .iter()
                 .any(|(other, _)| other.cell.number == cell)
         };
         // Each power loss is a separate task, so that lost writes can be attributed to it.
-        let single = |at: &usize| tasks[*at].0.cell.scenario == Scenario::PowerLoss;
+        let is_power_loss = |at: &usize| tasks[*at].0.cell.scenario == Scenario::PowerLoss;
         let matching = (0..tasks.len()).filter(|at| tasks[*at].0.common.as_ref() == Some(own));
         let mut members = Vec::new();
-        let mut longer = length + sweep.warmup.0 + RECOVERY + STEADY;
-        for at in matching.filter(|at| single(at) || first_of(at)) {
+        let mut new_length = length + sweep.warmup.0 + RECOVERY + STEADY;
+        for at in matching.filter(|at| is_power_loss(at) || is_first_of_cell(at)) {
             let (point, task) = tasks[at];
             let task_time = duration(sweep, point, &task, write_per_s);
-            if groups.is_empty() && members.is_empty() || longer + task_time <= max {
-                longer += task_time;
+            if groups.is_empty() && members.is_empty() || new_length + task_time <= max {
+                new_length += task_time;
                 members.push((point, task));
             }
         }
-        let another = never(point) && groups.iter().any(|group| never(group.members[0].0));
-        if members.is_empty() || another {
+        let repeats_no_checkpoint = has_no_checkpoints(point) && groups.iter().any(|group| has_no_checkpoints(group.members[0].0));
+        if members.is_empty() || repeats_no_checkpoint {
             continue;
         }
-        length = longer;
+        length = new_length;
         members.sort_by_key(|(point, _)| point.cell.scenario != Scenario::Control);
         groups.push(Group {
             common: own,
             members,
         });
     }
-    groups.sort_by_key(|group| !never(group.members[0].0));
+    groups.sort_by_key(|group| !has_no_checkpoints(group.members[0].0));
     Some(groups)
 }
 
@@ -258,11 +258,11 @@ fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64
         return max;
     };
     let fault = (sweep.down.0 + RECOVERY + STEADY).as_secs_f64();
-    let together = match point.cell.scenario {
+    let fault_count = match point.cell.scenario {
         Scenario::PowerLoss => point.recoveries,
         _ => task.faults,
     };
-    let share = period / f64::from(together.max(1)) - fault;
+    let share = period / f64::from(fault_count.max(1)) - fault;
     let seconds = (2.0 * share).max(period.min(MIN_SPREAD_S));
     Duration::try_from_secs_f64(seconds).map_or(max, |spread| spread.min(max))
 }
@@ -274,7 +274,7 @@ struct Layout<'a, R> {
     faults: Vec<PlannedFault>,
     /// The earliest time of the next fault, assuming instant recoveries.
     earliest: Duration,
-    /// The pause that is still to be inserted before it.
+    /// The pause to insert before the next fault.
     pause: Duration,
     rng: R,
 }

@@ -139,8 +139,8 @@ struct Named(ScenarioSpec);
 
 impl<'de> Deserialize<'de> for Named {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
-        struct Either;
-        impl<'de> Visitor<'de> for Either {
+        struct NameOrMapVisitor;
+        impl<'de> Visitor<'de> for NameOrMapVisitor {
             type Value = ScenarioSpec;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -158,7 +158,7 @@ impl<'de> Deserialize<'de> for Named {
                 ScenarioSpec::deserialize(MapAccessDeserializer::new(map))
             }
         }
-        deserializer.deserialize_any(Either).map(Named)
+        deserializer.deserialize_any(NameOrMapVisitor).map(Named)
     }
 }
 
@@ -241,9 +241,9 @@ impl SweepSpec {
             )));
         }
         let used = |name: &str| {
-            let fixed = self.scenarios.iter().flat_map(|one| one.with.keys());
+            let fixed = self.scenarios.iter().flat_map(|entry| entry.with.keys());
             let cases = self.calibrate.iter().flat_map(|case| case.with.keys());
-            let varied = self.scenarios.iter().flat_map(|one| one.vary.names());
+            let varied = self.scenarios.iter().flat_map(|entry| entry.vary.names());
             let all = fixed.chain(cases).map(String::as_str).chain(varied);
             all.chain(self.vary.names()).any(|other| other == name)
         };

@@ -12,7 +12,8 @@ use results::tune::{Design, Factor, Level, Method, STATE_SIZE, Tuning, two_digit
 use std::collections::BTreeMap;
 use systems::{IntervalSetting, System, Unit};
 
-/// Share of the time for writing states, including `LATER_STATES` for intervals that are tried after the screening.
+/// Share of the time budget for writing states. It includes `LATER_STATES` states for intervals tried after the
+/// screening.
 const WRITING_SHARE: f64 = 0.55;
 const LATER_STATES: usize = 2;
 /// The number of writes is planned for this speed, so that it does not depend on the noise of the pilot.
@@ -31,7 +32,7 @@ const WRITES: std::ops::RangeInclusive<u64> = 500..=2_000_000;
 /// For [`Method::Runs`]: the load of a run as a share of the time, and its minimum and maximum in seconds.
 const RUN: (f64, f64, f64) = (1.0 / 30.0, 8.0, 120.0);
 /// For each level, how many intervals fit into the writes of a state. The screening uses [`LONG`] and [`SHORT`].
-const PARTS: [u64; 8] = [LONG, 5, 10, SHORT, 50, 100, 200, 500];
+const INTERVALS_PER_STATE: [u64; 8] = [LONG, 5, 10, SHORT, 50, 100, 200, 500];
 const LONG: u64 = 2;
 const SHORT: u64 = 20;
 /// Intervals in bytes or seconds are imprecise, so their last cycle is filled only to this share.
@@ -149,19 +150,19 @@ impl Layout<'_> {
         });
         let is_selected = |key: &str| only.as_deref().is_none_or(|only| only == key);
         for setting in intervals.iter().filter(|setting| is_selected(setting.key)) {
-            self.interval(setting, &self.held(&intervals, setting.key));
+            self.interval(setting, &self.held_constant(&intervals, setting.key));
         }
         let is_interval = |key: &str| intervals.iter().any(|setting| setting.key == key);
-        let held = self.held(&intervals, "");
+        let held_constant = self.held_constant(&intervals, "");
         // Whole runs are too slow for more factors.
         let has_room = self.design.method == Method::Restarts;
         match &only {
             Some(key) if is_interval(key) => {}
-            Some(key) if !values.is_empty() => self.choice(key, &values, &held),
+            Some(key) if !values.is_empty() => self.choice(key, &values, &held_constant),
             _ => {
                 for (key, values) in &candidates.others {
                     if is_selected(key) && !is_interval(key) && (has_room || only.is_some()) {
-                        self.choice(key, values, &held);
+                        self.choice(key, values, &held_constant);
                     }
                 }
             }
@@ -173,7 +174,7 @@ impl Layout<'_> {
                 .iter()
                 .all(|setting| setting.unit != Unit::Percent)
         {
-            self.state_size(&held);
+            self.state_size(&held_constant);
         }
         self.design
     }
@@ -185,8 +186,8 @@ impl Layout<'_> {
         }
     }
 
-    fn variant(&mut self, held: &Changes, key: &str, value: Option<&str>) -> usize {
-        let mut changes = held.clone();
+    fn variant(&mut self, held_constant: &Changes, key: &str, value: Option<&str>) -> usize {
+        let mut changes = held_constant.clone();
         let changed = value.filter(|value| self.current_value(key).as_deref() != Some(value));
         changes.extend(changed.map(|value| (key.to_owned(), value.to_owned())));
         let variants = &mut self.design.variants;
@@ -237,8 +238,8 @@ impl Layout<'_> {
     /// Returns changes that make the other intervals in bytes or seconds longer than the writes. Their checkpoints come
     /// at slightly different times in each cluster, and a log that is longer by chance would look like an effect of the
     /// varied setting.
-    fn held(&self, intervals: &[IntervalSetting], varied: &str) -> Changes {
-        let disturbs = |setting: &&IntervalSetting| {
+    fn held_constant(&self, intervals: &[IntervalSetting], varied: &str) -> Changes {
+        let is_confounding = |setting: &&IntervalSetting| {
             let current = self
                 .current_value(setting.key)
                 .and_then(|value| number_of(setting, &value));
@@ -247,11 +248,11 @@ impl Layout<'_> {
                 && setting.unit != Unit::Entries
                 && current.is_some_and(|number| between.contains(&number))
         };
-        let held = intervals
+        let held_constant = intervals
             .iter()
-            .filter(disturbs)
+            .filter(is_confounding)
             .filter(|_| self.design.method == Method::Restarts);
-        held.map(|setting| {
+        held_constant.map(|setting| {
             (
                 setting.key.to_owned(),
                 setting.unit.text(self.number(setting, 1)),
@@ -260,7 +261,7 @@ impl Layout<'_> {
         .collect()
     }
 
-    fn interval(&mut self, setting: &IntervalSetting, held: &Changes) {
+    fn interval(&mut self, setting: &IntervalSetting, held_constant: &Changes) {
         let (span, writes_per_unit) = self.span(setting.unit);
         let current = self.current_value(setting.key);
         let text = |parts| setting.unit.text(self.number(setting, parts));
@@ -288,7 +289,7 @@ impl Layout<'_> {
                 short.unwrap_or_else(|| text(SHORT)),
                 long.unwrap_or_else(|| longest.clone()),
             ];
-            values = PARTS.map(text).into_iter().chain([longest]).collect();
+            values = INTERVALS_PER_STATE.map(text).into_iter().chain([longest]).collect();
         } else if values.len() == 1 {
             screened.extend(current.clone());
         }
@@ -298,7 +299,7 @@ impl Layout<'_> {
         let levels = values.into_iter().map(|value| {
             let number = number_of(setting, &value);
             Level {
-                variant: self.variant(held, setting.key, Some(&value)),
+                variant: self.variant(held_constant, setting.key, Some(&value)),
                 screened: screened.contains(&value),
                 interval: number.map(|number| number as f64 * writes_per_unit),
                 log: Some(number.map_or(span, |number| span % number as f64) * writes_per_unit),
@@ -315,7 +316,7 @@ impl Layout<'_> {
     }
 
     /// Adds a factor that compares each value with the current one.
-    fn choice(&mut self, key: &str, values: &[String], held: &Changes) {
+    fn choice(&mut self, key: &str, values: &[String], held_constant: &Changes) {
         let current = self.current_value(key).unwrap_or_else(|| "default".into());
         let others = values
             .iter()
@@ -323,7 +324,7 @@ impl Layout<'_> {
             .map(|value| Some(value.as_str()));
         let levels = Vec::from_iter([None].into_iter().chain(others).map(|value| Level {
             value: value.unwrap_or(&current).to_owned(),
-            variant: self.variant(held, key, value),
+            variant: self.variant(held_constant, key, value),
             screened: true,
             ..Level::default()
         }));
@@ -337,14 +338,14 @@ impl Layout<'_> {
     }
 
     /// Adds a variant with the same log over twice as many keys, or half as many if there are too few writes.
-    fn state_size(&mut self, held: &Changes) {
+    fn state_size(&mut self, held_constant: &Changes) {
         let bytes = self.design.prefill_bytes;
         let other = if 2 * bytes / VALUE < writes_made(&self.design) {
             2 * bytes
         } else {
             bytes / 2
         };
-        self.choice(STATE_SIZE, &[Size(other).to_string()], held);
+        self.choice(STATE_SIZE, &[Size(other).to_string()], held_constant);
     }
 }
 

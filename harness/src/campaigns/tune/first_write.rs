@@ -38,13 +38,13 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
     } else {
         RESEND_AFTER
     };
-    let (mut waiting, mut idle) = (FuturesUnordered::new(), None);
+    let (mut in_flight, mut idle_client) = (FuturesUnordered::new(), None);
     loop {
-        let mut client = match idle.take() {
+        let mut client = match idle_client.take() {
             Some(client) => client,
             None => system.connect(node).await?,
         };
-        waiting.push(async move {
+        in_flight.push(async move {
             if let Outcome::Ok(_) = client
                 .invoke(op, DEADLINE.max(2 * system.late_after()))
                 .await
@@ -55,9 +55,9 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
             sleep(PAUSE).await;
             Some(client)
         });
-        match timeout(resend_after, waiting.next()).await {
+        match timeout(resend_after, in_flight.next()).await {
             Ok(Some(None)) => return Ok(()),
-            refused => idle = refused.ok().flatten().flatten(),
+            refused => idle_client = refused.ok().flatten().flatten(),
         }
     }
 }

@@ -99,14 +99,14 @@ fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
         .truncate(false)
         .open(to)?;
     target.set_len(metadata.len())?;
-    let (mut wanted, mut found) = (vec![0; CHUNK as usize], vec![0; CHUNK as usize]);
+    let (mut source_chunk, mut target_chunk) = (vec![0; CHUNK as usize], vec![0; CHUNK as usize]);
     for offset in (0..metadata.len()).step_by(CHUNK as usize) {
         let length = CHUNK.min(metadata.len() - offset) as usize;
-        let (wanted, found) = (&mut wanted[..length], &mut found[..length]);
-        source.read_exact_at(wanted, offset)?;
-        target.read_exact_at(found, offset)?;
-        if wanted != found {
-            target.write_all_at(wanted, offset)?;
+        let (source_chunk, target_chunk) = (&mut source_chunk[..length], &mut target_chunk[..length]);
+        source.read_exact_at(source_chunk, offset)?;
+        target.read_exact_at(target_chunk, offset)?;
+        if source_chunk != target_chunk {
+            target.write_all_at(source_chunk, offset)?;
         }
     }
     target.set_permissions(metadata.permissions())?;

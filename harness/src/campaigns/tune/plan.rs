@@ -21,7 +21,7 @@ pub struct PlannedTrial {
     pub why: String,
 }
 
-/// Number of recoveries that confirm a setting, and that show the next cheaper one to miss the target.
+/// Number of recoveries needed to confirm a setting, and to show that the next cheaper one misses the target.
 const CONFIRMING_RECOVERIES: u64 = 20;
 const MIN_RECOVERIES: u64 = 8;
 /// Maximum number of faults in one run.
@@ -76,7 +76,7 @@ struct Planner<'a> {
 impl Planner<'_> {
     fn next(&self) -> Option<PlannedTrial> {
         let Some(model) = &self.result.model else {
-            return self.growing();
+            return self.growing_log_trial();
         };
         let Some(number) = self.candidate(model) else {
             return self.shortest(model);
@@ -99,43 +99,43 @@ impl Planner<'_> {
                 "confirming that a longer interval misses the target",
             ),
         ];
-        let lacking = |steps: &[(u64, u64, &str)]| {
-            let found = |number| self.tried(number).map_or(0, |one| one.waited.n);
+        let next_incomplete = |steps: &[(u64, u64, &str)]| {
+            let found = |number| self.tried(number).map_or(0, |runs| runs.waited.n);
             let mut steps = steps.iter().filter(|(at, min, _)| found(*at) < *min);
             steps.find_map(|(at, _, why)| self.attempt(model, *at, why))
         };
-        let lost = self.tuning.target.rpo_s.is_some() && self.result.loss.is_none();
-        lacking(&first)
-            .or_else(|| lost.then(|| self.power_loss(number)).flatten())
-            .or_else(|| lacking(&then))
+        let needs_loss_trial = self.tuning.target.rpo_s.is_some() && self.result.loss.is_none();
+        next_incomplete(&first)
+            .or_else(|| needs_loss_trial.then(|| self.power_loss(number)).flatten())
+            .or_else(|| next_incomplete(&then))
     }
 
     /// Returns the next setting that should miss the target, preferring one that was already tried.
     fn cheaper(&self, model: &Model, number: u64) -> u64 {
         let target = self.tuning.target.rto_ms.unwrap_or(f64::INFINITY);
         let [min, max] = [CHEAPER_RATIO.0, CHEAPER_RATIO.1].map(|times| number as f64 * times);
-        let misses = |one: &&SettingRuns| {
-            let log = model.log_of(self.tuning.interval(one.number));
-            (min..=max).contains(&(one.number as f64))
+        let misses = |runs: &&SettingRuns| {
+            let log = model.log_of(self.tuning.interval(runs.number));
+            (min..=max).contains(&(runs.number as f64))
                 && model.share_within(target, log) <= MAX_MISSING_SHARE
         };
-        if let Some(one) = self.result.tried.iter().find(misses) {
-            return one.number;
+        if let Some(runs) = self.result.tried.iter().find(misses) {
+            return runs.number;
         }
         let longest = model.longest_within(target, CHEAPER_SHARE);
-        let wanted = longest.map_or(min, |longest| model.number_of(self.tuning, longest));
+        let desired = longest.map_or(min, |longest| model.number_of(self.tuning, longest));
         // At a low write rate, a run may be too short for that interval. Use about the longest that it can cover.
-        let wanted = wanted.min(0.94 * self.max_interval(model, 1));
-        results::tune::two_digits(wanted.clamp(min, max)).min(self.tuning.to)
+        let desired = desired.min(0.94 * self.max_interval(model, 1));
+        results::tune::two_digits(desired.clamp(min, max)).min(self.tuning.to)
     }
 
     fn tried(&self, number: u64) -> Option<&SettingRuns> {
         let mut tried = self.result.tried.iter();
-        tried.find(|one| one.number == number)
+        tried.find(|runs| runs.number == number)
     }
 
     /// Plans the first run, in which the log grows from fault to fault with as few checkpoints as possible.
-    fn growing(&self) -> Option<PlannedTrial> {
+    fn growing_log_trial(&self) -> Option<PlannedTrial> {
         // Give up after two runs without a model.
         if self.tuning.trials.len() >= 2 {
             return None;
@@ -159,9 +159,9 @@ impl Planner<'_> {
     fn candidate(&self, model: &Model) -> Option<u64> {
         let target = self.tuning.target.rto_ms?;
         // Longer intervals do not fit into the time.
-        let reached = self.max_interval(model, 5);
+        let max_feasible = self.max_interval(model, 5);
         let tried = self.result.tried.iter().rev();
-        let mut tried = tried.filter(|one| one.number as f64 <= reached);
+        let mut tried = tried.filter(|runs| runs.number as f64 <= max_feasible);
         // A fit through few points may be too uncertain to allow any log. Further runs will improve it.
         let longest = [target * RTO_SHARE, target]
             .into_iter()
@@ -169,16 +169,16 @@ impl Planner<'_> {
             .find(|longest| *longest > model.longest / 10.0)
             .or_else(|| model.longest_within(target, FALLBACK_SHARE));
         let ideal = longest.and_then(|longest| model.setting_for(self.tuning, longest));
-        let wanted = ideal.map(|ideal| (ideal as f64).min(reached));
-        match tried.find(|one| one.seems_to_meet() && !self.result.contradicts(one)) {
-            Some(one) if one.waited.n >= MIN_RECOVERIES => Some(one.number),
-            Some(one)
-                if wanted.is_none_or(|wanted| one.number as f64 >= wanted * MIN_REUSE_SHARE) =>
+        let desired = ideal.map(|ideal| (ideal as f64).min(max_feasible));
+        match tried.find(|runs| runs.seems_to_meet() && !self.result.contradicts(runs)) {
+            Some(runs) if runs.waited.n >= MIN_RECOVERIES => Some(runs.number),
+            Some(runs)
+                if desired.is_none_or(|desired| runs.number as f64 >= desired * MIN_REUSE_SHARE) =>
             {
-                Some(one.number)
+                Some(runs.number)
             }
             _ => {
-                let number = results::tune::two_digits(wanted?).max(self.min_interval(model));
+                let number = results::tune::two_digits(desired?).max(self.min_interval(model));
                 (number >= self.tuning.from).then_some(number)
             }
         }
@@ -202,12 +202,12 @@ impl Planner<'_> {
     /// target.
     fn shortest(&self, model: &Model) -> Option<PlannedTrial> {
         let min = self.min_interval(model);
-        let near = |one: &&SettingRuns| one.number <= min.saturating_mul(2);
+        let near = |runs: &&SettingRuns| runs.number <= min.saturating_mul(2);
         match self.result.tried.first().filter(near) {
-            Some(one) if one.waited.n >= MIN_RECOVERIES => None,
-            Some(one) => self.attempt(
+            Some(runs) if runs.waited.n >= MIN_RECOVERIES => None,
+            Some(runs) => self.attempt(
                 model,
-                one.number,
+                runs.number,
                 "confirming the fastest possible recovery",
             ),
             _ => self.attempt(model, min, "measuring the fastest possible recovery"),

@@ -27,15 +27,15 @@ fn tuning_with(seed: u64, rto_ms: f64) -> Tuning {
     serde_json::from_value(header).unwrap()
 }
 
-fn design_of(tuning: &mut Tuning) -> &mut Design {
+fn design_mut(tuning: &mut Tuning) -> &mut Design {
     tuning.design.as_mut().unwrap()
 }
 
-fn play(tuning: Tuning) -> (Tuning, ControlledExperiment) {
-    play_at(tuning, 4_000.0)
+fn simulate(tuning: Tuning) -> (Tuning, ControlledExperiment) {
+    simulate_at(tuning, 4_000.0)
 }
 
-fn play_at(mut tuning: Tuning, max_per_s: f64) -> (Tuning, ControlledExperiment) {
+fn simulate_at(mut tuning: Tuning, max_per_s: f64) -> (Tuning, ControlledExperiment) {
     let setting = |key| IntervalSetting {
         key,
         unit: Unit::Entries,
@@ -59,7 +59,7 @@ fn play_at(mut tuning: Tuning, max_per_s: f64) -> (Tuning, ControlledExperiment)
         let writes = design::writes_made(&design);
         writes.checked_rem(every.parse().unwrap()).unwrap_or(writes)
     };
-    let (mut random, mut states, mut slower) = (Random::new(tuning.seed), BTreeSet::new(), 0.0);
+    let (mut random, mut states, mut drift) = (Random::new(tuning.seed), BTreeSet::new(), 0.0);
     while let Some(step) = steps::next(&tuning, &design, |variant| states.contains(&variant)) {
         let mut record = |purpose, seconds, repeat| {
             let cell = Cell {
@@ -99,9 +99,9 @@ fn play_at(mut tuning: Tuning, max_per_s: f64) -> (Tuning, ControlledExperiment)
                             .get("prefill")
                             .and_then(|size| text::units::size(size));
                         let mib = (bytes.unwrap_or(design.prefill_bytes) >> 20) as f64;
-                        slower = 0.95 * slower + 0.01 * random.normal();
+                        drift = 0.95 * drift + 0.01 * random.normal();
                         let ms = (FIXED + PER_ENTRY * log(variant) as f64 + PER_MIB * mib)
-                            * (1.0 + slower)
+                            * (1.0 + drift)
                             + 40.0 * random.normal();
                         let recoveries = vec![Recovered {
                             service: Some(WaitTime::Ms(ms)),
@@ -147,7 +147,7 @@ fn chosen(found: &ControlledExperiment) -> &str {
     found
         .chosen
         .and_then(|variant| found.variant(variant))
-        .map_or("", |one| &one.name)
+        .map_or("", |tested| &tested.name)
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn chosen(found: &ControlledExperiment) -> &str {
 fn slow_planted_effects_are_found_within_a_fifth_and_the_idle_setting_is_called_idle() {
     let mut wrong = [0; 4];
     for seed in 0..2_000 {
-        let (_, found) = play(tuning_with(seed, 1_050.0));
+        let (_, found) = simulate(tuning_with(seed, 1_050.0));
         let is_near = |found: f64, planted: f64| (found / planted - 1.0).abs() <= 0.2;
         let right = [
             found.ms_per_entry.is_some_and(|ms| is_near(ms, PER_ENTRY)),
@@ -174,9 +174,9 @@ fn a_tuning_of_the_idle_setting_is_indifferent_by_restarts_and_by_runs() {
     for method in [Method::Restarts, Method::Runs] {
         let indifferent = (0..200).filter(|seed| {
             let mut tuning = tuning_with(*seed, 2_000.0);
-            design_of(&mut tuning).only = Some("idle".into());
-            design_of(&mut tuning).method = method;
-            play(tuning).1.outcome == Outcome::Indifferent
+            design_mut(&mut tuning).only = Some("idle".into());
+            design_mut(&mut tuning).method = method;
+            simulate(tuning).1.outcome == Outcome::Indifferent
         });
         let indifferent = indifferent.count();
         assert!(indifferent >= 190, "{method:?}: {indifferent} of 200");
@@ -186,29 +186,29 @@ fn a_tuning_of_the_idle_setting_is_indifferent_by_restarts_and_by_runs() {
 #[test]
 fn a_memory_limit_bounds_the_interval_if_the_rto_does_not() {
     let mut tuning = tuning_with(1, 5_000.0);
-    assert_eq!(chosen(&play(tuning.clone()).1), "every=25000");
+    assert_eq!(chosen(&simulate(tuning.clone()).1), "every=25000");
     tuning.limits.memory_bytes = Some(56 << 20);
-    assert_eq!(chosen(&play(tuning.clone()).1), "every=5000");
+    assert_eq!(chosen(&simulate(tuning.clone()).1), "every=5000");
     // A limit on something that was not measured counts as missed.
     tuning.limits.p99_ms = Some(20.0);
-    assert_eq!(play(tuning).1.outcome, Outcome::Impossible);
+    assert_eq!(simulate(tuning).1.outcome, Outcome::Impossible);
 }
 
 #[test]
 fn a_setting_whose_log_was_short_by_luck_is_not_kept() {
     for current in ["45000", "400000", "0"] {
         let mut tuning = tuning_with(2, 1_400.0);
-        design_of(&mut tuning)
+        design_mut(&mut tuning)
             .settings
             .insert("every".into(), current.into());
-        let (_, found) = play(tuning);
+        let (_, found) = simulate(tuning);
         assert_eq!(chosen(&found), "every=25000", "{current}");
     }
 }
 
 #[test]
 fn the_sentence_the_table_and_the_slider_show_the_same_estimate() {
-    let (tuning, found) = play(tuning_with(3, 500.0));
+    let (tuning, found) = simulate(tuning_with(3, 500.0));
     let result = TuningResult::explained(&tuning);
     assert_eq!(result.outcome, Outcome::Impossible);
     let min = found.variant(0).unwrap().p95_ms;
@@ -240,10 +240,10 @@ fn the_sentence_the_table_and_the_slider_show_the_same_estimate() {
 #[test]
 fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
     let mut tuning = tuning_with(4, 1_000.0);
-    let design = design_of(&mut tuning);
+    let design = design_mut(&mut tuning);
     design.settings.insert("every".into(), "900000".into());
     (design.only, design.fixed_writes) = (Some("every".into()), Some(500));
-    let (tuning, found) = play(tuning);
+    let (tuning, found) = simulate(tuning);
     assert!(
         !matches!(found.outcome, Outcome::Indifferent) && found.chosen != Some(0),
         "{found:?}"
@@ -254,13 +254,13 @@ fn an_interval_far_beyond_the_writes_is_not_called_harmless() {
 #[test]
 fn the_result_is_independent_of_the_pilot_and_its_state_includes_a_checkpoint() {
     for max_per_s in [700.0, 1_200.0, 1_300.0, 2_600.0, 50_000.0] {
-        let (tuning, found) = play_at(tuning_with(5, 5_000.0), max_per_s);
+        let (tuning, found) = simulate_at(tuning_with(5, 5_000.0), max_per_s);
         assert_eq!(
             (tuning.design.unwrap().writes, chosen(&found)),
             (50_000, "every=25000"),
             "{max_per_s}"
         );
     }
-    let (slow, _) = play_at(tuning_with(5, 5_000.0), 100.0);
+    let (slow, _) = simulate_at(tuning_with(5, 5_000.0), 100.0);
     assert_eq!(slow.design.unwrap().writes, 5_000);
 }

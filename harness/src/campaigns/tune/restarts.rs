@@ -371,7 +371,8 @@ impl Restarts {
         })
     }
 
-    /// Returns the system of a variant, after its first start. That start writes files, which must not happen to the state.
+    /// Returns the system of a variant, starting it once on empty nodes if needed. The first start writes files, so it
+    /// must not run on the saved state.
     async fn prepared(
         &mut self,
         variant: usize,
@@ -399,10 +400,10 @@ impl Restarts {
     async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<WaitTime> {
         let (nodes, start) = (self.nodes(), Instant::now());
         self.start(system).await?;
-        let served = timeout(limit, first_write::at_any(system, &nodes)).await;
+        let first_write_result = timeout(limit, first_write::at_any(system, &nodes)).await;
         let ms = start.elapsed().as_secs_f64() * 1e3;
-        match served {
-            Ok(served) => served.map(|()| WaitTime::Ms(ms)),
+        match first_write_result {
+            Ok(first_write_result) => first_write_result.map(|()| WaitTime::Ms(ms)),
             Err(_) => Ok(WaitTime::LongerThanMs(ms)),
         }
     }

@@ -115,15 +115,15 @@ impl Store {
     /// Returns the share of recoveries that finish in time if faults hit all checkpoint ages uniformly.
     fn within(&self, every: u64, target_ms: f64) -> f64 {
         let mut rng = workloads::seed::stream(1, "within");
-        let one = |_| {
+        let trial = |_| {
             let entries = rng.random::<f64>() * every as f64;
             f64::from(u8::from(self.recovery_ms(entries, &mut rng) <= target_ms))
         };
-        (0..2_000).map(one).sum::<f64>() / 2_000.0
+        (0..2_000).map(trial).sum::<f64>() / 2_000.0
     }
 }
 
-const QUICK: Store = Store {
+const FAST: Store = Store {
     fixed_ms: 450.0,
     ms_per_entry: 1.0 / 300.0,
     write_per_s: 5_000.0,
@@ -147,31 +147,31 @@ const VERY_SLOW: Store = Store {
 
 #[test]
 fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
-    for (name, store) in [("quick", QUICK), ("slow", SLOW), ("crawling", VERY_SLOW)] {
-        let (mut met, mut missed) = (0, 0);
+    for (name, store) in [("quick", FAST), ("slow", SLOW), ("crawling", VERY_SLOW)] {
+        let (mut chosen_meets, mut cheaper_misses) = (0, 0);
         for seed in 1..=15 {
             let (tuning, result) = store.tune(1_000.0, 600.0, seed);
             assert!(tuning.left_s() >= 0.0, "{name}, seed {seed}: over the time");
             let share =
-                |one: Option<&SettingRuns>| one.map(|one| store.within(one.number, 1_000.0));
+                |runs: Option<&SettingRuns>| runs.map(|runs| store.within(runs.number, 1_000.0));
             let (chosen, cheaper) = (share(result.chosen()), share(result.cheaper()));
-            met += u32::from(chosen.is_some_and(|share| share >= 0.9));
-            missed += u32::from(cheaper.is_some_and(|share| share <= 0.5));
+            chosen_meets += u32::from(chosen.is_some_and(|share| share >= 0.9));
+            cheaper_misses += u32::from(cheaper.is_some_and(|share| share <= 0.5));
             let tried = result.tried.iter();
             let tried: Vec<_> = tried
-                .map(|one| (one.number, one.within, one.waited.n))
+                .map(|runs| (runs.number, runs.within, runs.waited.n))
                 .collect();
             // Only shown if the test fails.
             println!("{name}, seed {seed}: {chosen:?}, {cheaper:?} of {tried:?}");
         }
-        assert!(met >= 14 && missed >= 12, "{name}: {met}, {missed} of 15");
+        assert!(chosen_meets >= 14 && cheaper_misses >= 12, "{name}: {chosen_meets}, {cheaper_misses} of 15");
     }
 }
 
 #[test]
 fn a_target_below_the_recovery_time_of_an_empty_log_is_impossible() {
     for seed in 1..=20 {
-        let (_, result) = QUICK.tune(300.0, 600.0, seed);
+        let (_, result) = FAST.tune(300.0, 600.0, seed);
         assert_eq!(result.outcome, Outcome::Impossible, "seed {seed}");
     }
 }
@@ -180,7 +180,7 @@ fn a_target_below_the_recovery_time_of_an_empty_log_is_impossible() {
 fn the_longest_tested_interval_is_chosen_if_the_log_has_no_effect() {
     let flat = Store {
         ms_per_entry: 0.0,
-        ..QUICK
+        ..FAST
     };
     let (_, result) = flat.tune(1_000.0, 600.0, 1);
     assert_eq!(result.outcome, Outcome::Found);
@@ -190,9 +190,9 @@ fn the_longest_tested_interval_is_chosen_if_the_log_has_no_effect() {
 #[test]
 fn two_minutes_are_enough_for_a_correct_recommendation() {
     for seed in 1..=10 {
-        let (tuning, result) = QUICK.tune(1_000.0, 120.0, seed);
+        let (tuning, result) = FAST.tune(1_000.0, 120.0, seed);
         assert!(tuning.left_s() >= 0.0, "seed {seed}: over the time");
         let chosen = result.chosen().expect("a setting");
-        assert!(QUICK.within(chosen.number, 1_000.0) >= 0.9, "seed {seed}");
+        assert!(FAST.within(chosen.number, 1_000.0) >= 0.9, "seed {seed}");
     }
 }

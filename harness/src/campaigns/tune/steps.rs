@@ -30,10 +30,10 @@ const BATCH: u32 = 4;
 /// With a sizing, a state is only written if this many rounds fit after it.
 const RESERVED_ROUNDS: u32 = 5;
 /// An estimate is clearly on one side of the target at this many standard errors.
-const CLEAR_ERRORS: f64 = 2.5;
-/// Further levels of an interval with an effect are tried until there are this many, as long as this share of the time
-/// remains.
-const SHOWN: (usize, f64) = (4, 0.4);
+const DECISIVE_STANDARD_ERRORS: f64 = 2.5;
+/// For an interval with an effect: the number of levels to measure for the report, and the share of the time budget
+/// that must remain to try another.
+const EXTRA_LEVELS: (usize, f64) = (4, 0.4);
 /// Initial estimates, in seconds, of a restart and of checking a run.
 const RESTART_S: f64 = 2.0;
 const CHECKING_S: f64 = 5.0;
@@ -180,7 +180,7 @@ impl Planner<'_> {
                 let never_ends = self
                     .found
                     .variant(level.variant)
-                    .is_some_and(|one| one.is_censored());
+                    .is_some_and(|tested_variant| tested_variant.is_censored());
                 if !never_ends
                     && !self
                         .found
@@ -194,30 +194,30 @@ impl Planner<'_> {
         let levels = self.found.levels(self.factor);
         let chosen = levels
             .iter()
-            .position(|(_, one)| Some(one.variant) == self.found.chosen);
+            .position(|(_, tested_variant)| Some(tested_variant.variant) == self.found.chosen);
         let deciding = chosen.map_or(0..1, |at| at..at + 2);
         let mut is_open = self
             .found
             .variant(BASELINE)
             .is_none_or(|current| current.recoveries.len() < SUFFICIENT_PAIRS);
-        for (at, (_, one)) in levels.iter().enumerate() {
+        for (at, (_, tested_variant)) in levels.iter().enumerate() {
             let is_near = self
                 .tuning
                 .target
                 .rto_ms
-                .is_some_and(|rto| (one.p95_ms - rto).abs() < CLEAR_ERRORS * one.p95_error_ms);
-            let wanted = if deciding.contains(&at) {
+                .is_some_and(|rto| (tested_variant.p95_ms - rto).abs() < DECISIVE_STANDARD_ERRORS * tested_variant.p95_error_ms);
+            let min_recoveries = if deciding.contains(&at) {
                 FINAL_RECOVERIES
             } else {
                 SUFFICIENT_PAIRS
             };
-            is_open |= !one.is_censored()
-                && (one.recoveries.len() < wanted || is_near && deciding.contains(&at));
+            is_open |= !tested_variant.is_censored()
+                && (tested_variant.recoveries.len() < min_recoveries || is_near && deciding.contains(&at));
         }
         // The levels are compared with each other, so they are measured in the same rounds.
-        if is_open || levels.iter().any(|(_, one)| open.contains(&one.variant)) {
-            let ending = levels.iter().filter(|(_, one)| !one.is_censored());
-            open.extend(ending.map(|(_, one)| one.variant).chain([BASELINE]));
+        if is_open || levels.iter().any(|(_, tested_variant)| open.contains(&tested_variant.variant)) {
+            let uncensored = levels.iter().filter(|(_, tested_variant)| !tested_variant.is_censored());
+            open.extend(uncensored.map(|(_, tested_variant)| tested_variant.variant).chain([BASELINE]));
             let smaller = self.sizing.iter().flat_map(|sizing| &sizing.smaller);
             open.extend(smaller.map(|state| state.variant));
         }
@@ -235,32 +235,32 @@ impl Planner<'_> {
         } else {
             MIN_PAIRS
         };
-        if tried.len() < 2 || rows().any(|one| one.recoveries.len() < needed && !one.is_censored())
+        if tried.len() < 2 || rows().any(|tested_variant| tested_variant.recoveries.len() < needed && !tested_variant.is_censored())
         {
             return None;
         }
         let costs_differ = self.found.chosen != Some(BASELINE)
-            && rows().any(|one| one.misses.iter().any(|miss| *miss != Miss::Rto));
-        if !self.found.matters && !costs_differ && !rows().any(|one| one.is_censored()) {
+            && rows().any(|tested_variant| tested_variant.misses.iter().any(|miss| *miss != Miss::Rto));
+        if !self.found.matters && !costs_differ && !rows().any(|tested_variant| tested_variant.is_censored()) {
             return None;
         }
-        let retained = tried
+        let longest_acceptable = tried
             .iter()
             .copied()
-            .rfind(|at| tested(*at).is_some_and(|one| !one.is_too_rare()));
-        let from = retained.map_or(0, |at| at + 1);
+            .rfind(|at| tested(*at).is_some_and(|tested_variant| !tested_variant.is_too_rare()));
+        let from = longest_acceptable.map_or(0, |at| at + 1);
         let to = tried
             .iter()
             .copied()
             .find(|at| *at >= from)
             .unwrap_or(levels.len());
-        let between = (from < to && (retained.is_some() || self.shorter_may_help(to)))
+        let between = (from < to && (longest_acceptable.is_some() || self.shorter_may_help(to)))
             .then_some((from + to) / 2);
         let has_room = self.design.method == Method::Restarts
-            && tried.len() < SHOWN.0
-            && self.left_s > SHOWN.1 * self.tuning.budget_s;
-        let shown = || (tried[0]..levels.len()).rfind(|at| has_room && tested(*at).is_none());
-        let variant = levels[between.or_else(shown)?].variant;
+            && tried.len() < EXTRA_LEVELS.0
+            && self.left_s > EXTRA_LEVELS.1 * self.tuning.budget_s;
+        let extra_level = || (tried[0]..levels.len()).rfind(|at| has_room && tested(*at).is_none());
+        let variant = levels[between.or_else(extra_level)?].variant;
         (self.left_s >= (2 * MIN_PAIRS) as f64 * self.trial_s(variant)).then_some(variant)
     }
 
@@ -278,13 +278,13 @@ impl Planner<'_> {
             .is_none_or(|(ms, rto)| ms < rto)
     }
 
-    fn seconds(&self, is_like: impl Fn(Purpose) -> bool) -> Option<f64> {
+    fn seconds(&self, predicate: impl Fn(Purpose) -> bool) -> Option<f64> {
         let matching = self
             .tuning
             .trials
             .iter()
             .rev()
-            .filter(|trial| trial.purpose.is_some_and(&is_like));
+            .filter(|trial| trial.purpose.is_some_and(&predicate));
         mean(&Vec::from_iter(
             matching.take(SUFFICIENT_PAIRS).map(|trial| trial.seconds),
         ))

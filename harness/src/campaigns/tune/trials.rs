@@ -308,7 +308,7 @@ impl Trials<'_> {
         if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
             self.provide_bases(restarts, sizing, setting).await?;
             self.has_bases = true;
-            // Its own record keeps this time out of the estimate for the next state.
+            // Record this time separately, so that it does not inflate the estimate for the next state.
             self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
         }
         let left = Span::whole_seconds(self.left());
@@ -470,7 +470,7 @@ impl Trials<'_> {
                 .await
             {
                 Err(Failure::Usage(why)) => self.note(&format!("skipping the power loss: {why}")),
-                made => return made,
+                run_result => return run_result,
             }
         }
         let scenario = match self.tuning.after {
@@ -494,7 +494,7 @@ impl Trials<'_> {
         } else {
             ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS)
         };
-        let apart = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
+        let spacing = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
         let mut checked = self.checked(variant)?;
         if self.sizing.is_some() {
             checked.spec.prefill.0 = checked.spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
@@ -507,7 +507,7 @@ impl Trials<'_> {
             wanted: faults,
             ..self.cell(variant)
         };
-        let pauses = (apart / 2, apart / 3);
+        let pauses = (spacing / 2, spacing / 3);
         match self.make(checked, &mut cell, pauses, seed).await? {
             Some(repeat) => self.append(Some(purpose), self.number(variant), cell, repeat),
             None => Ok(()),

@@ -37,37 +37,37 @@ struct Measured {
 }
 
 fn families() -> [Family; 5] {
-    let one = History {
+    let baseline = History {
         processes: 10,
         seed: 1,
         ..History::default()
     };
     let stale = History {
         planted: Some(Planted::StaleRead),
-        ..one.clone()
+        ..baseline.clone()
     };
     let unique = History {
         model: Kind::Register,
         processes: 50,
         values: 0,
-        ..one.clone()
+        ..baseline.clone()
     };
     let keys = History {
         model: Kind::KeyValue,
         processes: 100,
         keys: 100,
         crashed: 0.01,
-        ..one.clone()
+        ..baseline.clone()
     };
     let lists = History {
         model: Kind::ListAppend,
         processes: 20,
         keys: 10,
         values: 0,
-        ..one.clone()
+        ..baseline.clone()
     };
     [
-        ("cas-register", one),
+        ("cas-register", baseline),
         ("stale read", stale),
         ("unique values", unique),
         ("key-value", keys),
@@ -119,17 +119,17 @@ fn measure(
     progress: &Progress,
 ) -> Result<Measured> {
     progress.phase("bench", &format!("{name}, {operations} operations"));
-    let wanted = History {
+    let parameters = History {
         operations: operations as usize,
         ..history.clone()
     };
-    let expected = match wanted.planted {
+    let expected = match parameters.planted {
         Some(_) => Validity::Invalid,
         None => Validity::Valid,
     };
     let failed = |error| Failure::harness(format!("{name}: {error}"));
-    let history = wanted.generate().map_err(failed)?;
-    let model = wanted.model.to_string();
+    let history = parameters.generate().map_err(failed)?;
+    let model = parameters.model.to_string();
     let mut checkers = checker::checkers_for(&model).map_err(Failure::harness)?;
     checkers.retain(|checker| checker.name() != "stats");
     let budget = Budget {
@@ -138,7 +138,7 @@ fn measure(
     };
     let mut fastest = f64::INFINITY;
     for _ in 0..repeats {
-        let began = Instant::now();
+        let started_at = Instant::now();
         for checker in &checkers {
             let validity = checker.decide(&history, budget);
             if validity != expected {
@@ -147,7 +147,7 @@ fn measure(
                 )));
             }
         }
-        fastest = fastest.min(began.elapsed().as_secs_f64());
+        fastest = fastest.min(started_at.elapsed().as_secs_f64());
     }
     Ok(Measured {
         operations,

@@ -70,12 +70,12 @@ async fn measure(args: &BenchInterpreter) -> Result<(u64, Duration, u64)> {
     let counts = interpreter.counts();
     let mut generator = Limit::new(args.ops, workload.generator(1));
     let (_stop, mut stopped) = watch::channel(false);
-    let began = Instant::now();
+    let started_at = Instant::now();
     interpreter
         .run(&mut generator, &mut recorder, &mut stopped)
         .await?;
     recorder.finish()?;
-    let elapsed = began.elapsed();
+    let elapsed = started_at.elapsed();
     let counts = *counts.borrow();
     let done = counts.ok + counts.fail + counts.info;
     Ok((done, elapsed, history.metadata()?.len()))

@@ -75,7 +75,7 @@ impl Case {
         files.sort();
         Ok(Self {
             files,
-            finding: finding_of(directory.path()),
+            finding: find_finding(directory.path()),
             settings: description
                 .map(|store| store.resolve_settings(&chosen))
                 .transpose()?
@@ -104,11 +104,11 @@ impl Case {
 
 /// Lists all files except those in the servers' data directories. Symbolic links may point anywhere, so they are
 /// skipped.
-fn list(run: &Path, below: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in run.join(below).read_dir()? {
+fn list(run: &Path, relative: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in run.join(relative).read_dir()? {
         let entry = entry?;
-        let (path, kind) = (below.join(entry.file_name()), entry.file_type()?);
-        let is_data = below.parent() == Some(Path::new("nodes"));
+        let (path, kind) = (relative.join(entry.file_name()), entry.file_type()?);
+        let is_data = relative.parent() == Some(Path::new("nodes"));
         if kind.is_file() {
             files.push(path);
         } else if kind.is_dir() && !is_data && !path.ends_with("__pycache__") {
@@ -119,7 +119,7 @@ fn list(run: &Path, below: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
 }
 
 /// Returns the finding that a run shows, if it is the run of a finding in an exploration.
-fn finding_of(run: &Path) -> Option<MergedFinding> {
+fn find_finding(run: &Path) -> Option<MergedFinding> {
     let exploration = run.ancestors().find(|path| Store::exists_at(path))?;
     let mut findings = Store::at(exploration).summary().ok()?.findings.into_iter();
     findings.find(|merged| exploration.join(&merged.finding.run) == run)
@@ -127,10 +127,10 @@ fn finding_of(run: &Path) -> Option<MergedFinding> {
 
 type Archive = tar::Builder<GzEncoder<Vec<u8>>>;
 
-/// Adds a text file with the owner, mode and modification time of the file `like`.
-fn add_text(archive: &mut Archive, path: &Path, text: &str, like: &Path) -> io::Result<()> {
+/// Adds a text file with the owner, mode and modification time of the file `template`.
+fn add_text(archive: &mut Archive, path: &Path, text: &str, template: &Path) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
-    header.set_metadata(&like.metadata()?);
+    header.set_metadata(&template.metadata()?);
     header.set_size(text.len() as u64);
     archive.append_data(&mut header, path, text.as_bytes())
 }

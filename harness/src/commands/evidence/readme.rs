@@ -72,7 +72,7 @@ fn steps<'h>(
 ) -> Vec<String> {
     let end = operations
         .clone()
-        .map(|one| one.completion.unwrap_or(one.invocation).time)
+        .map(|entry| entry.completion.unwrap_or(entry.invocation).time)
         .max();
     let faults = case
         .faults
@@ -98,7 +98,7 @@ fn steps<'h>(
             ),
         ))
     });
-    let requests = operations.map(|one| (one.invocation.time, request(case, one)));
+    let requests = operations.map(|entry| (entry.invocation.time, request(case, entry)));
     let steps = requests.chain(faults).sorted();
     steps.map(|(_, step)| step).collect()
 }
@@ -283,18 +283,18 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         let shown = Explanation::from_verdict(verdict)
             .map(|why| why.operations)
             .unwrap_or_default();
-        let core = operations.iter().filter(|one| {
+        let core = operations.iter().filter(|entry| {
             shown
                 .iter()
-                .any(|shown| shown.index == one.invocation.index)
+                .any(|shown| shown.index == entry.invocation.index)
         });
-        for one in core.clone() {
+        for entry in core.clone() {
             let on_key: Vec<usize> = operations
                 .iter()
-                .filter(|other| other.op().key() == one.op().key())
+                .filter(|other| other.op().key() == entry.op().key())
                 .map(|other| other.invoked_at)
                 .collect();
-            let at = on_key.partition_point(|other| *other < one.invoked_at);
+            let at = on_key.partition_point(|other| *other < entry.invoked_at);
             around.extend(
                 on_key
                     .into_iter()
@@ -337,7 +337,7 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         case,
         operations
             .iter()
-            .filter(|one| around.contains(&one.invoked_at)),
+            .filter(|entry| around.contains(&entry.invoked_at)),
     );
     Ok([
         ("README.md", readme.markdown()),

@@ -81,26 +81,26 @@ pub fn run(args: &Try) -> Result<u8> {
                 passed: true,
             },
         };
-        let tried = tokio::select! {
-            tried = trial.attempt(has_helpers) => Ok(tried),
+        let trial_result = tokio::select! {
+            trial_result = trial.attempt(has_helpers) => Ok(trial_result),
             _ = hangup.recv() => Err(129),
             _ = interrupt.recv() => Err(130),
             _ = terminate.recv() => Err(143),
         };
-        let ended = trial.environment.teardown().await;
-        let tried = match tried {
-            Ok(tried) => tried,
-            Err(code) => return Ok(ended.map(|()| code)?),
+        let teardown_result = trial.environment.teardown().await;
+        let trial_result = match trial_result {
+            Ok(trial_result) => trial_result,
+            Err(code) => return Ok(teardown_result.map(|()| code)?),
         };
-        if tried.is_err() || !trial.report.passed {
+        if trial_result.is_err() || !trial.report.passed {
             let note = format!(
                 "logs and data are in {} until the next try",
                 directory.keep().display()
             );
             trial.report.step("logs", &note);
         }
-        tried?;
-        ended?;
+        trial_result?;
+        teardown_result?;
         let mut report = trial.report;
         report.step(
             "end",
@@ -130,17 +130,17 @@ impl Trial {
         for (name, version) in self.system.versions() {
             self.report.step("version", &format!("{name}: {version}"));
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         self.system.setup(self.environment.clone()).await?;
         self.start_missing().await?;
-        let took = began.elapsed().as_secs_f64();
+        let elapsed_s = started_at.elapsed().as_secs_f64();
         let leader = self.leader().await;
         let count = self.environment.nodes().len();
         let leadership = match &leader {
             Some(id) => format!("{id} is the leader"),
             None => "no server reports being the leader".into(),
         };
-        let ready = format!("{count} servers, ready after {took:.1} s; {leadership}");
+        let ready = format!("{count} servers, ready after {elapsed_s:.1} s; {leadership}");
         self.report.step("ready", &ready);
         if has_helpers {
             tokio::time::sleep(HELPER_FAILURE_WAIT).await;
@@ -155,8 +155,8 @@ impl Trial {
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
-            let wrong = compare(&op, &outcome, &expected);
-            self.report.operation(&op, &outcome, &lines, wrong);
+            let mismatch = compare(&op, &outcome, &expected);
+            self.report.operation(&op, &outcome, &lines, mismatch);
         }
         self.read_from_others(&node).await?;
         if count > 1 {
@@ -176,23 +176,23 @@ impl Trial {
             if node.id() == requested {
                 continue;
             }
-            let the_same = format!("the same read from {}:", node.id());
-            self.report.step("others", &the_same);
+            let heading = format!("the same read from {}:", node.id());
+            self.report.step("others", &heading);
             let mut client = self.system.connect(node.id()).await?;
             // Replicas may receive the write a little later.
-            let began = Instant::now();
-            let (outcome, lines, wrong) = loop {
+            let started_at = Instant::now();
+            let (outcome, lines, mismatch) = loop {
                 let (outcome, lines) = client.trace(read, self.deadline()).await;
-                let wrong = match &outcome {
+                let mismatch = match &outcome {
                     Outcome::Ok(_) => compare(read, &outcome, &expected),
                     _ => None,
                 };
-                if wrong.is_none() || began.elapsed() >= REPLICATION_TIMEOUT {
-                    break (outcome, lines, wrong);
+                if mismatch.is_none() || started_at.elapsed() >= REPLICATION_TIMEOUT {
+                    break (outcome, lines, mismatch);
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             };
-            self.report.operation(read, &outcome, &lines, wrong);
+            self.report.operation(read, &outcome, &lines, mismatch);
         }
         Ok(())
     }
@@ -202,16 +202,16 @@ impl Trial {
         if let Some(leader) = leader {
             return Ok(leader);
         }
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut has_warned = false;
         if let Some(read) = self.ops.iter().find(|op| op.is_read_only()) {
-            while began.elapsed() < self.ready_timeout() {
+            while started_at.elapsed() < self.ready_timeout() {
                 for node in self.environment.nodes() {
                     let mut client = self.system.connect(node.id()).await?;
                     match client.invoke(read, self.deadline()).await {
                         Outcome::Ok(_) => return Ok(node.id().clone()),
                         Outcome::Fail(why) | Outcome::Info(why)
-                            if !has_warned && began.elapsed() > REPLICATION_TIMEOUT =>
+                            if !has_warned && started_at.elapsed() > REPLICATION_TIMEOUT =>
                         {
                             has_warned = true;
                             eprintln!(
@@ -268,10 +268,10 @@ impl Trial {
         newest.map(|(_, id)| id)
     }
 
-    /// Kills all servers except `but`, and waits until they have exited.
-    async fn kill(&self, but: Option<&NodeId>) -> Result<()> {
+    /// Kills all servers except `survivor`, and waits until they have exited.
+    async fn kill(&self, survivor: Option<&NodeId>) -> Result<()> {
         for node in self.environment.nodes() {
-            if Some(node.id()) != but {
+            if Some(node.id()) != survivor {
                 servers::kill(self.system.as_ref(), node.as_ref(), KILL_TIMEOUT).await?;
             }
         }
@@ -296,10 +296,10 @@ impl Trial {
     /// Kills and restarts all servers, and checks that the reads still return the last values.
     async fn restart_and_read(&mut self) -> Result<()> {
         self.kill(None).await?;
-        let began = Instant::now();
+        let started_at = Instant::now();
         self.start_missing().await?;
-        let took = began.elapsed().as_secs_f64();
-        let started = format!("all servers were killed and started again, ready after {took:.1} s");
+        let elapsed_s = started_at.elapsed().as_secs_f64();
+        let started = format!("all servers were killed and started again, ready after {elapsed_s:.1} s");
         self.report.step("again", &started);
         let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
@@ -307,26 +307,26 @@ impl Trial {
         reads.retain(Op::is_read_only);
         if let Some(read) = reads.first() {
             // Some stores report readiness long before they can serve.
-            let began = Instant::now();
+            let started_at = Instant::now();
             while !matches!(client.invoke(read, self.deadline()).await, Outcome::Ok(_))
-                && began.elapsed() < self.ready_timeout()
+                && started_at.elapsed() < self.ready_timeout()
             {
                 client.disconnect();
             }
-            let took = began.elapsed().as_secs_f64();
-            let served = if began.elapsed() < self.ready_timeout() {
-                format!("the first read succeeded {took:.1} s after that")
+            let elapsed_s = started_at.elapsed().as_secs_f64();
+            let served = if started_at.elapsed() < self.ready_timeout() {
+                format!("the first read succeeded {elapsed_s:.1} s after that")
             } else {
-                format!("no read succeeded in the {took:.0} s after that")
+                format!("no read succeeded in the {elapsed_s:.0} s after that")
             };
             self.report.step("again", &served);
         }
         for op in reads.iter().rev().unique() {
             let expected = self.store.apply(op);
             let (outcome, lines) = client.trace(op, self.deadline()).await;
-            let wrong = compare(op, &outcome, &expected);
-            let wrong = wrong.map(|wrong| format!("{wrong}: the restart lost the data"));
-            self.report.operation(op, &outcome, &lines, wrong);
+            let mismatch = compare(op, &outcome, &expected);
+            let mismatch = mismatch.map(|mismatch| format!("{mismatch}: the restart lost the data"));
+            self.report.operation(op, &outcome, &lines, mismatch);
         }
         Ok(())
     }
@@ -446,27 +446,27 @@ fn compare(
         (Outcome::Ok(_), Err(why)) => Some(format!("it succeeded, but should have failed: {why}")),
         // Any id and any fencing token are acceptable.
         (Outcome::Ok(_), Ok(_)) if matches!(op, Op::Generate { .. } | Op::Acquire { .. }) => None,
-        (Outcome::Ok(given), Ok(expected)) => {
+        (Outcome::Ok(actual), Ok(expected)) => {
             let is_set = op
                 .key()
                 .is_some_and(|key| store::object_type(key) == store::ObjectType::Set);
-            let same = match (given, expected) {
-                (Ret::List(given), Ret::List(expected)) if is_set => {
-                    let mut given = given.clone();
-                    given.sort_unstable();
-                    given == *expected
+            let same = match (actual, expected) {
+                (Ret::List(actual), Ret::List(expected)) if is_set => {
+                    let mut actual = actual.clone();
+                    actual.sort_unstable();
+                    actual == *expected
                 }
                 // Each store numbers the events in its own way, so only values are compared.
-                (Ret::Map(given), Ret::Map(expected)) if matches!(op, Op::Watch { .. }) => given
+                (Ret::Map(actual), Ret::Map(expected)) if matches!(op, Op::Watch { .. }) => actual
                     .iter()
-                    .map(|one| &one.1)
-                    .eq(expected.iter().map(|one| &one.1)),
-                _ => given == expected,
+                    .map(|event| &event.1)
+                    .eq(expected.iter().map(|event| &event.1)),
+                _ => actual == expected,
             };
             (!same).then(|| {
                 format!(
                     "it returned {}, expected {}",
-                    format_result(given),
+                    format_result(actual),
                     format_result(expected)
                 )
             })
@@ -500,11 +500,11 @@ impl Report {
         }
     }
 
-    fn operation(&mut self, op: &Op, outcome: &Outcome, lines: &[String], wrong: Option<String>) {
-        self.passed &= wrong.is_none();
+    fn operation(&mut self, op: &Op, outcome: &Outcome, lines: &[String], mismatch: Option<String>) {
+        self.passed &= mismatch.is_none();
         let verdict = match outcome {
             Outcome::Ok(Ret::Done) => "ok".to_owned(),
-            Outcome::Ok(given) => format!("ok: {}", format_result(given)),
+            Outcome::Ok(actual) => format!("ok: {}", format_result(actual)),
             Outcome::Fail(reason) if op.is_read_only() => format!("fail: {reason}"),
             Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),
             Outcome::Info(reason) => format!("info, so it may have happened: {reason}"),
@@ -512,7 +512,7 @@ impl Report {
         let requested = format!("{{{}}}", single::encode_request(op));
         if self.json {
             self.lines.push(json!({
-                "step": "operation", "operation": requested, "network": lines, "taken for": verdict, "wrong": wrong,
+                "step": "operation", "operation": requested, "network": lines, "taken for": verdict, "wrong": mismatch,
             }));
             return;
         }
@@ -521,8 +521,8 @@ impl Report {
             print_escaped(format_args!("      {line}"));
         }
         print_escaped(format_args!("      {verdict}"));
-        if let Some(wrong) = wrong {
-            print_escaped(format_args!("      WRONG: {wrong}"));
+        if let Some(mismatch) = mismatch {
+            print_escaped(format_args!("      WRONG: {mismatch}"));
         }
     }
 }

@@ -16,9 +16,9 @@ use systems::backups::INTERVAL_SETTING;
 const SHARES_OF_RPO: [f64; 3] = [0.2, 0.5, 0.9];
 /// Used in place of the RPO if only an RTO is given.
 const DEFAULT_RPO: Duration = Duration::from_secs(15);
-/// A loss waits for up to one interval, so at least this many of the longest interval must fit into the time.
+/// Each data loss is delayed by up to one interval, so the longest interval must fit into the time this many times.
 const MIN_INTERVALS_IN_TIME: f64 = 12.0;
-/// Estimated seconds of a run besides that wait, and of a run without faults.
+/// Estimated seconds of a run apart from that delay, and of a control run.
 const RUN_OVERHEAD_S: f64 = 20.0;
 const CONTROL_S: f64 = 25.0;
 
@@ -34,7 +34,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
             base.system
         )));
     }
-    let foreign = [
+    let unsupported_flags = [
         ("--memory", args.memory.is_some()),
         ("--p99", args.p99.is_some()),
         ("--disk", args.disk.is_some()),
@@ -50,7 +50,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
                 .is_some_and(|key| key != INTERVAL_SETTING),
         ),
     ];
-    if let Some((flag, _)) = foreign.iter().find(|(_, is_given)| *is_given) {
+    if let Some((flag, _)) = unsupported_flags.iter().find(|(_, is_given)| *is_given) {
         return Err(Failure::usage(format!(
             "{flag}: --after lose-everything varies only {INTERVAL_SETTING}, against --rpo and --rto"
         )));
@@ -78,7 +78,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
         };
         args.values.iter().map(parse).try_collect()?
     };
-    // Without a spec file, this is a load that fills the log, which a backup does not contain.
+    // Drop the default background load: it only fills the log, which a backup does not contain.
     base.background
         .take_if(|_| args.from.is_none() && args.sizing.write_rate.is_none());
     let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
@@ -122,12 +122,12 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
 
 /// Returns the intervals to try, in seconds.
 fn intervals(rpo: Duration, time: Duration) -> Vec<u64> {
-    let reach = rpo
+    let max_interval_s = rpo
         .as_secs_f64()
         .min(time.as_secs_f64() / MIN_INTERVALS_IN_TIME);
     SHARES_OF_RPO
         .iter()
-        .map(|share| ((reach * share) as u64).max(1))
+        .map(|share| ((max_interval_s * share) as u64).max(1))
         .dedup()
         .collect()
 }

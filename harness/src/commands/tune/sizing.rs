@@ -10,7 +10,7 @@ use results::tune::Sizing;
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 
-/// The state of a tuning that is not given one. It is reduced if the store is too slow for it.
+/// Default state size. It is reduced if the store is too slow for it.
 const DEFAULT_STATE_BYTES: u64 = 64 << 20;
 const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;

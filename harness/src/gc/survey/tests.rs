@@ -26,27 +26,27 @@ fn claims(root: &Path, run: &Path) -> Vec<Claim> {
 #[test]
 fn failed_runs_and_the_latest_run_have_claims() {
     let root = tempfile::tempdir().unwrap();
-    let fine = run(root.path(), "a", 1, "valid");
-    let doubtful = run(root.path(), "a", 2, "unknown");
-    let bad = run(root.path(), "a", 3, "invalid");
+    let valid_run = run(root.path(), "a", 1, "valid");
+    let unknown_run = run(root.path(), "a", 2, "unknown");
+    let invalid_run = run(root.path(), "a", 3, "invalid");
     let newest = run(root.path(), "b", 4, "valid");
-    assert_eq!(claims(root.path(), &fine), []);
-    assert_eq!(claims(root.path(), &doubtful), []);
-    assert_eq!(claims(root.path(), &bad), [Claim::Failed]);
+    assert_eq!(claims(root.path(), &valid_run), []);
+    assert_eq!(claims(root.path(), &unknown_run), []);
+    assert_eq!(claims(root.path(), &invalid_run), [Claim::Failed]);
     assert_eq!(claims(root.path(), &newest), [Claim::Latest]);
 }
 
 #[test]
 fn a_locked_or_recently_modified_run_may_be_in_progress() {
     let root = tempfile::tempdir().unwrap();
-    let held = run(root.path(), "a", 1, "valid");
-    let cut = run(root.path(), "a", 2, "");
+    let locked = run(root.path(), "a", 1, "valid");
+    let unfinished = run(root.path(), "a", 2, "");
     run(root.path(), "a", 3, "valid");
-    let lock = DirLock::take(&held).unwrap();
-    assert_eq!(claims(root.path(), &held), [Claim::GoingOn]);
-    assert_eq!(claims(root.path(), &cut), [Claim::GoingOn]);
+    let lock = DirLock::take(&locked).unwrap();
+    assert_eq!(claims(root.path(), &locked), [Claim::GoingOn]);
+    assert_eq!(claims(root.path(), &unfinished), [Claim::GoingOn]);
     drop(lock);
-    assert_eq!(claims(root.path(), &held), []);
+    assert_eq!(claims(root.path(), &locked), []);
 }
 
 #[test]
@@ -75,15 +75,15 @@ fn foreign_directories_and_symlinks_are_ignored() {
 #[test]
 fn a_run_that_never_started_is_distinguished_from_a_directory_with_user_files() {
     let root = tempfile::tempdir().unwrap();
-    let left = RunDir::create(root.path(), "a", 7).unwrap();
-    fs::write(left.log(), "run begins\n").unwrap();
-    left.node("n1").unwrap();
+    let abandoned = RunDir::create(root.path(), "a", 7).unwrap();
+    fs::write(abandoned.log(), "run begins\n").unwrap();
+    abandoned.node("n1").unwrap();
     let used = RunDir::create(root.path(), "a", 8).unwrap();
     fs::write(used.path().join("notes.txt"), "mine\n").unwrap();
     fs::create_dir_all(root.path().join("a/20260102-plans")).unwrap();
     let found = survey(root.path()).unwrap();
     let listed: Vec<(&Path, bool)> = found.iter().map(|f| (f.path.as_path(), f.empty)).collect();
-    let path = fs::canonicalize(left.path()).unwrap();
+    let path = fs::canonicalize(abandoned.path()).unwrap();
     assert_eq!(listed, [(path.as_path(), true)]);
     assert_eq!(found[0].claims, BTreeSet::new());
     let _lock = DirLock::take(&path).unwrap();

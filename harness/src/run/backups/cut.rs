@@ -57,7 +57,7 @@ pub struct Cut<'a> {
     bounds: Vec<(Option<Bound<'a>>, Option<Bound<'a>>)>,
     /// The acknowledgement times of all missing appends.
     missing_appends: Vec<u64>,
-    /// Contents that no moment explains.
+    /// Describes contents that no point in the history can explain.
     impossible: Option<String>,
 }
 
@@ -88,13 +88,13 @@ impl Writes {
                     continue;
                 }
             };
-            let of_key = objects.entry(key.clone()).or_default();
+            let key_writes = objects.entry(key.clone()).or_default();
             if !matches!(
                 operation.completion.map(|event| &event.phase),
                 Some(Phase::Fail(_))
             ) {
                 let acknowledged = operation.completion.filter(|_| operation.is_ok());
-                of_key.push(Write {
+                key_writes.push(Write {
                     value,
                     invoked: operation.invocation.time,
                     acknowledged: acknowledged.map(|event| event.time),
@@ -240,8 +240,8 @@ impl<'a> Cut<'a> {
         let mut last: Option<Bound<'a>> = None;
         for element in elements {
             let Some(append) = rest.remove(&Value::Int(*element)) else {
-                let is_twice = elements.iter().filter(|other| *other == element).count() > 1;
-                let how = if is_twice {
+                let is_duplicate = elements.iter().filter(|other| *other == element).count() > 1;
+                let how = if is_duplicate {
                     "twice"
                 } else {
                     "although no such append can have happened"
@@ -282,7 +282,7 @@ impl<'a> Cut<'a> {
             .iter()
             .map(|write| write.included(key))
             .min_by_key(|write| write.time);
-        let overwritable = sources
+        let last_acknowledged_at = sources
             .iter()
             .map(|write| write.acknowledged.unwrap_or(u64::MAX))
             .max();
@@ -294,7 +294,7 @@ impl<'a> Cut<'a> {
         }
         let later = writes
             .iter()
-            .filter(|write| overwritable.is_none_or(|time| write.invoked > time));
+            .filter(|write| last_acknowledged_at.is_none_or(|time| write.invoked > time));
         let missing = later
             .filter_map(|write| write.missing(key))
             .min_by_key(|write| write.time);
@@ -302,8 +302,9 @@ impl<'a> Cut<'a> {
         Ok(())
     }
 
-    /// Returns what is wrong with a backup that was taken during `taken`, as the rest of a sentence about it.
-    pub fn violation(&self, taken: Range<u64>, is_point_in_time: bool) -> Option<String> {
+    /// Returns what is wrong with a backup that was taken during `period`, as a verb phrase such as "lacks a write
+    /// ...".
+    pub fn violation(&self, period: Range<u64>, is_point_in_time: bool) -> Option<String> {
         let included = self
             .bounds
             .iter()
@@ -314,11 +315,11 @@ impl<'a> Cut<'a> {
             .iter()
             .filter_map(|(_, missing)| missing.clone())
             .min_by_key(|write| write.time);
-        if let Some(first) = missing.as_ref().filter(|write| write.time < taken.start) {
+        if let Some(first) = missing.as_ref().filter(|write| write.time < period.start) {
             let count = self
                 .missing_appends
                 .iter()
-                .filter(|time| **time < taken.start)
+                .filter(|time| **time < period.start)
                 .count();
             let writes = if count > 1 {
                 format!("at least {count} writes that were")
@@ -331,16 +332,16 @@ impl<'a> Cut<'a> {
                 seconds(first.time)
             ));
         }
-        if let Some(last) = included.as_ref().filter(|write| write.time > taken.end) {
+        if let Some(last) = included.as_ref().filter(|write| write.time > period.end) {
             return Some(format!(
                 "has {}, which was only written at {}, after it had finished",
                 last.name(),
                 seconds(last.time)
             ));
         }
-        let of_all_keys = [(included, missing)];
+        let global_bounds = [(included, missing)];
         let mut pairs = if is_point_in_time {
-            of_all_keys.iter()
+            global_bounds.iter()
         } else {
             self.bounds.iter()
         };

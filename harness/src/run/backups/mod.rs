@@ -45,7 +45,7 @@ enum Record {
         error: String,
     },
     Verified(Verified),
-    /// The backups that were not to be verified.
+    /// The backups that the policy excludes from verification.
     Skipped {
         backups: Vec<u32>,
     },
@@ -54,7 +54,7 @@ enum Record {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Taken {
     backup: u32,
-    /// The backups that it is an increment to.
+    /// The earlier backups that an incremental backup depends on.
     bases: Vec<u32>,
     nodes: Vec<String>,
     began: u64,
@@ -76,7 +76,7 @@ struct Verified {
     loss: Option<cut::Loss>,
 }
 
-/// Returns the system's backups if a run is to take any: to restore them, or because their interval is set.
+/// Returns the system's backup interface if the run needs backups: a fault restores them, or their interval is set.
 pub(super) fn wanted<'a>(
     spec: &Spec,
     kinds: &[Kind],

@@ -25,7 +25,8 @@ const MIN_READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a failed read, before the next server is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// Verifies the backups, and removes all but the first invalid one. It stops there, since a failed restore may take long.
+/// Verifies the backups up to the first invalid one, since a failed restore may take long. Keeps that backup and
+/// removes the rest.
 pub async fn verify(
     prepared: &Prepared,
     directory: &RunDir,
@@ -68,9 +69,9 @@ pub async fn verify(
     let (mut chosen, skipped): (Vec<_>, Vec<_>) = all.into_iter().partition(|(taken, _)| {
         verifier.policy.verifies_all
             || Some(taken.backup) == last
-            || verifier.loss_of(taken).is_some()
+            || verifier.loss_interval(taken).is_some()
     });
-    chosen.sort_by_key(|(taken, _)| verifier.loss_of(taken).is_none());
+    chosen.sort_by_key(|(taken, _)| verifier.loss_interval(taken).is_none());
     if !skipped.is_empty() {
         output.append(&Record::Skipped {
             backups: skipped.iter().map(|(taken, _)| taken.backup).collect(),
@@ -115,7 +116,7 @@ struct Verifier<'a> {
 
 impl Verifier<'_> {
     /// If a fault restored this backup, returns the interval from the data loss to the start of the restore.
-    fn loss_of(&self, taken: &Taken) -> Option<Range<u64>> {
+    fn loss_interval(&self, taken: &Taken) -> Option<Range<u64>> {
         let lost = super::verdict::losses(&self.faults)
             .find(|(_, backup)| *backup == taken.backup)?
             .0;
@@ -141,8 +142,8 @@ impl Verifier<'_> {
         reads.retain(|read| self.ctx.system.supports(read));
         let contents = async {
             nemesis::restore(self.ctx, backup).await?;
-            let shares = reads.chunks(reads.len().div_ceil(READERS).max(1));
-            Ok(try_join_all(shares.map(|reads| self.read(reads)))
+            let batches = reads.chunks(reads.len().div_ceil(READERS).max(1));
+            Ok(try_join_all(batches.map(|reads| self.read(reads)))
                 .await?
                 .concat())
         };
@@ -164,7 +165,7 @@ impl Verifier<'_> {
                 let has_lists = reads.iter().any(|read| matches!(read, Op::List { .. }));
                 verified.keys = contents.len();
                 verified.loss = self
-                    .loss_of(taken)
+                    .loss_interval(taken)
                     .filter(|_| has_lists)
                     .map(|lost| cut.loss(lost.start, lost.end));
                 let violation =

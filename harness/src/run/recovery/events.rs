@@ -27,7 +27,7 @@ pub enum EventKind {
     },
     /// A server is certain not to recover.
     Failed(Finding),
-    /// A server had not recovered when the time was over, but that proves nothing.
+    /// A server had not recovered by the timeout, but was not proved to be stuck.
     Undecided(Finding),
     /// A server whose data were corrupted on purpose had not recovered.
     Exempt(Finding),
@@ -38,7 +38,8 @@ pub enum EventKind {
     },
     ReplicaDiverged(Finding),
     StatusViolated(Finding),
-    /// The last recovery was watched to its end. `invariants` is false if the servers' status allows none to be checked.
+    /// Monitoring of the last recovery has finished. `invariants` is false if the status reports allowed no invariant
+    /// to be checked.
     Finished {
         invariants: bool,
     },

@@ -18,7 +18,7 @@ pub struct FaultState {
     pub healing_failed: bool,
     /// Nodes whose data were corrupted, which no store has to survive.
     pub corrupted: BTreeSet<String>,
-    /// Nodes whose disks have returned errors or hung, at which a store may stop.
+    /// Nodes whose disks have returned errors or hung, which allows their servers to stop.
     pub disk_faulted: BTreeSet<String>,
     /// The nodes in `disk_faulted` that the monitor has not seen yet.
     pub newly_disk_faulted: BTreeSet<String>,

@@ -1,9 +1,9 @@
 //! Checks the status reports of Raft servers for two leaders in one term (Election Safety, figure 3 of the Raft paper),
 //! a decreasing term, and a gap between the applied index and the log.
 //!
-//! A status is not an atomic snapshot of a server. etcd, for one, reports the term of its last applied entry, so a new
-//! leader briefly shows the old term and a restarted server replays old ones. No single report counts, therefore: each
-//! rule needs a state that has lasted.
+//! A status is not an atomic snapshot of a server. For example, etcd reports the term of its last applied entry, so a
+//! new leader briefly shows the old term and a restarted server replays old ones. A single report therefore proves
+//! nothing: each rule requires the state to persist.
 
 use super::SECOND;
 use super::events::Finding;
@@ -20,7 +20,7 @@ const MIN_TERMS_WITHOUT_ENTRIES: u32 = 3;
 const FRESH: u64 = SECOND;
 
 pub struct Invariants {
-    /// How long a server may take to load a snapshot, during which its log and its applied index need not fit.
+    /// How long a server may take to load a snapshot, during which its log and its applied index may be inconsistent.
     load_timeout: u64,
     servers: BTreeMap<String, Server>,
     /// The confirmed leader of each term, and since when it led.
@@ -182,13 +182,13 @@ impl Server {
             return None;
         }
         let first = self.regressed.get_or_insert_with(|| sample.clone());
-        let needed = match (is_current, has_replayed) {
+        let min_duration = match (is_current, has_replayed) {
             // A second report suffices.
             (true, _) => 1,
             (false, true) => CONFIRMED_AFTER,
             (false, false) => 2 * PERSISTS_AFTER,
         };
-        (sample.time >= first.time + needed).then(|| Finding {
+        (sample.time >= first.time + min_duration).then(|| Finding {
             node: sample.node.clone(),
             symptom: "term-regressed".into(),
             description: format!(
@@ -229,7 +229,7 @@ impl Server {
         // A server that loads a snapshot or restarts does not keep applying entries that its log lacks.
         let keeps_applying = log_begins_later && *advances >= 10;
         let is_loading = sample.snapshot_bytes_received != began.snapshot_bytes_received;
-        let needed = if keeps_applying {
+        let min_duration = if keeps_applying {
             PERSISTS_AFTER
         } else {
             load_timeout
@@ -243,7 +243,7 @@ impl Server {
         } else {
             ("ends", last?)
         };
-        (sample.time >= began.time + needed).then(|| Finding {
+        (sample.time >= began.time + min_duration).then(|| Finding {
             node: sample.node.clone(),
             symptom: "log-gap".into(),
             description: format!("has applied index {applied}, but its log {end} at index {index}"),

@@ -17,11 +17,11 @@ use testbed::{NodeId, Process};
 use tokio::time::sleep;
 
 pub const TICK: Duration = Duration::from_millis(100);
-/// Interval between measurements of a server that takes long to recover, which they must not slow down.
+/// Longer interval between measurements during a slow recovery, so that they do not slow it down further.
 const SLOW_TICK: Duration = Duration::from_millis(400);
 /// Time without progress, summed over the pauses between faults, after which the next fault waits for the server.
 const POSTPONE_AFTER: u64 = 4 * SECOND;
-/// Maximum time from the end of a random fault for which the next one waits for the comparison of replicas.
+/// Maximum time after a random fault ends that the next fault waits for the comparison of replicas.
 const COMPARISON_WAIT: u64 = 2 * SECOND;
 /// Maximum extension of a timeout for backoff after a long fault. TCP never waits longer between two retransmissions.
 const MAX_BACKOFF: u64 = 120 * SECOND;
@@ -34,7 +34,7 @@ pub struct Settings {
     pub startup_timeout: u64,
     /// Whether the faults have a schedule or an explorer, whose times a routine comparison must not shift.
     pub is_scheduled: bool,
-    /// Interval between measurements. An exploration waits for every one, so it has them more often.
+    /// Interval between measurements. It is shorter in an exploration, which waits for each result.
     pub tick: Duration,
 }
 
@@ -59,7 +59,7 @@ struct Server {
     process: Option<Process>,
     progress: Progress,
     last_good: u64,
-    /// When it first made no progress without a fault, since it last made some.
+    /// When its current stall began, not counting stalls during a fault.
     first_bad: Option<u64>,
     /// Its highest position since it last recovered.
     highest_position: Vec<u64>,
@@ -67,7 +67,7 @@ struct Server {
     stuck_for: u64,
     /// Whether this process has lived through a disk fault, at which it may have stopped working without exiting.
     may_have_halted: bool,
-    /// Whether its position has ever grown. That of a witness, which stores no data, never does.
+    /// Whether its position has ever advanced. A witness stores no data, so its position never does.
     has_advanced: bool,
 }
 
@@ -167,8 +167,8 @@ impl<'a> Monitor<'a> {
                     }
                 }
             }
-            let takes_long = !all_recovered && now >= self.free_since() + 2 * SECOND;
-            sleep(if takes_long {
+            let is_slow_recovery = !all_recovered && now >= self.free_since() + 2 * SECOND;
+            sleep(if is_slow_recovery {
                 SLOW_TICK
             } else {
                 self.settings.tick

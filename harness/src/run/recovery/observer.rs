@@ -136,7 +136,7 @@ impl Observer {
             Some(markers) => self.write_marker(markers).await,
             None => None,
         };
-        let (ctx, recent, several) = (&self.ctx, &self.recent, self.has_several_logs);
+        let (ctx, recent, is_sharded) = (&self.ctx, &self.recent, self.has_several_logs);
         let measuring =
             self.servers
                 .iter_mut()
@@ -159,7 +159,7 @@ impl Observer {
                         {
                             measurement.not_ready = Some("it cannot read its own copy".into());
                         }
-                    } else if let (true, Some(monitor)) = (several, ctx.system.monitor()) {
+                    } else if let (true, Some(monitor)) = (is_sharded, ctx.system.monitor()) {
                         let applied = monitor.applied(&id, REQUEST_TIMEOUT).await;
                         measurement.position = applied.unwrap_or_default();
                     }
@@ -198,7 +198,7 @@ impl Observer {
         )
     }
 
-    /// Forms the cluster again if its description says how, and returns whether any server then takes a write.
+    /// Repeats the description's `bootstrap`, if any, and returns whether any server then accepts a write.
     pub async fn takes_a_write(&self, timeout: Duration) -> bool {
         let (system, Some(probes)) = (&self.ctx.system, self.probes) else {
             return false;
@@ -247,7 +247,7 @@ impl Server {
         let (_, read) = markers.marker(0)?;
         let client = self.client(ctx).await?;
         let outcome = client.read_own(&read, timeout(ctx)).await;
-        // A client may keep what it has read for as long as its connection lasts.
+        // Reconnect, because a client may cache its reads for the lifetime of its connection.
         client.disconnect();
         match outcome {
             Outcome::Ok(Ret::Value(Value::Int(marker))) => marker.try_into().ok(),
@@ -337,7 +337,7 @@ impl Server {
             before.max_resident_bytes,
             MIN_MEMORY_GROWTH,
         );
-        // Data that grow with the log are appends, which a stuck server may well accept.
+        // Growth that comes with a longer log is due to appends, which even a stuck server may accept.
         let receives_snapshot = has_grown && log_end == before.log_end;
         let cpu_share =
             cpu.saturating_sub(before.cpu).as_nanos() as f64 / (now - before.time) as f64;

@@ -12,8 +12,8 @@ const SUSPECT_AFTER: u64 = 2 * SECOND;
 const MAX_OBSERVATION_GAP: u64 = 10 * SECOND;
 /// This many snapshots without progress from the log are a loop.
 const SNAPSHOT_LOOP: u64 = 3;
-/// Advances that must follow a snapshot to show that the log flows again. One could be the snapshot itself, since counters
-/// are reported late.
+/// Number of advances after a snapshot that show that log replication has resumed. A single advance could be the
+/// snapshot itself, since counters are reported late.
 const ADVANCES_AFTER_SNAPSHOT: u32 = 2;
 
 /// The measurements of a server at one point in time.
@@ -99,7 +99,7 @@ impl Progress {
         if !cluster.commits {
             self.idle_at = now;
         }
-        self.note_position(now, &measurement);
+        self.update_position(now, &measurement);
         if measurement.is_working {
             self.worked_at = now;
         }
@@ -143,7 +143,7 @@ impl Progress {
         }
     }
 
-    fn note_position(&mut self, now: u64, measurement: &Measurement) {
+    fn update_position(&mut self, now: u64, measurement: &Measurement) {
         let mut has_advanced = false;
         if !measurement.position.is_empty() {
             self.advanced_at

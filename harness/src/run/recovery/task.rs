@@ -144,7 +144,7 @@ impl RecoveryMonitor {
             let mut invariants = Invariants::new(settings.startup_timeout);
             let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, ledgers, settings);
             tokio::select! {
-                watched = monitor.run() => watched?,
+                monitor_result = monitor.run() => monitor_result?,
                 failure = supervise(&shared, &ctx, &journal) => return Err(failure),
                 failure = check_status(&mut invariants, &shared, &recent, &reporter), if checks_status => return Err(failure),
             }
@@ -169,7 +169,7 @@ impl RecoveryMonitor {
             Some(Err(error)) => Err(Failure::harness(format!(
                 "the recovery monitor failed: {error}"
             ))),
-            Some(Ok(watched)) => watched,
+            Some(Ok(monitor_result)) => monitor_result,
             None => Ok(()),
         }
     }

@@ -25,10 +25,10 @@ use tokio::time::{Instant, sleep};
 
 /// Maximum number of objects of one comparison.
 const MAX_OBJECTS: usize = 128;
-/// The time after which no further object is read, and the same in an exploration, which compares every second.
+/// Time limit of the first reading. The shorter one applies in an exploration, which compares every second.
 const FIRST_READING_TIMEOUT: Duration = Duration::from_millis(700);
 const BRIEF_READING_TIMEOUT: Duration = Duration::from_millis(200);
-/// Minimum number of objects that are read, however slow the store is, unless that takes the longer of these times.
+/// Minimum number of objects to read before `BRIEF_READING_TIMEOUT` applies. `FIRST_READING_TIMEOUT` always does.
 const MIN_OBJECTS: usize = 12;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -85,12 +85,12 @@ impl LiveComparison {
             let client = self.ctx.system.connect(node.id()).await.ok()?;
             clients.insert(node.id().to_string(), client);
         }
-        let (began, mut keys, mut suspects) = (Instant::now(), 0, Vec::new());
+        let (started_at, mut keys, mut suspects) = (Instant::now(), 0, Vec::new());
         for object in self.choose() {
             let read_at = self.ctx.clock.now();
             let first = self.read(&mut clients, &object).await?;
             if first.values().all_equal() {
-                self.note_agreement(&object, read_at);
+                self.record_agreement(&object, read_at);
             } else {
                 suspects.push(Suspect {
                     object,
@@ -100,8 +100,8 @@ impl LiveComparison {
             }
             keys += 1;
             let is_enough =
-                self.is_brief && keys >= MIN_OBJECTS && began.elapsed() >= BRIEF_READING_TIMEOUT;
-            if is_enough || began.elapsed() >= FIRST_READING_TIMEOUT {
+                self.is_brief && keys >= MIN_OBJECTS && started_at.elapsed() >= BRIEF_READING_TIMEOUT;
+            if is_enough || started_at.elapsed() >= FIRST_READING_TIMEOUT {
                 break;
             }
         }
@@ -114,7 +114,7 @@ impl LiveComparison {
                 sleep(CONFIRMATION_DELAY).await;
             }
             let has_barrier = self.barrier().await?;
-            // A client may keep what it has read for as long as its connection lasts.
+            // Reconnect, because a client may cache its reads for the lifetime of its connection.
             clients.values_mut().for_each(|client| client.disconnect());
             for suspect in std::mem::take(&mut suspects) {
                 let later = self.read(&mut clients, &suspect.object).await?;
@@ -125,7 +125,7 @@ impl LiveComparison {
                     }
                     Some(_) => suspects.push(suspect),
                     None if has_barrier && suspect.is_ordered() => {
-                        self.note_agreement(&suspect.object, suspect.read_at)
+                        self.record_agreement(&suspect.object, suspect.read_at)
                     }
                     None => {}
                 }
@@ -170,7 +170,7 @@ impl LiveComparison {
         join_all(reads).await.into_iter().collect()
     }
 
-    fn note_agreement(&self, object: &Object, time: u64) {
+    fn record_agreement(&self, object: &Object, time: u64) {
         if let Some(writes) = self.written.lock().get_mut(object) {
             writes.agreed_at = time;
         }
@@ -184,7 +184,8 @@ impl LiveComparison {
             return Some(false);
         }
         let has_passed = |now: &Vec<u64>, own: &Vec<u64>| {
-            // A server that stands still may be a deposed leader whose index means something else.
+            // Each server must also advance: one that does not may be a deposed leader, whose index refers to other
+            // entries.
             let covers = |other: &Vec<u64>| {
                 now.len() == other.len() && now.iter().zip(other).all(|(now, other)| now >= other)
             };

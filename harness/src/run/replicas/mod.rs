@@ -67,12 +67,12 @@ struct Difference {
     held: BTreeMap<String, Held>,
     /// Whether the last two readings were the same.
     stable: bool,
-    /// When all copies were last known to be right.
+    /// When all replicas were last known to agree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_good: Option<u64>,
 }
 
-/// The circumstances of the final comparison.
+/// The state of the run at the time of the final comparison.
 pub struct EndOfRun<'a> {
     pub written: &'a Written,
     pub time: u64,
@@ -91,17 +91,17 @@ enum Held {
 pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
     let written = Vec::from_iter(written.lock().keys().cloned());
     let (spec, system) = (&prepared.spec, prepared.system.as_ref());
-    let (filled, max_keys) = match &spec.background {
+    let (prefilled_keys, max_keys) = match &spec.background {
         _ if !prefill::takes_texts(system) => (0, 1),
         Some(writes) => (background::keys(writes, spec.prefill), MAX_BACKGROUND_KEYS),
         None => (spec.prefill.0.div_ceil(prefill::VALUE), MAX_PREFILL_KEYS),
     };
     let step = |count: u64, max_keys: u64| count.div_ceil(max_keys).max(1) as usize;
-    let filling = (0..filled)
-        .step_by(step(filled, max_keys))
+    let prefilled_objects = (0..prefilled_keys)
+        .step_by(step(prefilled_keys, max_keys))
         .map(|at| Object::Register(Key::Int(PRELOAD + at as i64)));
     let every = step(written.len() as u64, MAX_WORKLOAD_KEYS);
-    let all = written.into_iter().step_by(every).chain(filling);
+    let all = written.into_iter().step_by(every).chain(prefilled_objects);
     all.filter(|object| system.supports_own(&object.read()))
         .collect()
 }
@@ -120,13 +120,13 @@ pub async fn compare(
         clients: prepared.nodes().into_iter().zip(clients).collect(),
         copies: Copies::default(),
     };
-    let (mut open, began) = (Vec::new(), Instant::now());
+    let (mut unresolved, started_at) = (Vec::new(), Instant::now());
     for object in objects
         .iter()
-        .take_while(|_| began.elapsed() < FIRST_PASS_TIMEOUT && !interrupt.happened())
+        .take_while(|_| started_at.elapsed() < FIRST_PASS_TIMEOUT && !interrupt.happened())
     {
         replicas.copies.compared += 1;
-        open.extend(
+        unresolved.extend(
             replicas
                 .difference(object, None)
                 .await
@@ -138,18 +138,18 @@ pub async fn compare(
     } else {
         super::servers::startup_timeout(prepared.system.as_ref())
     };
-    let began = Instant::now();
-    while !open.is_empty() && began.elapsed() < limit && !interrupt.happened() {
-        replicas.note_applied(0).await;
+    let started_at = Instant::now();
+    while !unresolved.is_empty() && started_at.elapsed() < limit && !interrupt.happened() {
+        replicas.sample_applied_indexes(0).await;
         sleep(PAUSE).await;
-        replicas.note_applied(1).await;
-        // A client may keep what it has read for as long as its connection lasts.
+        replicas.sample_applied_indexes(1).await;
+        // Reconnect, because a client may cache its reads for the lifetime of its connection.
         replicas
             .clients
             .values_mut()
             .for_each(|client| client.disconnect());
-        for (object, before) in std::mem::take(&mut open) {
-            open.extend(
+        for (object, before) in std::mem::take(&mut unresolved) {
+            unresolved.extend(
                 replicas
                     .difference(object, Some(&before))
                     .await
@@ -170,7 +170,7 @@ pub async fn compare(
     for node in clients.keys() {
         copies.servers.entry(node.to_string()).or_default();
     }
-    copies.waited_s = began.elapsed().as_secs_f64();
+    copies.waited_s = started_at.elapsed().as_secs_f64();
     copies.time = end.time;
     let with_last_good = |(object, difference): (&Object, Difference)| Difference {
         last_good: end
@@ -180,7 +180,7 @@ pub async fn compare(
             .map(|writes| writes.agreed_at),
         ..difference
     };
-    copies.differences = open.into_iter().map(with_last_good).collect();
+    copies.differences = unresolved.into_iter().map(with_last_good).collect();
     results::run_dir::replace(&directory.path().join(FILE), &serde_json::to_vec(&copies)?)?;
     Ok(None)
 }
@@ -234,7 +234,7 @@ impl Replicas<'_> {
         })
     }
 
-    async fn note_applied(&mut self, sample: usize) {
+    async fn sample_applied_indexes(&mut self, sample: usize) {
         let Some(monitor) = self.prepared.system.monitor() else {
             return;
         };

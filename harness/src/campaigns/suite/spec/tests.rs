@@ -145,9 +145,9 @@ fn errors_name_the_file_and_the_field() {
         let text = refusal(text);
         // The line and column follow the file name, if they are known.
         let (_, problem) = text.split_once(": ").unwrap();
-        let unplaced = format!("my.yaml: {problem}");
+        let without_position = format!("my.yaml: {problem}");
         assert!(
-            text.starts_with(expected) || unplaced.starts_with(expected),
+            text.starts_with(expected) || without_position.starts_with(expected),
             "{text}\nexpected {expected}"
         );
     }

@@ -28,7 +28,8 @@ const FILLING_SHARE: f64 = 0.35;
 /// Shares of the time budget for each variant's load at full speed and at the write rate.
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
-/// A plan fits if this many rounds of recoveries end within this share of the time. One round stands for the warm restarts.
+/// A plan fits if this many rounds of recoveries end within this share of the time. One of the rounds accounts for the
+/// warm restarts.
 const MIN_ROUNDS: f64 = 5.0;
 const PLANNED_SHARE: f64 = 0.9;
 /// Assumed time that any restart takes, and the speed of restoring the files of a cluster from their copy.
@@ -171,7 +172,7 @@ impl Planner<'_> {
         }
         if scope == Scope::Everything && self.design.only.is_none() {
             for (key, values) in &self.candidates.others {
-                if !self.candidates.intervals.iter().any(|one| one.key == *key) {
+                if !self.candidates.intervals.iter().any(|interval_setting| interval_setting.key == *key) {
                     layout.choice(key, values, &Changes::new());
                 }
             }
@@ -187,7 +188,7 @@ impl Planner<'_> {
     }
 
     fn add_tuned_factor(&self, layout: &mut Layout<'_>) {
-        let (setting, given) = (&self.setting, &self.design.values);
+        let (setting, user_values) = (&self.setting, &self.design.values);
         if let Some(key) = self
             .design
             .only
@@ -200,8 +201,8 @@ impl Planner<'_> {
                 .iter()
                 .find(|(other, _)| *other == key);
             let values = suggested
-                .filter(|_| given.is_empty())
-                .map_or(given, |(_, values)| values);
+                .filter(|_| user_values.is_empty())
+                .map_or(user_values, |(_, values)| values);
             return layout.choice(key, values, &Changes::new());
         }
         let per_unit = writes_per_unit(
@@ -209,7 +210,7 @@ impl Planner<'_> {
             self.tuning.write_bytes,
             layout.design.prefill_bytes,
         );
-        let mut values = given.clone();
+        let mut values = user_values.clone();
         if values.is_empty() {
             let ladder = self.ladder(per_unit).into_iter();
             values.extend(ladder.map(|number| setting.unit.text(number)));
@@ -450,22 +451,22 @@ impl Plan {
             ));
         }
         for factor in &design.factors {
-            let is_cut = |level: &&Level| {
+            let is_extrapolated = |level: &&Level| {
                 let full = level
                     .interval
                     .map_or(f64::INFINITY, |writes| LOG_FILL * writes);
                 level.log.is_some_and(|log| log < full)
             };
-            let cut = factor
+            let extrapolated = factor
                 .levels
                 .iter()
-                .filter(is_cut)
+                .filter(is_extrapolated)
                 .map(|level| &level.value)
                 .join(", ");
-            if !cut.is_empty() {
+            if !extrapolated.is_empty() {
                 let (name, writes) = (&factor.name, count(design.writes));
                 lines.push(format!(
-                    "  extrapolated: {name} = {cut}, from a log of {writes} writes"
+                    "  extrapolated: {name} = {extrapolated}, from a log of {writes} writes"
                 ));
             }
         }

@@ -34,7 +34,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum size of the state that the pilot loads.
 const MAX_PILOT_BYTES: u64 = 128 << 20;
 const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
-/// Bounds for the disk usage per byte of state. The pilot's state is too small to be sure of more.
+/// Bounds for the disk usage per byte of state. The pilot's state is too small to trust an estimate outside them.
 const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
 
 impl Restarts {
@@ -77,7 +77,7 @@ impl Restarts {
         Ok(Capacity {
             speed,
             load_bytes_per_s,
-            // A small sample would mostly measure the chance of an election.
+            // With a small sample, the restart time is mostly election noise.
             restart_s_per_byte: loading_s / loaded.max(MIN_RESTART_SAMPLE_BYTES),
             empty_bytes,
             amplification: (growth / loaded).clamp(AMPLIFICATION.0, AMPLIFICATION.1),
@@ -168,7 +168,8 @@ impl Restarts {
             done = self.load(checked, &writes) => done?,
             never = reporting => never,
         }
-        // A batch is one log entry, but as slow to replay as all its writes. None may remain after the last checkpoint.
+        // A batch is one log entry, but replays as slowly as all its writes. Trigger a checkpoint so that none stays in
+        // the log.
         self.send(
             system,
             &overwrites(spec, flush_writes, 1),

@@ -57,7 +57,7 @@ pub fn corrupt(history: &mut History, corruption: Corruption, from: usize) -> Op
         return grant(history, from);
     }
     // Indexes of the responses so far, by kind of operation and keys.
-    let mut known: HashMap<(&'static str, Vec<Key>), Vec<usize>> = HashMap::new();
+    let mut responses_by_object: HashMap<(&'static str, Vec<Key>), Vec<usize>> = HashMap::new();
     for at in 0..history.events.len() {
         let event = &history.events[at];
         let Phase::Ok(ret) = &event.phase else {
@@ -66,11 +66,11 @@ pub fn corrupt(history: &mut History, corruption: Corruption, from: usize) -> Op
         if matches!(ret, Ret::Done) {
             continue;
         }
-        let responses = known.entry((event.op.name(), keys(&event.op))).or_default();
-        let before = |back: usize| {
+        let responses = responses_by_object.entry((event.op.name(), keys(&event.op))).or_default();
+        let before = |distance: usize| {
             responses
                 .len()
-                .checked_sub(back)
+                .checked_sub(distance)
                 .map(|index| responses[index])
         };
         if at >= from {
@@ -135,47 +135,47 @@ fn corrupted(
     old: Option<&Event>,
     corruption: Corruption,
 ) -> Option<(Ret, Option<Ret>)> {
-    let others = |other: Option<&Event>| {
+    let differing_result = |other: Option<&Event>| {
         let other = other.filter(|other| other.op == event.op);
         response(other).filter(|other| other != ret)
     };
-    let alone = |ret: Ret| Some((ret, None));
+    let single_change = |ret: Ret| Some((ret, None));
     match (corruption, ret) {
-        (Corruption::Stale, _) => alone(others(old)?),
-        (Corruption::Phantom, _) => alone(phantom(ret)?),
+        (Corruption::Stale, _) => single_change(differing_result(old)?),
+        (Corruption::Phantom, _) => single_change(phantom(ret)?),
         (Corruption::Lost, Ret::List(items)) if items.len() > 4 => {
             let mut items = items.clone();
             items.remove(items.len() / 2);
-            alone(Ret::List(items))
+            single_change(Ret::List(items))
         }
         (Corruption::Lost, Ret::Value(value))
             if *value != Value::Nil && matches!(event.op, Op::Dequeue { .. } | Op::Pop { .. }) =>
         {
-            alone(Ret::Value(Value::Nil))
+            single_change(Ret::Value(Value::Nil))
         }
         (Corruption::Lost, Ret::Map(entries)) => {
             let mut entries: Vec<(Key, Value)> = entries.to_vec();
             let written = entries.iter_mut().find(|(_, value)| *value != Value::Nil)?;
             written.1 = Value::Nil;
-            alone(Ret::Map(entries.into()))
+            single_change(Ret::Map(entries.into()))
         }
         (Corruption::Lost, Ret::Txn(seen)) => {
             let mut seen: Vec<MopResult> = seen.to_vec();
             let written = |seen: &&mut MopResult| matches!(seen, MopResult::Value(value) if *value != Value::Nil);
             *seen.iter_mut().find(written)? = MopResult::Value(Value::Nil);
-            alone(Ret::Txn(seen.into()))
+            single_change(Ret::Txn(seen.into()))
         }
         (Corruption::Duplicated, Ret::List(items)) => {
             let last = *items.last()?;
-            alone(Ret::List(items.iter().copied().chain([last]).collect()))
+            single_change(Ret::List(items.iter().copied().chain([last]).collect()))
         }
-        (Corruption::Duplicated, Ret::Value(_)) => alone(others(last)?),
+        (Corruption::Duplicated, Ret::Value(_)) => single_change(differing_result(last)?),
         (Corruption::Swapped, Ret::List(items)) if items.len() > 4 => {
             let mut items = items.clone();
             items.swap(0, 3);
-            alone(Ret::List(items))
+            single_change(Ret::List(items))
         }
-        (Corruption::Swapped, Ret::Value(_)) => Some((others(last)?, Some(ret.clone()))),
+        (Corruption::Swapped, Ret::Value(_)) => Some((differing_result(last)?, Some(ret.clone()))),
         _ => None,
     }
 }

@@ -82,7 +82,7 @@ impl Source {
     pub fn valid_history(&self, operations: usize, clients: usize) -> Result<ValidHistory> {
         match *self {
             Self::Synthetic { kind, values } => {
-                let wanted = generate::History {
+                let parameters = generate::History {
                     model: kind,
                     operations,
                     processes: clients,
@@ -91,8 +91,8 @@ impl Source {
                     ..generate::History::default()
                 };
                 Ok(ValidHistory {
-                    history: wanted.generate().map_err(Failure::harness)?,
-                    origin: Origin::Generated(wanted),
+                    history: parameters.generate().map_err(Failure::harness)?,
+                    origin: Origin::Generated(parameters),
                 })
             }
             Self::Workload(name) => simulated(name, operations, clients),
@@ -142,16 +142,16 @@ fn planted_in(
     planted: Planted,
     position: f64,
 ) -> Result<Option<History>> {
-    let wanted = generate::History {
+    let parameters = generate::History {
         planted: Some(planted),
         ..valid_history.clone()
     };
     let mut history = History {
-        header: Some(wanted.header()),
+        header: Some(parameters.header()),
         ..History::default()
     };
-    let before = (wanted.operations as f64 * position) as usize;
-    match wanted.stream_planting_after(before, |event| history.events.push(event)) {
+    let before = (parameters.operations as f64 * position) as usize;
+    match parameters.stream_planting_after(before, |event| history.events.push(event)) {
         Ok(()) => Ok(Some(history)),
         Err(generate::GenerateError::NoPlace { .. }) => Ok(None),
         Err(error) => Err(Failure::harness(error)),
@@ -205,9 +205,9 @@ fn corrupted(
     };
     let end = final_reads_at;
     let mut from = ((end as f64 * position) as usize).min(end.saturating_sub(end / 50));
-    let began = Instant::now();
+    let started_at = Instant::now();
     for attempt in 1..=MAX_ATTEMPTS {
-        if attempt == MAX_ATTEMPTS || began.elapsed() > BUDGET.time {
+        if attempt == MAX_ATTEMPTS || started_at.elapsed() > BUDGET.time {
             from = from.max(end);
         }
         let mut corrupted = valid_history.clone();

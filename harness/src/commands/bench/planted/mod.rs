@@ -78,11 +78,11 @@ pub fn run(args: &BenchPlanted) -> Result<u8> {
 
 fn measure(args: &BenchPlanted, progress: &Progress) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
-    let wanted = |source: &Source| {
+    let is_selected = |source: &Source| {
         let name = source.name();
         args.only.is_empty() || args.only.iter().any(|word| name.contains(word))
     };
-    for source in Source::all().into_iter().filter(wanted) {
+    for source in Source::all().into_iter().filter(is_selected) {
         for operations in &args.sizes {
             progress.phase(
                 "bench",
@@ -155,9 +155,9 @@ fn check_cost(history: &History, args: &BenchPlanted) -> Result<CheckCost> {
     if let Some(page) = &page {
         command.arg("--explain").arg(page.path());
     }
-    let began = Instant::now();
+    let started_at = Instant::now();
     let output = command.stderr(Stdio::inherit()).output()?;
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started_at.elapsed().as_secs_f64();
     let check_cost: CheckCost = serde_json::from_slice(&output.stdout)?;
     Ok(CheckCost {
         seconds,

@@ -36,9 +36,9 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
         ));
     }
     let has = |operation: &str| {
-        let of_client = description["client"]["operations"].as_array();
+        let client_operations = description["client"]["operations"].as_array();
         description["operations"].get(operation).is_some()
-            || of_client.is_some_and(|names| names.contains(&operation.into()))
+            || client_operations.is_some_and(|names| names.contains(&operation.into()))
     };
     if !has("append") || !has("list") {
         return Err("the script needs the operations `append` and `list`".into());

@@ -23,7 +23,7 @@ const INCOMPATIBLE_SETTINGS: [&str; 8] = [
 
 pub struct Client {
     pub port: u16,
-    /// The end of the description: operations and what they use.
+    /// The last part of the description, in YAML: the operations and the settings that they use.
     pub requests: String,
 }
 
@@ -50,23 +50,24 @@ pub fn describe(
         .iter()
         .flat_map(settings)
         .chain(files.iter().flat_map(|text| file_settings(text)));
-    let obstacles = settings.filter(|(name, value)| {
+    let incompatible = settings.filter(|(name, value)| {
         let key = key(name, store);
         !key.starts_with("allow")
             && !matches!(*value, "no" | "false")
             && INCOMPATIBLE_SETTINGS.iter().any(|part| key.contains(part))
     });
-    let obstacles = obstacles.map(|(name, _)| name).unique().join(", ");
-    if !obstacles.is_empty() {
+    let incompatible = incompatible.map(|(name, _)| name).unique().join(", ");
+    if !incompatible.is_empty() {
         notes.push(format!(
-            "the operations use no login, TLS or redirects, so they may not work with {obstacles}"
+            "the operations use no login, TLS or redirects, so they may not work with {incompatible}"
         ));
     }
     let requests = requests(known, server).map_err(|error| error.to_string())?;
     Ok(Client { port, requests })
 }
 
-/// Returns variables and options with their values. Options may also stand in a script or a variable.
+/// Returns environment variables and command-line options with their values, including options inside a script or a
+/// variable.
 fn settings(server: &Service) -> impl Iterator<Item = (&str, &str)> {
     let words = server
         .texts()
@@ -99,13 +100,13 @@ fn key(name: &str, store: &str) -> String {
 }
 
 /// Chooses the client port: the configured one, else the store's default, else the first that the servers declare.
-fn port(servers: &[Service], files: &[&str], usual: Option<u16>, notes: &mut Vec<String>) -> u16 {
-    let names = if usual.is_some() {
+fn port(servers: &[Service], files: &[&str], default_port: Option<u16>, notes: &mut Vec<String>) -> u16 {
+    let names = if default_port.is_some() {
         &PORT_SETTINGS[..]
     } else {
         &PORT_SETTINGS[..1]
     };
-    let stated = |(name, value): (&str, &str)| {
+    let configured_port = |(name, value): (&str, &str)| {
         let last = value
             .split(',')
             .next()?
@@ -120,12 +121,12 @@ fn port(servers: &[Service], files: &[&str], usual: Option<u16>, notes: &mut Vec
         files
             .iter()
             .flat_map(|text| file_settings(text))
-            .filter_map(stated),
+            .filter_map(configured_port),
     );
-    let own = Vec::from_iter(servers.iter().map(|one| settings(one).find_map(stated)));
-    let mut ports = Vec::from_iter(own.iter().flatten().copied());
-    if own.contains(&None) {
-        ports.extend(usual.filter(|_| in_files.is_empty() && !ports.is_empty()));
+    let per_server = Vec::from_iter(servers.iter().map(|definition| settings(definition).find_map(configured_port)));
+    let mut ports = Vec::from_iter(per_server.iter().flatten().copied());
+    if per_server.contains(&None) {
+        ports.extend(default_port.filter(|_| in_files.is_empty() && !ports.is_empty()));
         ports.extend(in_files);
     }
     if let Some(&first) = ports.first() {
@@ -140,17 +141,17 @@ fn port(servers: &[Service], files: &[&str], usual: Option<u16>, notes: &mut Vec
     let declared = Vec::from_iter(
         servers
             .iter()
-            .flat_map(|one| &one.ports)
+            .flat_map(|definition| &definition.ports)
             .map(|port| port.target)
             .unique(),
     );
-    if let Some(usual) = usual.filter(|usual| !declared.is_empty() && !declared.contains(usual)) {
+    if let Some(default_port) = default_port.filter(|default_port| !declared.is_empty() && !declared.contains(default_port)) {
         let declared = declared.iter().join(", ");
         notes.push(format!(
-            "`port` is the usual {usual}, although the servers only declare {declared}"
+            "`port` is the usual {default_port}, although the servers only declare {declared}"
         ));
     }
-    usual.or(declared.first().copied()).unwrap_or(8080)
+    default_port.or(declared.first().copied()).unwrap_or(8080)
 }
 
 fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<String> {

@@ -108,8 +108,8 @@ pub fn add_implicit_names(servers: &mut [Service], files: &[&str]) {
             .strip_suffix("-1")
             .or(word.strip_suffix("_1"))
             .unwrap_or_default();
-        let is_container = |one: &Service| {
-            stem.strip_suffix(&one.name)
+        let is_container = |candidate: &Service| {
+            stem.strip_suffix(&candidate.name)
                 .is_some_and(|project| project.ends_with(['-', '_']))
         };
         added.extend(
@@ -136,19 +136,19 @@ pub fn add_implicit_names(servers: &mut [Service], files: &[&str]) {
             };
             let index = servers
                 .iter()
-                .position(|one| one.names.iter().any(|own| own == name));
+                .position(|candidate| candidate.names.iter().any(|own| own == name));
             added.extend(index.map(|index| (index, host.to_owned())));
         }
     }
-    for (service, alias) in servers.iter().flat_map(|one| &one.links) {
+    for (service, alias) in servers.iter().flat_map(|candidate| &candidate.links) {
         added.extend(
             servers
                 .iter()
-                .positions(|one| one.name == *service)
+                .positions(|candidate| candidate.name == *service)
                 .map(|index| (index, alias.clone())),
         );
     }
-    let known: HashSet<String> = servers.iter().flat_map(|one| one.names.clone()).collect();
+    let known: HashSet<String> = servers.iter().flat_map(|candidate| candidate.names.clone()).collect();
     for (index, name) in added.into_iter().filter(|(_, name)| !known.contains(name)) {
         servers[index].names.push(name);
     }
@@ -159,7 +159,7 @@ pub fn parse(servers: &[Service], notes: &mut Vec<String>) -> Vec<Launch<Vec<Par
     let mut known: HashMap<&str, Option<Part>> = HashMap::new();
     for (index, server) in servers.iter().enumerate() {
         for name in &server.names {
-            // A name that several servers share stands for none of them.
+            // A name that several servers share is ambiguous, so it is treated as plain text.
             known
                 .entry(name)
                 .and_modify(|part| *part = None)
@@ -243,10 +243,10 @@ fn published(
         let found = servers[index]
             .ports
             .iter()
-            .find(|one| one.published == Some(port));
+            .find(|candidate| candidate.published == Some(port));
         found.map(|found| (index, found.target))
     };
-    // Elsewhere, loopback is where a server listens or reaches itself.
+    // In other settings, a loopback address is the server's own listening address.
     let is_for_others = host == DOCKER_HOST[2] || field.to_lowercase().contains("advertis");
     let found = target(index).or_else(|| (0..servers.len()).find_map(target))?;
     (is_for_others || found.0 == index && found.1 != port).then_some(found)
@@ -267,9 +267,9 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
             .iter()
             .chain(&other.addresses)
             .map(String::as_str);
-        let is_declared = |one: &Service| {
-            one.dependencies.contains_key(&other.name)
-                || one.links.iter().any(|(name, _)| *name == other.name)
+        let is_declared = |candidate: &Service| {
+            candidate.dependencies.contains_key(&other.name)
+                || candidate.links.iter().any(|(name, _)| *name == other.name)
         };
         servers.iter().any(is_declared)
             || mentions.any(|word| {
@@ -277,7 +277,7 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
             })
     };
     let (needed, rest): (Vec<_>, Vec<_>) = others.iter().partition(is_needed);
-    let (jobs, rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|one| is_job(one, &[]));
+    let (jobs, rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|candidate| is_job(candidate, &[]));
     for (services, note) in [
         (
             needed,
@@ -298,7 +298,7 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
     }
     let fixed = servers
         .iter()
-        .flat_map(|one| &one.addresses)
+        .flat_map(|candidate| &candidate.addresses)
         .filter(|address| in_files.contains(address.as_str()))
         .join(", ");
     if !fixed.is_empty() {
@@ -306,14 +306,14 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
             "mounted files contain the fixed addresses {fixed}, which the nodes do not have; use the servers' names, or `server.files` with {{addr}}"
         ));
     }
-    if let Some(mode) = servers.iter().find_map(|one| one.network_mode.as_ref()) {
+    if let Some(mode) = servers.iter().find_map(|candidate| candidate.network_mode.as_ref()) {
         notes.push(format!(
             "`network_mode: {mode}` is left out: each node has its own address, so refer to other servers by name or {{nodes.N.addr}}"
         ));
     }
-    let waits = |one: &&Service| {
+    let waits = |candidate: &&Service| {
         servers.iter().any(|other| {
-            one.dependencies
+            candidate.dependencies
                 .get(&other.name)
                 .is_some_and(|condition| condition == "service_healthy")
         })

@@ -38,12 +38,12 @@ pub struct Draft {
     pub notes: Vec<String>,
 }
 
-/// Returns the description to be written to `to`. `wanted` lists the server services, if the user has named them.
-pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft> {
+/// Returns the description to be written to `to`. `server_names` lists the server services, if the user has named them.
+pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Draft> {
     let in_file = |error: String| format!("{}: {error}", compose.display());
     let mut notes = Vec::new();
     let project = project::load(compose, &mut notes)?;
-    let mut roles = roles::choose(&project, wanted, &mut notes).map_err(in_file)?;
+    let mut roles = roles::choose(&project, server_names, &mut notes).map_err(in_file)?;
     if roles
         .servers
         .iter()
@@ -95,7 +95,7 @@ pub fn describe(compose: &Path, wanted: &[String], to: &Path) -> Result<Draft> {
     );
     Ok(Draft {
         text,
-        servers: servers.iter().map(|one| one.name.clone()).collect(),
+        servers: servers.iter().map(|definition| definition.name.clone()).collect(),
         notes,
     })
 }
@@ -107,7 +107,7 @@ fn image(servers: &[Service], notes: &mut Vec<String>) -> Result<String> {
         unset_variables,
         ..
     } = &servers[0];
-    let is_built = servers.iter().any(|one| !one.build.is_null());
+    let is_built = servers.iter().any(|definition| !definition.build.is_null());
     match image {
         _ if is_built => {
             notes.push(
@@ -141,7 +141,7 @@ fn image(servers: &[Service], notes: &mut Vec<String>) -> Result<String> {
 fn note_untranslated(servers: &[Service], notes: &mut Vec<String>) {
     let unset = servers
         .iter()
-        .flat_map(|one| &one.unset_variables)
+        .flat_map(|definition| &definition.unset_variables)
         .sorted()
         .dedup()
         .join(", ");
@@ -152,19 +152,19 @@ fn note_untranslated(servers: &[Service], notes: &mut Vec<String>) {
     }
     let fields = servers
         .iter()
-        .flat_map(|one| &one.ignored_fields)
+        .flat_map(|definition| &definition.ignored_fields)
         .sorted()
         .dedup()
         .join(", ");
     if !fields.is_empty() {
         notes.push(format!("these fields are left out: {fields}"));
     }
-    if !servers.iter().map(|one| one.is_ordinary_user).all_equal() {
+    if !servers.iter().map(|definition| definition.is_ordinary_user).all_equal() {
         notes.push("`user` differs between the servers; all run as the first one does".into());
     }
     if servers
         .iter()
-        .any(|one| one.entrypoint.is_none() && one.command.as_ref().is_some_and(Vec::is_empty))
+        .any(|definition| definition.entrypoint.is_none() && definition.command.as_ref().is_some_and(Vec::is_empty))
     {
         notes.push("an empty `command` does not remove the image's default arguments; set `server.entrypoint` for that".into());
     }
@@ -192,7 +192,7 @@ impl Layout {
         let scalable = may_scale
             .then(|| scalable::find(servers, &parsed, files))
             .flatten();
-        let is_scalable = scalable.is_some() || servers.iter().map(|one| &one.name).all_equal();
+        let is_scalable = scalable.is_some() || servers.iter().map(|definition| &definition.name).all_equal();
         // The servers before this index keep their names in their commands.
         let mut renamed_from = servers.len();
         let mut lists = Mapping::new();
@@ -207,7 +207,7 @@ impl Layout {
             servers
                 .iter()
                 .enumerate()
-                .map(|(index, one)| names(one, index < renamed_from)),
+                .map(|(index, definition)| names(definition, index < renamed_from)),
         );
         if servers[0].is_ordinary_user {
             put(&mut server, "user", "ordinary");

@@ -90,7 +90,7 @@ impl Translator<'_> {
         match mount {
             Mount::Volume(None) => Some(data),
             Mount::Volume(Some(name)) => {
-                let uses = |one: &&Service| one.mounts.values().any(|other| other == mount);
+                let uses = |definition: &&Service| definition.mounts.values().any(|other| other == mount);
                 let others = names(self.roles.others.iter().filter(uses), ", ");
                 if !others.is_empty() {
                     self.mounts.has_unsearchable = true;
@@ -144,7 +144,7 @@ impl Translator<'_> {
             .roles
             .servers
             .iter()
-            .filter(|one| one.mounts.values().any(is_same))
+            .filter(|definition| definition.mounts.values().any(is_same))
             .count();
         let shown = if is_foreign {
             source.display().to_string()

@@ -68,9 +68,9 @@ pub fn directory_of(file: &Path) -> PathBuf {
 pub fn load(path: &Path, notes: &mut Vec<String>) -> Result<Project> {
     let (directory, budget) = (directory_of(path), Budget::default());
     let in_file = |error: String| format!("{}: {error}", path.display());
-    let own = std::env::vars_os()
+    let own_values = std::env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let mut variables = Variables::from_iter(own);
+    let mut variables = Variables::from_iter(own_values);
     // Files that use `${PWD}` are written to be started from their own directory.
     variables.insert("PWD".into(), directory.display().to_string());
     let loader = Loader::new(directory.clone(), variables, &[], &budget)?;
@@ -234,9 +234,9 @@ impl<'a> Loader<'a> {
             .get(name)
             .ok_or_else(|| format!("`extends` names no service: {name}"))?;
         self.budget.spend(weight(service))?;
-        let mut own = service.as_mapping().cloned().unwrap_or_default();
-        let Some(extends) = own.shift_remove("extends") else {
-            return Ok(own.into());
+        let mut own_values = service.as_mapping().cloned().unwrap_or_default();
+        let Some(extends) = own_values.shift_remove("extends") else {
+            return Ok(own_values.into());
         };
         if depth == MAX_DEPTH {
             return Err(format!(
@@ -253,7 +253,7 @@ impl<'a> Loader<'a> {
             &mut merged,
             self.extended(other.as_ref().unwrap_or(file), &base, depth + 1)?,
         );
-        merge(&mut merged, own.into());
+        merge(&mut merged, own_values.into());
         Ok(merged)
     }
 

@@ -38,12 +38,12 @@ pub fn names<'a>(services: impl IntoIterator<Item = &'a Service>, separator: &st
         .join(separator)
 }
 
-/// Separates the servers from the other services. `wanted` lists the servers, if the user has named them.
-pub fn choose(project: &Project, wanted: &[String], notes: &mut Vec<String>) -> Result<Roles> {
+/// Separates the servers from the other services. `server_names` lists the servers, if the user has named them.
+pub fn choose(project: &Project, server_names: &[String], notes: &mut Vec<String>) -> Result<Roles> {
     let all = &project.services;
-    if let Some(unknown) = wanted
+    if let Some(unknown) = server_names
         .iter()
-        .find(|name| all.iter().all(|one| one.name != **name))
+        .find(|name| all.iter().all(|candidate| candidate.name != **name))
     {
         return Err(format!(
             "it has no service `{unknown}`; known: {}",
@@ -56,9 +56,9 @@ pub fn choose(project: &Project, wanted: &[String], notes: &mut Vec<String>) -> 
             .iter()
             .any(|active| active == profile || active == "*")
     };
-    let (active, inactive): (Vec<&Service>, Vec<&Service>) = all.iter().partition(|one| {
-        wanted.contains(&one.name)
-            || one.replicas > 0 && (one.profiles.is_empty() || one.profiles.iter().any(is_enabled))
+    let (active, inactive): (Vec<&Service>, Vec<&Service>) = all.iter().partition(|candidate| {
+        server_names.contains(&candidate.name)
+            || candidate.replicas > 0 && (candidate.profiles.is_empty() || candidate.profiles.iter().any(is_enabled))
     });
     if !inactive.is_empty() {
         notes.push(format!(
@@ -66,23 +66,23 @@ pub fn choose(project: &Project, wanted: &[String], notes: &mut Vec<String>) -> 
             names(inactive, ", ")
         ));
     }
-    let chosen = if wanted.is_empty() {
-        let candidates = active.iter().copied().filter(|one| !is_job(one, all));
+    let chosen = if server_names.is_empty() {
+        let candidates = active.iter().copied().filter(|candidate| !is_job(candidate, all));
         guess(candidates.collect(), all, notes)?
     } else {
         Vec::from_iter(
             active
                 .iter()
                 .copied()
-                .filter(|one| wanted.contains(&one.name)),
+                .filter(|candidate| server_names.contains(&candidate.name)),
         )
     };
-    if !chosen.iter().all(|one| has_same_image(one, chosen[0])) {
-        let images = chosen.iter().map(|one| {
+    if !chosen.iter().all(|candidate| has_same_image(candidate, chosen[0])) {
+        let images = chosen.iter().map(|candidate| {
             format!(
                 "{} has {}",
-                one.name,
-                one.image.as_deref().unwrap_or("its own build")
+                candidate.name,
+                candidate.image.as_deref().unwrap_or("its own build")
             )
         });
         return Err(format!(
@@ -95,10 +95,10 @@ pub fn choose(project: &Project, wanted: &[String], notes: &mut Vec<String>) -> 
     }
     let others = active
         .iter()
-        .filter(|one| chosen.iter().all(|server| server.name != one.name));
+        .filter(|candidate| chosen.iter().all(|server| server.name != candidate.name));
     let containers = chosen
         .iter()
-        .flat_map(|one| std::iter::repeat_n(*one, one.replicas.max(1)));
+        .flat_map(|candidate| std::iter::repeat_n(*candidate, candidate.replicas.max(1)));
     Ok(Roles {
         servers: containers.cloned().collect(),
         others: others.copied().cloned().collect(),
@@ -138,24 +138,24 @@ fn guess<'a>(
     };
     let roles = roles(&largest(images).ok_or_else(undecided)?);
     let is_namesake =
-        |role: &&Vec<&Service>| size(role) > 1 && role.iter().all(|one| stem(one) == one.store());
+        |role: &&Vec<&Service>| size(role) > 1 && role.iter().all(|candidate| stem(candidate) == candidate.store());
     let namesake = roles.iter().filter(is_namesake).exactly_one().ok().cloned();
     let chosen = namesake
         .or_else(|| largest(roles.clone()))
         .ok_or_else(undecided)?;
 
-    let is_rival = |role: &&Vec<&Service>| {
+    let is_alternative = |role: &&Vec<&Service>| {
         role[0].name != chosen[0].name && (size(role) > 1 || has_same_image(role[0], chosen[0]))
     };
-    let rivals = every_role.iter().filter(is_rival).map(flag).join(" or ");
-    if !rivals.is_empty() {
+    let alternatives = every_role.iter().filter(is_alternative).map(flag).join(" or ");
+    if !alternatives.is_empty() {
         notes.push(format!(
-            "the services have several roles, and only {} became nodes; the alternatives are {rivals}",
+            "the services have several roles, and only {} became nodes; the alternatives are {alternatives}",
             names(chosen.iter().copied(), ", ")
         ));
     }
     // The first server is often a primary with a name of its own.
-    if !chosen[1..].iter().map(|one| stem(one)).all_equal() {
+    if !chosen[1..].iter().map(|candidate| stem(candidate)).all_equal() {
         notes.push("the names of the servers suggest different roles, but clients will use all of them; --service selects some".into());
     }
     Ok(chosen)
@@ -166,7 +166,7 @@ fn roles<'a>(services: &[&'a Service]) -> Vec<Vec<&'a Service>> {
     let store = services[0].store();
     let programs = services
         .iter()
-        .filter_map(|one| program(one))
+        .filter_map(|candidate| program(candidate))
         .filter(|program| program.contains(store));
     // Services without a program of their own run that of the image, which is probably the one named after it.
     let default = programs
@@ -179,7 +179,7 @@ fn roles<'a>(services: &[&'a Service]) -> Vec<Vec<&'a Service>> {
     });
     let by_name = |role: Vec<&'a Service>| {
         let series = group(&role, |a, b| stem(a) == stem(b));
-        if series.iter().filter(|one| size(one) > 1).count() > 1 {
+        if series.iter().filter(|candidate| size(candidate) > 1).count() > 1 {
             series
         } else {
             vec![role]
@@ -210,7 +210,7 @@ fn has_same_image(a: &Service, b: &Service) -> bool {
 }
 
 fn size(services: &[&Service]) -> usize {
-    services.iter().map(|one| one.replicas).sum()
+    services.iter().map(|candidate| candidate.replicas).sum()
 }
 
 /// Returns the largest group, unless there is a tie.

@@ -21,7 +21,7 @@ pub struct Scalable {
     pub lists: Mapping,
 }
 
-/// A server's index, and one of its texts or a member of a list that stands for it.
+/// A server's index, with one of its texts or with the list member that refers to that server.
 type Row<'a> = (usize, &'a [Part]);
 
 /// Returns a template that fits all servers, if there is one. `files` are the contents of all mounted files.
@@ -37,7 +37,7 @@ pub fn find(
         let found = template(launches, 0).filter(|found| !found.lists.is_empty())?;
         can_rename(servers, servers, files).then_some(found)
     };
-    let joining = || {
+    let star_template = || {
         let mentions = |launch: &Launch<Vec<Part>>| {
             let indexes = launch.texts().flatten().filter_map(|part| match part {
                 Part::Name(index, _) | Part::Address(index) => Some(*index),
@@ -51,14 +51,14 @@ pub fn find(
             && mentions(&launches[1]).contains(&0);
         (is_star && can_rename(&servers[1..], servers, files)).then(|| template(launches, 1))?
     };
-    all().or_else(joining)
+    all().or_else(star_template)
 }
 
 /// Returns whether the names of `renamed` occur only as whole words, which the template can replace.
 fn can_rename(renamed: &[Service], servers: &[Service], files: &[&str]) -> bool {
     let names: HashSet<&str> = renamed
         .iter()
-        .flat_map(|one| one.names.iter().chain(&one.addresses))
+        .flat_map(|server| server.names.iter().chain(&server.addresses))
         .map(String::as_str)
         .collect();
     let is_within = |word: &str| {
@@ -87,7 +87,7 @@ fn can_rename(renamed: &[Service], servers: &[Service], files: &[&str]) -> bool 
     !in_files
         && !in_longer_words
         && !texts().any(|text| is_computed(text))
-        && !servers.iter().flat_map(|one| &one.names).any(is_node_id)
+        && !servers.iter().flat_map(|server| &server.names).any(is_node_id)
 }
 
 /// Returns the template that fits the servers from index `from` on.

@@ -11,18 +11,18 @@ struct Translated {
 
 impl Translated {
     /// Returns a field of a node, counted from 0, or else of `server`.
-    fn of_node(&self, index: usize, path: &[&str]) -> &Value {
+    fn node_field(&self, index: usize, path: &[&str]) -> &Value {
         let [own, common] = [&self.yaml["nodes"][index], &self.yaml["server"]]
             .map(|top| path.iter().fold(top, |value, key| &value[key]));
         if own.is_null() { common } else { own }
     }
 
     fn variable(&self, index: usize, name: &str) -> &Value {
-        self.of_node(index, &["environment", name])
+        self.node_field(index, &["environment", name])
     }
 
     fn start(&self, index: usize) -> String {
-        value::strings(self.of_node(index, &["start"])).join(" ")
+        value::strings(self.node_field(index, &["start"])).join(" ")
     }
 
     fn is_scalable(&self) -> bool {
@@ -38,17 +38,17 @@ impl Translated {
 }
 
 /// Translates `compose.yaml`, with further files beside it.
-fn attempt(compose: &str, files: &[(&str, &str)], wanted: &[&str]) -> Result<Translated> {
+fn attempt(compose: &str, files: &[(&str, &str)], server_names: &[&str]) -> Result<Translated> {
     let directory = TempDir::new().unwrap();
     for (name, text) in files.iter().chain([&("compose.yaml", compose)]) {
         let path = directory.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
     }
-    let wanted = Vec::from_iter(wanted.iter().map(|name| name.to_string()));
+    let server_names = Vec::from_iter(server_names.iter().map(|name| name.to_string()));
     let draft = describe(
         &directory.path().join("compose.yaml"),
-        &wanted,
+        &server_names,
         &directory.path().join("tests/db.yaml"),
     )?;
     Description::parse(&draft.text, "db.yaml").expect(&draft.text);
@@ -68,13 +68,13 @@ fn yaml(text: &str) -> Value {
 }
 
 /// Returns three services, in whose `name` and `fields` the sign `#` stands for 1, 2 and 3.
-fn three(name: &str, fields: &str) -> String {
+fn three_services(name: &str, fields: &str) -> String {
     let service = |number: &str| format!("  {name}: {{{fields}}}\n").replace('#', number);
     ["1", "2", "3"].map(service).concat()
 }
 
 fn cluster(name: &str, fields: &str) -> String {
-    format!("services:\n{}", three(name, fields))
+    format!("services:\n{}", three_services(name, fields))
 }
 
 #[test]
@@ -395,7 +395,7 @@ fn each_kind_of_mount_is_translated_or_noted() {
 fn one_image_can_have_several_roles() {
     let compose = cluster("etcd#", "image: pg, command: etcd --name etcd#")
         + "  proxy: {image: pg, command: haproxy}\n"
-        + &three(
+        + &three_services(
             "pg#",
             "image: pg, environment: {DCS: 'etcd1:1,etcd2:1,etcd3:1'}",
         );
@@ -405,7 +405,7 @@ fn one_image_can_have_several_roles() {
         "--service etcd1,etcd2,etcd3 or --service proxy",
         "need these services, which are left out: etcd1, etcd2, etcd3",
     ]);
-    let tie = cluster("meta#", "image: db") + &three("data#", "image: db");
+    let tie = cluster("meta#", "image: db") + &three_services("data#", "image: db");
     let error = attempt(&tie, &[], &[]).unwrap_err();
     assert!(
         error.ends_with("--service meta1,meta2,meta3 or --service data1,data2,data3"),

@@ -17,7 +17,7 @@ pub fn list(value: &Value) -> &[Value] {
     match value {
         Value::Null => &[],
         Value::Sequence(all) => all,
-        one => std::slice::from_ref(one),
+        single => std::slice::from_ref(single),
     }
 }
 
@@ -70,7 +70,7 @@ pub fn resolve_merge_keys(value: &mut Value) -> Result<()> {
             let bases = match own.shift_remove("<<") {
                 None => Vec::new(),
                 Some(Value::Sequence(all)) => all,
-                Some(one) => vec![one],
+                Some(single) => vec![single],
             };
             for base in bases {
                 let Value::Mapping(base) = base else {

@@ -40,29 +40,29 @@ impl<'a> Interpolator<'a> {
     pub fn value(&mut self, value: &mut Value) -> Result<()> {
         match untagged(value) {
             Value::String(text) => self.text(text).map(|new| *text = new),
-            Value::Sequence(all) => all.iter_mut().try_for_each(|one| self.value(one)),
-            Value::Mapping(all) => all.values_mut().try_for_each(|one| self.value(one)),
+            Value::Sequence(all) => all.iter_mut().try_for_each(|item| self.value(item)),
+            Value::Mapping(all) => all.values_mut().try_for_each(|item| self.value(item)),
             _ => Ok(()),
         }
     }
 
     fn text(&mut self, mut text: &str) -> Result<String> {
-        let mut done = String::new();
+        let mut output = String::new();
         while let Some((before, rest)) = text.split_once('$') {
-            done += before;
+            output += before;
             let expression;
             if let Some(rest) = rest.strip_prefix('{') {
                 (expression, text) = split_at_closing_brace(rest)?;
             } else if rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
                 (expression, text) = split_after_name(rest);
             } else {
-                done.push('$');
+                output.push('$');
                 text = rest.strip_prefix('$').unwrap_or(rest);
                 continue;
             }
-            done += &self.expression(expression)?;
+            output += &self.expression(expression)?;
         }
-        Ok(done + text)
+        Ok(output + text)
     }
 
     /// Evaluates `NAME`, `NAME:-default`, `NAME:+replacement` or `NAME:?error`. Without the colon, an empty value counts as set.

@@ -11,7 +11,7 @@ use nemesis::CrashLoop;
 use std::time::Duration;
 use systems::log_excerpt;
 
-/// Timeout of the request that a server must fail before it is called unresponsive or not ready.
+/// Timeout of the final request that confirms that a server is unresponsive or not ready.
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Minimum number of failed starts that make a crash loop certain.
 const MIN_FAILED_STARTS: usize = 3;

@@ -82,13 +82,13 @@ impl Case {
     }
 
     /// Returns the findings and the text of the report.
-    fn play(&self) -> (Tradeoff, String) {
+    fn simulate(&self) -> (Tradeoff, String) {
         let (mut tuning, Plan { design, sizing, .. }) = self.plan().unwrap();
         tuning.design = Some(design.clone());
         let state = |variant: usize| {
-            let smaller = sizing.smaller.iter().find(|one| one.variant == variant);
-            let level = design.factors[0].level_of(smaller.map_or(variant, |one| one.full));
-            let bytes = smaller.map_or(design.prefill_bytes, |one| one.bytes);
+            let smaller = sizing.smaller.iter().find(|candidate| candidate.variant == variant);
+            let level = design.factors[0].level_of(smaller.map_or(variant, |candidate| candidate.full));
+            let bytes = smaller.map_or(design.prefill_bytes, |candidate| candidate.bytes);
             ((bytes / MIB) as f64, level.unwrap().log.unwrap())
         };
         let (mut random, mut states) = (Random::new(self.seed), BTreeSet::new());
@@ -150,7 +150,7 @@ fn intervals(case: Case) -> Vec<u64> {
 }
 
 fn recommended(tradeoff: &Tradeoff) -> Option<u64> {
-    tradeoff.answer.chosen().map(|one| one.number)
+    tradeoff.answer.chosen().map(|candidate| candidate.number)
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn long_restarts_reduce_the_state_so_that_every_interval_is_measured() {
 #[test]
 fn seeds_agree_and_predict_four_times_the_state() {
     for seed in 1..=3 {
-        let (tradeoff, report) = Case { seed, ..CASE }.play();
+        let (tradeoff, report) = Case { seed, ..CASE }.simulate();
         assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
         assert_eq!(tradeoff.prediction.recoveries.len(), 5, "{report}");
         for (predicted, point) in tradeoff.prediction.recoveries.iter().zip(&tradeoff.points) {
@@ -251,7 +251,7 @@ fn a_state_that_is_too_large_to_measure_is_predicted() {
         announced.contains("extrapolated: your state of 4.0 GiB"),
         "{announced}"
     );
-    let (tradeoff, report) = case.play();
+    let (tradeoff, report) = case.simulate();
     assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
 }
 
@@ -263,11 +263,11 @@ fn a_fit_that_fails_its_test_gives_no_prediction_and_no_recommendation_that_need
         recovery_ms: |mib, log| 300.0 + mib * mib + 0.02 * log,
         ..CASE
     };
-    let (measured, report) = quadratic(64 * MIB).play();
+    let (measured, report) = quadratic(64 * MIB).simulate();
     assert!(measured.prediction.recoveries.is_empty() && recommended(&measured).is_some());
     assert!(report.contains("No prediction can be made"), "{report}");
 
-    let (reduced, report) = quadratic(4_096 * MIB).play();
+    let (reduced, report) = quadratic(4_096 * MIB).simulate();
     assert_eq!(reduced.answer.outcome, Outcome::Unsure);
     assert!(
         report.contains("No recommendation for a state of 4.0 GiB"),
@@ -283,11 +283,11 @@ fn a_log_that_is_too_long_to_write_is_extrapolated_only_if_the_fit_holds() {
         recovery_ms,
         ..CASE
     };
-    let (linear, report) = slow(CASE.recovery_ms).play();
+    let (linear, report) = slow(CASE.recovery_ms).simulate();
     assert_eq!(recommended(&linear), Some(100_000), "{report}");
     assert!(report.contains("are extrapolated"), "{report}");
 
-    let (quadratic, report) = slow(|_, log| 300.0 + log * log / 1e5).play();
+    let (quadratic, report) = slow(|_, log| 300.0 + log * log / 1e5).simulate();
     assert!(
         !quadratic.prediction.passed(Dimension::LogLength),
         "{report}"
