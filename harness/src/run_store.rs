@@ -44,9 +44,9 @@ impl Contents {
 /// Iterates over `root` and its subdirectories in path order, without descending into runs. Symbolic links are not
 /// followed, because `latest` would yield a run twice. An unreadable directory yields an error, and the walk continues.
 pub fn walk(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
-    let mut waiting = vec![(root.to_owned(), 0)];
+    let mut stack = vec![(root.to_owned(), 0)];
     std::iter::from_fn(move || {
-        let (path, depth) = waiting.pop()?;
+        let (path, depth) = stack.pop()?;
         let contents = Contents::detect(&path);
         let is_leaf = contents == Contents::Run || path.join(CACHED_STATE).exists();
         // The root may contain a spec.yaml without being a run.
@@ -58,7 +58,7 @@ pub fn walk(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
             };
             // A tuning creates and deletes server data in `states` while it runs.
             let is_data = |path: &PathBuf| contents == Contents::Tuning && path.ends_with("states");
-            waiting.extend(
+            stack.extend(
                 below
                     .into_iter()
                     .filter(|path| !is_data(path))

@@ -27,7 +27,7 @@ pub struct Simulated {
     generator: Box<dyn Generator>,
     stage: Stage,
     clients: Vec<Client>,
-    waiting: BTreeMap<Ticket, Waiting>,
+    in_flight: BTreeMap<Ticket, InFlight>,
     last_ticket: Ticket,
     acknowledged: u64,
     events: Vec<Event>,
@@ -48,10 +48,10 @@ struct Client {
     /// The server that received the last request.
     server: ServerId,
     /// The pending operation, with the next request to send for it.
-    open: Option<(Exchange, Option<KvOp>, Op)>,
+    pending: Option<(Exchange, Option<KvOp>, Op)>,
 }
 
-struct Waiting {
+struct InFlight {
     client: usize,
     server: ServerId,
 }
@@ -62,7 +62,7 @@ impl Simulated {
         let client = |number: u64| Client {
             process: ProcessId(number),
             server: ServerId(1 + number % 3),
-            open: None,
+            pending: None,
         };
         Self {
             generator: workload.generator(seed),
@@ -70,7 +70,7 @@ impl Simulated {
             seed,
             stage: Stage::Main,
             clients: (0..threads.max(1)).map(client).collect(),
-            waiting: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             last_ticket: 0,
             acknowledged: 0,
             events: Vec::new(),
@@ -92,7 +92,7 @@ impl Simulated {
     /// Starts the next operation of an idle client.
     fn begin(&mut self, client: usize, now_ms: u64) {
         if self.stage == Stage::Draining {
-            if !self.nothing_is_open() {
+            if !self.all_clients_idle() {
                 return;
             }
             self.generator = self.workload.finale(self.seed);
@@ -109,7 +109,7 @@ impl Simulated {
                 self.record(process, now_ms, Phase::Invoke, op.clone());
                 match Exchange::begin(&op) {
                     Some((exchange, request)) => {
-                        self.clients[client].open = Some((exchange, Some(request), op));
+                        self.clients[client].pending = Some((exchange, Some(request), op));
                     }
                     None => {
                         let reason = Reason::new(format!("unsupported: {}", op.name()));
@@ -123,8 +123,8 @@ impl Simulated {
         }
     }
 
-    fn nothing_is_open(&self) -> bool {
-        self.clients.iter().all(|client| client.open.is_none())
+    fn all_clients_idle(&self) -> bool {
+        self.clients.iter().all(|client| client.pending.is_none())
     }
 
     fn end(&mut self, client: usize, now_ms: u64, outcome: Outcome, op: Op) {
@@ -147,8 +147,8 @@ impl Load for Simulated {
     }
 
     fn is_idle(&self, client: usize) -> bool {
-        let mut waiting = self.waiting.values();
-        waiting.all(|waiting| waiting.client != client)
+        let mut in_flight = self.in_flight.values();
+        in_flight.all(|in_flight| in_flight.client != client)
     }
 
     fn ask(
@@ -158,18 +158,18 @@ impl Load for Simulated {
         now_ms: u64,
         draw: &mut dyn FnMut(u64) -> u64,
     ) -> Option<(ServerId, Ticket, Request)> {
-        if self.clients[client].open.is_none() {
+        if self.clients[client].pending.is_none() {
             self.begin(client, now_ms);
         }
-        let op = self.clients[client].open.as_mut()?.1.take()?;
+        let op = self.clients[client].pending.as_mut()?.1.take()?;
         if draw(4) == 0 {
             let at = draw(servers.len() as u64) as usize;
             self.clients[client].server = servers[at];
         }
         let server = self.clients[client].server;
         self.last_ticket += 1;
-        self.waiting
-            .insert(self.last_ticket, Waiting { client, server });
+        self.in_flight
+            .insert(self.last_ticket, InFlight { client, server });
         let request = Request {
             op,
             session: None,
@@ -180,10 +180,10 @@ impl Load for Simulated {
     }
 
     fn answered(&mut self, ticket: Ticket, result: Result<ApiResponse, ApiError>, now_ms: u64) {
-        let Some(Waiting { client, .. }) = self.waiting.remove(&ticket) else {
+        let Some(InFlight { client, .. }) = self.in_flight.remove(&ticket) else {
             return;
         };
-        let Some((mut exchange, _, op)) = self.clients[client].open.take() else {
+        let Some((mut exchange, _, op)) = self.clients[client].pending.take() else {
             return;
         };
         let response = result.map_err(|error| {
@@ -195,16 +195,16 @@ impl Load for Simulated {
             }
         });
         match exchange.on_response(response) {
-            ExchangeStep::Ask(next) => self.clients[client].open = Some((exchange, Some(next), op)),
+            ExchangeStep::Ask(next) => self.clients[client].pending = Some((exchange, Some(next), op)),
             ExchangeStep::End(outcome) => self.end(client, now_ms, outcome, op),
         }
     }
 
     fn server_gone(&mut self, server: ServerId, now_ms: u64) {
         let lost: Vec<Ticket> = self
-            .waiting
+            .in_flight
             .iter()
-            .filter(|(_, waiting)| waiting.server == server)
+            .filter(|(_, in_flight)| in_flight.server == server)
             .map(|(ticket, _)| *ticket)
             .collect();
         for ticket in lost {
@@ -222,7 +222,7 @@ impl Load for Simulated {
     }
 
     fn is_done(&self) -> bool {
-        self.stage == Stage::Over && self.nothing_is_open()
+        self.stage == Stage::Over && self.all_clients_idle()
     }
 
     fn judge(&mut self, _machine: &Machine) -> Option<Result<(), Violation>> {
@@ -260,8 +260,8 @@ mod tests {
     #[test]
     fn every_workload_is_valid_and_deterministic_in_the_simulation() {
         // Strata has no subscriptions.
-        let served = workloads::ALL.iter().filter(|known| known.name != "watch");
-        for (number, known) in served.enumerate() {
+        let supported = workloads::ALL.iter().filter(|known| known.name != "watch");
+        for (number, known) in supported.enumerate() {
             let seed = number as u64;
             let report = simulate(known.name, seed);
             assert_eq!(report.violation, None, "{} --seed {seed}", known.name);

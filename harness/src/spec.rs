@@ -305,10 +305,10 @@ impl Background {
 
 /// Checks that the name of a test or suite can be used as a directory name.
 pub(crate) fn check_name(name: &str) -> Result<()> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     let problem = match name {
         "latest" => "is the link to the newest run",
-        name if name.is_empty() || name.starts_with('.') || !name.chars().all(plain) => {
+        name if name.is_empty() || name.starts_with('.') || !name.chars().all(is_allowed) => {
             "must consist of letters, digits, '-', '_' and '.'"
         }
         _ => return Ok(()),

@@ -144,8 +144,8 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
             "it needs {min_nodes} nodes, but the cluster has {nodes}; use --nodes {min_nodes}"
         ));
     }
-    let missed = |need: &Need| missing(*need, capabilities, system);
-    kind.definition().needs.iter().find_map(missed)
+    let why_missing = |need: &Need| missing(*need, capabilities, system);
+    kind.definition().needs.iter().find_map(why_missing)
 }
 
 fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Option<String> {

@@ -115,12 +115,12 @@ pub(crate) fn highest_index(view: &View) -> u64 {
     applied.fold(view.committed(), u64::max)
 }
 
-/// Returns the timeout for catching up: `usual`, extended for a store that is slow to start.
-pub(crate) fn timeout(ctx: &Context, usual: Duration) -> Duration {
+/// Returns the timeout for catching up: `base_timeout`, extended for a store that is slow to start.
+pub(crate) fn timeout(ctx: &Context, base_timeout: Duration) -> Duration {
     let start = ctx
         .servers()
-        .map_or(usual, |servers| servers.answers_within());
-    usual + start.saturating_sub(systems::DEFAULT_STARTUP_TIMEOUT)
+        .map_or(base_timeout, |servers| servers.answers_within());
+    base_timeout + start.saturating_sub(systems::DEFAULT_STARTUP_TIMEOUT)
 }
 
 pub(crate) fn request_timeout(ctx: &Context) -> Duration {

@@ -66,33 +66,33 @@ impl Context {
 
     /// Unwraps an optional capability of the system. [`crate::capability`] rejects faults that need a missing one
     /// before the run.
-    fn has<T>(&self, part: Option<T>, what: &str) -> Result<T> {
+    fn require<T>(&self, capability: Option<T>, what: &str) -> Result<T> {
         let name = self.system.name();
-        part.ok_or_else(|| crate::Error::Refused(format!("system {name} {what}")))
+        capability.ok_or_else(|| crate::Error::Refused(format!("system {name} {what}")))
     }
 
     pub fn servers(&self) -> Result<&dyn Servers> {
-        self.has(self.system.servers(), "runs no servers")
+        self.require(self.system.servers(), "runs no servers")
     }
 
     pub fn admin(&self) -> Result<&dyn Admin> {
-        self.has(
+        self.require(
             self.system.admin(),
             "does not support administrative requests",
         )
     }
 
     pub fn archive(&self) -> Result<&dyn Archive> {
-        self.has(self.system.archive(), "keeps no archive")
+        self.require(self.system.archive(), "keeps no archive")
     }
 
     pub(crate) fn backups(&self) -> Result<&dyn Backups> {
-        self.has(self.system.backups(), "cannot be backed up")
+        self.require(self.system.backups(), "cannot be backed up")
     }
 
     /// Queries the status of a node's server.
     pub async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        let monitor = self.has(
+        let monitor = self.require(
             self.system.monitor(),
             "does not report the status of its servers",
         )?;

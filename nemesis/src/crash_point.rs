@@ -19,7 +19,8 @@ use testbed::disk::{Point, PointAction};
 
 /// Key in a fault's records for the node that reached the point.
 pub(crate) const REACHED_BY: &str = "reached_by";
-/// How long the disks stay frozen before a power loss, so that acknowledgements that did not wait for them reach the clients.
+/// How long the disks stay frozen before a power loss, so that acknowledgements sent before the sync can reach the
+/// clients.
 const STALL_BEFORE_POWER_LOSS: Duration = Duration::from_millis(30);
 /// Maximum number of unsynced files of one disk that the proof lists.
 const MAX_LISTED_FILES: usize = 20;
@@ -105,7 +106,7 @@ impl PlannedFault {
     }
 }
 
-/// Injects a fault into nodes of which one is frozen at a crash point.
+/// Wraps a fault that is injected while a node is frozen at a crash point.
 pub(crate) struct AtPoint {
     fault: Box<dyn Nemesis>,
     action: PointAction,

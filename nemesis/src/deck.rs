@@ -16,7 +16,7 @@ pub trait Draw: Send {
 /// A shuffled deck that is reshuffled when it runs out.
 pub struct Deck<T> {
     cards: Vec<T>,
-    left: Vec<T>,
+    remaining: Vec<T>,
     stream: Stream,
 }
 
@@ -25,17 +25,17 @@ impl<T: Clone> Deck<T> {
     pub fn new(seed: u64, name: &str, cards: Vec<T>) -> Self {
         Self {
             cards,
-            left: Vec::new(),
+            remaining: Vec::new(),
             stream: Stream::derive(seed, &format!("nemesis/{name}")),
         }
     }
 
     pub fn draw(&mut self) -> Option<T> {
-        if self.left.is_empty() {
-            self.left = self.cards.clone();
-            self.stream.shuffle(&mut self.left);
+        if self.remaining.is_empty() {
+            self.remaining = self.cards.clone();
+            self.stream.shuffle(&mut self.remaining);
         }
-        self.left.pop()
+        self.remaining.pop()
     }
 }
 

@@ -27,7 +27,8 @@ const FILLER: &str = "filler";
 pub struct Details {
     /// The condition that the fault waits for.
     pub when: Option<When>,
-    /// The schedule's name for the leader. If another node is the leader, the two nodes swap names from this fault on.
+    /// The node that the schedule expects to be the leader. If another node leads, the two swap names from this fault
+    /// on.
     pub led_by: Option<NodeId>,
     /// For link faults: restricts the fault to links between the target and these nodes. For `transfer`: the new
     /// leader.

@@ -59,7 +59,7 @@ pub(crate) struct DiskNemesis {
     /// Number of affected requests by node. Saved here because healing resets the disk's counter and may take several
     /// attempts.
     met: BTreeMap<NodeId, u64>,
-    /// Nodes whose servers the power loss on them will restart.
+    /// Nodes that also have an active power loss, whose healing will restart their servers.
     left_down: Vec<NodeId>,
 }
 
@@ -247,12 +247,12 @@ impl Nemesis for DiskNemesis {
                 let text = format!("{}: its disk is still failing: {error}", server.node);
                 return Err(Error::Failed(text));
             }
-            let how = if left_down.contains(&server.node) {
+            let restart_note = if left_down.contains(&server.node) {
                 "the server starts when the power returns".into()
             } else {
-                revive(ctx, server).await?
+                ensure_responding(ctx, server).await?
             };
-            let text = json!(format!("requests affected: {met}; {how}"));
+            let text = json!(format!("requests affected: {met}; {restart_note}"));
             Ok::<_, Error>((server.node.to_string(), text))
         });
         let proof = join_all(healing).await.into_iter().collect::<Result<_>>()?;
@@ -262,15 +262,15 @@ impl Nemesis for DiskNemesis {
 }
 
 /// Restarts a server that has exited or does not respond. Returns a description for the proof.
-async fn revive(ctx: &Context, server: &Process) -> Result<String> {
+async fn ensure_responding(ctx: &Context, server: &Process) -> Result<String> {
     let current = ctx.process(&server.node);
-    let runs = ctx.node(&server.node)?.state(server).await? != ProcessState::Gone;
-    if current.as_ref() == Some(server) && runs && await_response(ctx, &server.node).await.is_ok() {
+    let is_running = ctx.node(&server.node)?.state(server).await? != ProcessState::Gone;
+    if current.as_ref() == Some(server) && is_running && await_response(ctx, &server.node).await.is_ok() {
         return Ok(format!("process {} responds", server.pid));
     }
     let new = restart(ctx, server).await?;
     await_response(ctx, &new.node).await?;
-    let end = if runs {
+    let end = if is_running {
         "did not respond"
     } else {
         "had exited"

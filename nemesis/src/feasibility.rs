@@ -57,15 +57,15 @@ impl Plan {
         self.invalid_variant(fault)
             .or_else(|| unmatched_target(fault.target.nodes(), self.nodes))
             .or_else(|| {
-                let can = fault.target.helper().is_none()
+                let is_supported = fault.target.helper().is_none()
                     || matches!(fault.kind, Kind::Kill | Kind::Pause);
-                (!can).then(|| "only kill and pause can target a helper".into())
+                (!is_supported).then(|| "only kill and pause can target a helper".into())
             })
             .or_else(|| unmatched_target(fault.details.peers.as_ref()?, self.nodes))
             .or_else(|| unmatched_target(&fault.details.when_on()?, self.nodes))
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
             .or_else(|| fault.validate_details())
-            .or_else(|| refers_to_nothing(fault))
+            .or_else(|| dangling_reference(fault))
             .or_else(|| {
                 let last = Target::Node(NodeId::numbered(self.nodes));
                 let fits = (fault.number, fault.start_ms, &fault.target) == (1, 0, &last) && fault.details.when.is_none();
@@ -73,14 +73,14 @@ impl Plan {
                     format!("the cluster forms without its last node, so it must be the first fault, with `target: {last}` and `start_ms: 0`")
                 })
             })
-            .or_else(|| hits_others(fault))
+            .or_else(|| target_mismatch(fault))
             .or_else(|| {
-                let idle = !fault.settings.is_empty() && !fault.traits().ends_servers;
-                idle.then(|| "it restarts no server, so it cannot change settings".into())
+                let is_pointless = !fault.settings.is_empty() && !fault.traits().ends_servers;
+                is_pointless.then(|| "it restarts no server, so it cannot change settings".into())
             })
             .or_else(|| {
-                let late = fault.start_ms >= self.duration_ms;
-                late.then(|| {
+                let is_too_late = fault.start_ms >= self.duration_ms;
+                is_too_late.then(|| {
                     format!(
                         "it begins at {}, but the test ends at {}",
                         seconds(fault.start_ms),
@@ -126,14 +126,14 @@ fn hit(fault: &PlannedFault) -> Target {
 
 /// Returns an error message if the fault would affect a different node than the named one, or kill more servers than
 /// requested.
-fn hits_others(fault: &PlannedFault) -> Option<String> {
+fn target_mismatch(fault: &PlannedFault) -> Option<String> {
     let (named, hit) = (&fault.target, hit(fault));
-    let ends_all = hit == Target::All && fault.traits().ends_servers;
-    (hit != *named && (named.is_particular() || ends_all))
+    let kills_all = hit == Target::All && fault.traits().ends_servers;
+    (hit != *named && (named.is_particular() || kills_all))
         .then(|| format!("it cannot target `{named}`; write `target: {hit}`"))
 }
 
-fn refers_to_nothing(fault: &PlannedFault) -> Option<String> {
+fn dangling_reference(fault: &PlannedFault) -> Option<String> {
     let on = fault.details.when_on();
     let mut targets = std::iter::once(fault.target.nodes())
         .chain(&fault.details.peers)

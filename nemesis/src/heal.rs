@@ -116,8 +116,8 @@ fn unhealed(path: &Path, torn: &mut Vec<String>) -> Result<Vec<FaultRecord>> {
         let record: FaultRecord = parse(path, &line)?;
         last.insert(record.fault, record);
     }
-    let open = |record: &FaultRecord| !matches!(record.step, Step::Healed | Step::Failed);
-    Ok(last.into_values().filter(open).collect())
+    let is_unhealed = |record: &FaultRecord| !matches!(record.step, Step::Healed | Step::Failed);
+    Ok(last.into_values().filter(is_unhealed).collect())
 }
 
 /// Returns the complete lines of a file, or none if it does not exist. Adds the file to `torn` if its last line is
@@ -128,11 +128,11 @@ fn read(path: &Path, torn: &mut Vec<String>) -> Result<Vec<String>> {
         bytes => bytes.map_err(Error::at(path))?,
     };
     let text = String::from_utf8_lossy(&bytes);
-    let whole = text.rfind('\n').map_or(0, |end| end + 1);
-    if whole < text.len() {
+    let complete_len = text.rfind('\n').map_or(0, |end| end + 1);
+    if complete_len < text.len() {
         torn.push(path.display().to_string());
     }
-    Ok(text[..whole].lines().map(str::to_owned).collect())
+    Ok(text[..complete_len].lines().map(str::to_owned).collect())
 }
 
 fn parse<T: DeserializeOwned>(path: &Path, line: &str) -> Result<T> {
@@ -165,10 +165,10 @@ impl fmt::Display for HealReport {
             writeln!(f, "already gone: {}", self.gone)?;
         }
         for fault in &self.unhealed {
-            let hit = fault.targets.join(" ");
+            let target_names = fault.targets.join(" ");
             writeln!(
                 f,
-                "fault {} ({} of {hit}) was not healed; it ended with the harness",
+                "fault {} ({} of {target_names}) was not healed; it ended with the harness",
                 fault.fault, fault.kind
             )?;
         }

@@ -41,7 +41,7 @@ fn abandoned(edit: impl Fn(&mut Origin), processes: &[Process]) -> tempfile::Tem
 
 #[test]
 fn a_leftover_process_is_killed_and_one_with_a_reused_pid_is_not() {
-    let (mut ours, process) = sleeper();
+    let (mut leftover, process) = sleeper();
     let (mut unrelated, mut reused) = sleeper();
     reused.started -= 1;
     let dir = abandoned(|_| (), &[process.clone(), reused]);
@@ -53,7 +53,7 @@ fn a_leftover_process_is_killed_and_one_with_a_reused_pid_is_not() {
         unrelated.try_wait().unwrap().is_none(),
         "the unrelated process is alive"
     );
-    assert!(ours.wait().unwrap().code().is_none(), "killed by a signal");
+    assert!(leftover.wait().unwrap().code().is_none(), "killed by a signal");
 
     let again = heal(dir.path()).unwrap();
     assert_eq!((again.ended.len(), again.gone), (0, 2));

@@ -23,13 +23,13 @@ impl HelperFault {
         }
     }
 
-    async fn signal(&self, ctx: &Context, signal: Signal, seen: &str) -> Result<Effect> {
+    async fn signal(&self, ctx: &Context, signal: Signal, state_text: &str) -> Result<Effect> {
         let proofs = self.nodes.iter().map(|node| async move {
             let pid = ctx
                 .servers()?
                 .signal_helper(node, &self.name, signal)
                 .await?;
-            let proof = format!("process {pid} of the helper {} {seen}", self.name);
+            let proof = format!("process {pid} of the helper {} {state_text}", self.name);
             Ok::<_, Error>((node.to_string(), proof.into()))
         });
         let proof = join_all(proofs).await.into_iter().collect::<Result<_>>()?;

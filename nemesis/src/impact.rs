@@ -18,16 +18,16 @@ pub(crate) fn compute(
     cuts: &[Link],
 ) -> Impact {
     let quorum = nodes.len() / 2 + 1;
-    let serves = |(node, seen): &(NodeId, Vec<NodeId>)| {
-        let alive = seen.iter().filter(|peer| !down.contains(peer)).count();
+    let has_quorum = |(node, reachability): &(NodeId, Vec<NodeId>)| {
+        let alive = reachability.iter().filter(|peer| !down.contains(peer)).count();
         !down.contains(node) && alive >= quorum
     };
-    let seen = links::reachable(nodes, cuts);
+    let reachability = links::reachable(nodes, cuts);
     Impact {
-        leader: seen
+        leader: reachability
             .iter()
-            .any(|entry| Some(&entry.0) == leader && !serves(entry)),
-        majority: !seen.iter().any(serves),
+            .any(|entry| Some(&entry.0) == leader && !has_quorum(entry)),
+        majority: !reachability.iter().any(has_quorum),
     }
 }
 

@@ -54,7 +54,7 @@ impl Impaired {
         impairment: Impairment,
     ) -> Result<u64> {
         let network = network(ctx)?;
-        let _alone = ctx.impairments.changing.lock().await;
+        let _guard = ctx.impairments.changing.lock().await;
         {
             let mut entries = ctx.impairments.entries.lock();
             *self = Self {
@@ -84,16 +84,16 @@ impl Impaired {
     /// Removes this fault's impairment, and keeps those of other faults.
     pub async fn end(&mut self, ctx: &Context) -> Result<u64> {
         let network = network(ctx)?;
-        let _alone = ctx.impairments.changing.lock().await;
+        let _guard = ctx.impairments.changing.lock().await;
         self.changed = Some(Instant::now());
-        let own = ctx.impairments.entries.lock()[self.entry].impairment;
-        let mut free = self.links.clone();
-        free.retain(|link| !self.others(ctx, link).contains(&own));
-        match own {
-            Impairment::Cut => network.mend_all(&free).await?,
+        let removed_impairment = ctx.impairments.entries.lock()[self.entry].impairment;
+        let mut released = self.links.clone();
+        released.retain(|link| !self.other_impairments(ctx, link).contains(&removed_impairment));
+        match removed_impairment {
+            Impairment::Cut => network.mend_all(&released).await?,
             Impairment::Hold => {
                 try_join_all(
-                    free.iter()
+                    released.iter()
                         .map(|link| network.hold(&link.from, &link.to, false)),
                 )
                 .await?;
@@ -101,7 +101,7 @@ impl Impaired {
             Impairment::Quality(_) => {
                 let shaping = self.links.iter().map(|link| {
                     let newest =
-                        self.others(ctx, link)
+                        self.other_impairments(ctx, link)
                             .into_iter()
                             .rev()
                             .find_map(|other| match other {
@@ -120,16 +120,16 @@ impl Impaired {
     /// Returns whether another fault has impaired the link since this fault's last change, which makes a probe on it
     /// inconclusive.
     pub fn is_disturbed(&self, ctx: &Context, link: &Link) -> bool {
-        !self.others(ctx, link).is_empty()
+        !self.other_impairments(ctx, link).is_empty()
     }
 
-    fn others(&self, ctx: &Context, link: &Link) -> Vec<Impairment> {
+    fn other_impairments(&self, ctx: &Context, link: &Link) -> Vec<Impairment> {
         let entries = ctx.impairments.entries.lock();
-        let others = entries.iter().enumerate().filter(|(at, entry)| {
+        let other_impairments = entries.iter().enumerate().filter(|(at, entry)| {
             *at != self.entry
                 && (entry.ended.is_none() || entry.ended > self.changed)
                 && entry.links.contains(link)
         });
-        others.map(|(_, entry)| entry.impairment).collect()
+        other_impairments.map(|(_, entry)| entry.impairment).collect()
     }
 }

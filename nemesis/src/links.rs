@@ -97,21 +97,21 @@ pub fn majority_ring(nodes: &[NodeId], stream: &mut Stream) -> Vec<Link> {
     // A majority is n/2 + 1 nodes: the node itself, and n/2 neighbours spread over both sides.
     let reach = (n / 2).div_ceil(2);
     let ring_index = |node: &NodeId| ring.iter().position(|other| other == node);
-    let far = |link: &Link| match (ring_index(&link.from), ring_index(&link.to)) {
+    let is_distant = |link: &Link| match (ring_index(&link.from), ring_index(&link.to)) {
         (Some(a), Some(b)) => a.abs_diff(b).min(n - a.abs_diff(b)) > reach,
         _ => false,
     };
-    all(nodes).into_iter().filter(far).collect()
+    all(nodes).into_iter().filter(is_distant).collect()
 }
 
 /// Returns for each node the nodes that it can reach in both directions, including itself: `n1: n1 n2 n5`.
 pub fn reachable(nodes: &[NodeId], cuts: &[Link]) -> Vec<(NodeId, Vec<NodeId>)> {
     let cut: BTreeSet<_> = cuts.iter().map(|link| (&link.from, &link.to)).collect();
-    let sees = |a: &NodeId| {
-        let whole = |b: &&NodeId| *b == a || !(cut.contains(&(a, b)) || cut.contains(&(b, a)));
-        nodes.iter().filter(whole).cloned().collect()
+    let peers_reached = |a: &NodeId| {
+        let is_connected = |b: &&NodeId| *b == a || !(cut.contains(&(a, b)) || cut.contains(&(b, a)));
+        nodes.iter().filter(is_connected).cloned().collect()
     };
-    nodes.iter().map(|a| (a.clone(), sees(a))).collect()
+    nodes.iter().map(|a| (a.clone(), peers_reached(a))).collect()
 }
 
 #[cfg(test)]
@@ -152,9 +152,9 @@ mod tests {
             .into_iter()
             .map(|(node, seen)| (node.to_string(), seen.len(), seen.contains(&five[2])))
             .collect();
-        for (node, size, meets) in sizes {
+        for (node, size, reaches_bridge) in sizes {
             assert_eq!(size, if node == "n3" { 5 } else { 3 }, "{node}");
-            assert!(meets);
+            assert!(reaches_bridge);
         }
     }
 

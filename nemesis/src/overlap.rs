@@ -35,11 +35,11 @@ impl Kind {
 
     /// Returns whether this fault cannot target a node on which `other` is active. A paused server can still be killed.
     pub(crate) fn clashes_with(self, other: Kind) -> bool {
-        let ends_paused = other == Kind::Pause && self != other && self.stops_servers();
+        let kills_paused = other == Kind::Pause && self != other && self.stops_servers();
         let occupied = self.overlap().occupies;
         occupied.is_some()
             && occupied == other.overlap().occupies
-            && !ends_paused
+            && !kills_paused
             && !self.cuts_power_during(other)
     }
 
@@ -77,9 +77,9 @@ impl Plan {
     pub(crate) fn groups(&self) -> Vec<&[PlannedFault]> {
         let (mut groups, mut rest) = (Vec::new(), &self.faults[..]);
         while !rest.is_empty() {
-            let is_apart = |at: &usize| !rest[..*at].iter().any(|earlier| rest[*at].joins(earlier));
+            let starts_new_group = |at: &usize| !rest[..*at].iter().any(|earlier| rest[*at].joins(earlier));
             let (group, later) =
-                rest.split_at((1..rest.len()).find(is_apart).unwrap_or(rest.len()));
+                rest.split_at((1..rest.len()).find(starts_new_group).unwrap_or(rest.len()));
             groups.push(group);
             rest = later;
         }
@@ -128,11 +128,11 @@ impl Plan {
     pub fn overlap(&mut self, max_active: usize) {
         let mut stream = Stream::derive(self.seed, "nemesis/overlap");
         let fits = |fault: &PlannedFault, other: &PlannedFault| {
-            let is_wide = |one: &PlannedFault| matches!(one.target, Target::All | Target::Majority);
+            let is_wide = |candidate: &PlannedFault| matches!(candidate.target, Target::All | Target::Majority);
             let both = [fault, other];
             let crowded =
-                both.into_iter().all(is_wide) || both.iter().any(|one| one.target == Target::All);
-            both.iter().all(|one| one.kind.overlap().in_random_plans)
+                both.into_iter().all(is_wide) || both.iter().any(|candidate| candidate.target == Target::All);
+            both.iter().all(|candidate| candidate.kind.overlap().in_random_plans)
                 && !(crowded && fault.kind.clashes_with(other.kind))
         };
         let mut first = 0;

@@ -13,7 +13,7 @@ use testbed::NodeId;
 
 /// Timeout of one membership change, for a store with a typical startup time. It may include the catch-up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Timeout of each wait for a change to become visible, for such a store.
+/// Timeout of each wait for a change to become visible, for a store with a typical startup time.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum duration of all steps together, and the number of waits in it that take longer for a slow store.
@@ -22,7 +22,7 @@ pub(crate) const LIMIT: (Duration, u32) = (Duration::from_secs(200), 5);
 /// A server that is out of the cluster, or is leaving or rejoining it.
 pub(crate) struct AbsentServer {
     pub node: NodeId,
-    /// Whether the cluster may no longer count it as a member.
+    /// Whether the server may have been removed from the membership.
     is_removed: bool,
     is_empty: bool,
     /// Whether its node is ready for the start of the server.
@@ -248,15 +248,15 @@ pub(crate) async fn await_listed(
             proof.extend(leader.map(|leader| ("leader".into(), json!(leader.as_str()))));
             return Ok(proof);
         }
-        let seen = match leader {
+        let observed = match leader {
             Some(leader) => format!("{leader} reports the voters {}", voters.join(" ")),
             None if voters.is_empty() => view.summary(),
             None => format!("the members are {}", voters.join(" ")),
         };
         Err(if is_member {
-            Error::Failed(format!("{node} was added but is not a member: {seen}"))
+            Error::Failed(format!("{node} was added but is not a member: {observed}"))
         } else {
-            Error::NoEffect(format!("{node} was removed but is still a member: {seen}"))
+            Error::NoEffect(format!("{node} was removed but is still a member: {observed}"))
         })
     };
     crate::until(timeout, POLL_INTERVAL, query).await

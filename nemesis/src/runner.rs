@@ -219,11 +219,11 @@ impl<'a> Run<'a> {
         let mut earliest = Instant::now();
         let plan = self.plan;
         let end = Duration::from_millis(plan.duration_ms * MAX_DURATION_FACTOR);
-        let mut begun = 0;
+        let mut faults_started = 0;
         for faults in plan.groups() {
             let fault = &faults[0];
             if earliest > self.ctx.clock.at(end) {
-                self.summary.lock().left_out = plan.faults.len() - begun;
+                self.summary.lock().left_out = plan.faults.len() - faults_started;
                 break;
             }
             let planned = self.ctx.clock.at(Duration::from_millis(fault.start_ms));
@@ -234,7 +234,7 @@ impl<'a> Run<'a> {
                 break;
             };
             self.run_group(faults, before).await?;
-            begun += faults.len();
+            faults_started += faults.len();
             if let Some(within) = faults
                 .iter()
                 .filter_map(|fault| fault.steady_within_ms)
@@ -264,9 +264,9 @@ impl<'a> Run<'a> {
         if self.postpone().await? == Flow::Stop {
             return Ok(None);
         }
-        for (left, error) in self.retry(Some(RETRY_TIMEOUT)).await? {
-            tracing::warn!(fault = left.fault.number, %error, "still not healed");
-            self.unhealed.lock().push(left);
+        for (active, error) in self.retry(Some(RETRY_TIMEOUT)).await? {
+            tracing::warn!(fault = active.fault.number, %error, "still not healed");
+            self.unhealed.lock().push(active);
         }
         let before = self.settle(fault).await?;
         // A server may have turned out to be stuck while the cluster was settling.
@@ -307,7 +307,7 @@ impl<'a> Run<'a> {
         loop {
             let view = View::take(self.ctx).await;
             let is_due = fault.awaits_transient() || fault.kind == Kind::Join;
-            let Some(why_not_whole) = view.why_unhealthy().filter(|_| !is_due) else {
+            let Some(reason) = view.why_unhealthy().filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
             let limit = if needs_leader && view.leader().is_none() {
@@ -321,7 +321,7 @@ impl<'a> Run<'a> {
                 return Ok(Some(view));
             }
             if !notified {
-                self.observer.lock().waiting(&why_not_whole);
+                self.observer.lock().waiting(&reason);
                 notified = true;
             }
             if self
@@ -350,27 +350,27 @@ impl<'a> Run<'a> {
     async fn run_group(&self, faults: &[PlannedFault], before: View) -> Result<()> {
         let group = &Group::new(faults, before);
         let states = (0..faults.len()).map(|fault_index| async move {
-            let left = self.run_fault(group, fault_index).await;
+            let active = self.run_fault(group, fault_index).await;
             group.reach(fault_index, Stage::Over);
-            left
+            active
         });
-        for left in join_all(states).await {
-            let left = match left? {
+        for active in join_all(states).await {
+            let active = match active? {
                 // Retry, since a server may have been unable to recover while other faults were active.
-                Some((left, _)) if faults.len() > 1 => self.heal(left, None).await?,
-                left => left,
+                Some((active, _)) if faults.len() > 1 => self.heal(active, None).await?,
+                active => active,
             };
-            if let Some((left, error)) = left {
-                self.leave_unhealed(left, &error).await?;
+            if let Some((active, error)) = active {
+                self.leave_unhealed(active, &error).await?;
             }
         }
         Ok(())
     }
 
-    /// Waits until other faults have taken their steps, each of which has its own timeout, or until the run is
-    /// stopping.
-    async fn until(&self, taken: impl Fn() -> bool) {
-        while !taken() && !*self.stop.borrow() {
+    /// Waits until `condition` holds or the run is stopping. It depends on steps of other faults, which have their own
+    /// timeouts.
+    async fn until(&self, condition: impl Fn() -> bool) {
+        while !condition() && !*self.stop.borrow() {
             tokio::time::sleep(TURN_POLL_INTERVAL).await;
         }
     }
@@ -378,12 +378,12 @@ impl<'a> Run<'a> {
     /// Retries the healing of earlier faults, and returns those that are still not healed. Fails only if the journal
     /// cannot be written.
     async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection, Error)>> {
-        let mut still = Vec::new();
+        let mut still_unhealed = Vec::new();
         let unhealed = std::mem::take(&mut *self.unhealed.lock());
-        for left in unhealed {
-            still.extend(self.heal(left, limit).await?);
+        for active in unhealed {
+            still_unhealed.extend(self.heal(active, limit).await?);
         }
-        Ok(still)
+        Ok(still_unhealed)
     }
 
     /// Waits until a deadline while supervising the servers, except for those that the group's faults may kill.
@@ -425,16 +425,16 @@ impl<'a> Run<'a> {
     async fn restore(&self) {
         let is_abandoned = self.supervisor.is_abandoned();
         let limit = is_abandoned.then_some(ABANDONED_RETRY_TIMEOUT);
-        let still = self.retry(limit).await;
+        let still_unhealed = self.retry(limit).await;
         let is_lost = self.ctx.system.backups().is_some()
-            && still
+            && still_unhealed
                 .iter()
                 .flatten()
-                .any(|(left, _)| left.fault.kind == Kind::LoseEverything);
-        let mut unhealed = match still {
-            Ok(still) => still
+                .any(|(active, _)| active.fault.kind == Kind::LoseEverything);
+        let mut unhealed = match still_unhealed {
+            Ok(still_unhealed) => still_unhealed
                 .iter()
-                .map(|(left, error)| format!("{}: {error}", left.nemesis.kind()))
+                .map(|(active, error)| format!("{}: {error}", active.nemesis.kind()))
                 .collect(),
             Err(error) => vec![format!("journal: {error}")],
         };
@@ -452,7 +452,7 @@ impl<'a> Run<'a> {
         self.summary.lock().unhealed = unhealed;
     }
 
-    async fn note(&self, record: &FaultRecord) -> Result<()> {
+    async fn record_step(&self, record: &FaultRecord) -> Result<()> {
         self.journal.append(record).await?;
         self.supervisor.note_fault(record);
         self.observer.lock().step(record);

@@ -18,7 +18,7 @@ const LEAD_MS: u64 = 2_500;
 /// Time reserved after the last fault.
 const TAIL_MS: u64 = 1_000;
 /// A server that joins late is absent for the run's duration divided by this.
-const LATE_SHARE: u64 = 4;
+const LATE_JOIN_DIVISOR: u64 = 4;
 const ACTIVE_MS: (u64, u64) = (800, 1_300);
 const PAUSE_MS: (u64, u64) = (800, 1_100);
 
@@ -61,7 +61,7 @@ impl Schedule {
         // The late server is absent for part of the run, during which the others compact their logs.
         let late_ms = kinds
             .contains(&Kind::Join)
-            .then_some(plan.duration_ms / LATE_SHARE);
+            .then_some(plan.duration_ms / LATE_JOIN_DIVISOR);
         let joined_ms = late_ms.map_or(0, |late_ms| late_ms + reserved_ms(Kind::Join));
         let available_ms = plan
             .duration_ms
@@ -173,7 +173,7 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
         available_ms -= reserved_ms(kind);
         order.push(kind);
     }
-    // Spread them evenly: the k-th of L comes after k/(L+1) of the other faults.
+    // Spread the periodic faults evenly: the k-th of L comes after k/(L+1) of the other faults.
     for (kind, count) in spread {
         let others = order.len() as u64;
         for k in (1..=count).rev() {
@@ -184,20 +184,20 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
 }
 
 /// Returns the number of faults for a kind that occurs once per `every_ms`.
-fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, alone: bool) -> u64 {
-    let wanted = if alone {
+fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, is_only_kind: bool) -> u64 {
+    let desired_count = if is_only_kind {
         u64::MAX
     } else {
         (available_ms / every_ms).max(2)
     };
     // If time is short, use at most half of it, but allow one fault if it fits.
-    let share = if alone {
+    let budget_ms = if is_only_kind {
         available_ms
     } else {
         available_ms / 2
     };
-    let possible = (share / reserved_ms(kind)).max(u64::from(available_ms >= reserved_ms(kind)));
-    wanted.min(possible)
+    let possible = (budget_ms / reserved_ms(kind)).max(u64::from(available_ms >= reserved_ms(kind)));
+    desired_count.min(possible)
 }
 
 #[cfg(test)]

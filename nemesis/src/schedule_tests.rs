@@ -2,20 +2,20 @@
 use super::*;
 use std::collections::BTreeSet;
 
-fn minute(seed: u64) -> Plan {
+fn minute_plan(seed: u64) -> Plan {
     let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
     schedule.plan(seed).unwrap()
 }
 
 #[test]
 fn the_plan_of_seed_42_never_changes() {
-    assert_eq!(minute(42).to_string(), include_str!("schedule_seed_42.txt"));
+    assert_eq!(minute_plan(42).to_string(), include_str!("schedule_seed_42.txt"));
 }
 
 #[test]
 fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() {
     for seed in 0..300 {
-        let plan = minute(seed);
+        let plan = minute_plan(seed);
         assert!(plan.faults.len() >= 20, "{plan}");
         assert!(plan.count(Kind::Lag) >= 2, "{plan}");
         assert_eq!(plan.kinds(), Kind::DEFAULT.into_iter().collect(), "{plan}");
@@ -34,7 +34,7 @@ fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() 
 #[test]
 fn faults_follow_one_another_with_a_gap_and_end_in_time() {
     for seed in 0..300 {
-        let plan = minute(seed);
+        let plan = minute_plan(seed);
         for pair in plan.faults.windows(2) {
             let gap = pair[1].start_ms - pair[0].start_ms - pair[0].duration_ms;
             assert!(gap >= PAUSE_MS.0, "{plan}");
@@ -48,8 +48,8 @@ fn faults_follow_one_another_with_a_gap_and_end_in_time() {
 
 #[test]
 fn the_same_seed_gives_the_same_plan_and_another_seed_another() {
-    assert_eq!(minute(7), minute(7));
-    assert_ne!(minute(7).faults, minute(8).faults);
+    assert_eq!(minute_plan(7), minute_plan(7));
+    assert_ne!(minute_plan(7).faults, minute_plan(8).faults);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
 
 #[test]
 fn a_plan_survives_being_stored() {
-    let plan = minute(42);
+    let plan = minute_plan(42);
     let stored = serde_json::to_string(&plan).unwrap();
     assert_eq!(serde_json::from_str::<Plan>(&stored).unwrap(), plan);
 }
@@ -159,7 +159,7 @@ fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
     );
     assert_eq!(serde_json::from_str::<Plan>(&stored).unwrap(), plan);
     assert!(
-        minute(42)
+        minute_plan(42)
             .faults
             .iter()
             .all(|fault| Kind::DEFAULT.contains(&fault.kind))

@@ -177,7 +177,7 @@ fn check_crashes(
     let (fatal, mut others): (Vec<_>, Vec<_>) = exits
         .into_iter()
         .partition(|exit| begins_crash_loop(exit, events));
-    // A fault excuses exits until its server is back, but not those of a server that never comes back.
+    // A fault excuses exits until the server has recovered. It does not excuse a crash loop.
     if !fatal.is_empty() {
         return crashes::check(&fatal, &[], run.nodes.len());
     }
@@ -190,13 +190,13 @@ fn check_crashes(
 }
 
 fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) -> Verdict {
-    let usual = Availability::default();
+    let defaults = Availability::default();
     let startup_timeout = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
-    let late = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
+    let slow_threshold = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
     let checker = Availability {
-        recovery: usual.recovery.max(startup_timeout),
-        outage: usual.outage.max(late * 4),
-        silence: usual.silence.max(late * 2),
+        recovery: defaults.recovery.max(startup_timeout),
+        outage: defaults.outage.max(slow_threshold * 4),
+        silence: defaults.silence.max(slow_threshold * 2),
     };
     let verdict = checker.check(attempts, windows);
     match run.failed_helpers.values().next() {
@@ -270,7 +270,7 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
     probes.chain(operations).collect()
 }
 
-/// Returns the built-in patterns, changed by the rules of the description that was kept with the run.
+/// Returns the built-in log patterns, adjusted by the `logs` rules of the run's stored system description.
 fn log_patterns(directory: &RunDir) -> systems::Result<LogPatterns> {
     let Ok(description) = fs::read_to_string(directory.path().join("system.yaml")) else {
         return Ok(LogPatterns::standard());
@@ -307,9 +307,9 @@ fn search_logs(
     for node in &run.nodes {
         let read = logs.files(node).and_then(|files| {
             files.iter().filter(is_checked).try_for_each(|path| {
-                let stopping = stops[node.as_str()].lines(node, path, logs);
+                let shutdown_lines = stops[node.as_str()].lines(node, path, logs);
                 let is_excused = |number: u64, category: &str, line: &str| {
-                    stopping.iter().any(|lines| lines.contains(&number))
+                    shutdown_lines.iter().any(|lines| lines.contains(&number))
                         && disk_stops::can_be_deliberate(category, line)
                 };
                 let log = BufReader::new(File::open(path)?);
@@ -407,16 +407,16 @@ mod tests {
     #[test]
     fn a_deliberate_stop_is_excused_only_at_a_disk_fault_of_its_node() {
         let stop = "panic: cannot write the WAL";
-        let named = "panic: write wal: no space left on device";
+        let disk_full_panic = "panic: write wal: no space left on device";
         for (kind, target, second, line, expected) in [
             ("disk-full", "n1", 12, stop, Validity::Valid),
             ("disk-error", "n1", 21, stop, Validity::Valid),
-            ("disk-full", "n1", 40, named, Validity::Valid),
+            ("disk-full", "n1", 40, disk_full_panic, Validity::Valid),
             ("corrupt", "n1", 90, stop, Validity::Valid),
             ("disk-full", "n1", 40, stop, Validity::Invalid),
-            ("disk-full", "n1", 5, named, Validity::Invalid),
-            ("disk-full", "n2", 12, named, Validity::Invalid),
-            ("partition", "n1", 12, named, Validity::Invalid),
+            ("disk-full", "n1", 5, disk_full_panic, Validity::Invalid),
+            ("disk-full", "n2", 12, disk_full_panic, Validity::Invalid),
+            ("partition", "n1", 12, disk_full_panic, Validity::Invalid),
             (
                 "disk-full",
                 "n1",

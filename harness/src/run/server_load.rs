@@ -67,14 +67,14 @@ impl ServerLoad {
     fn rule(&self, node: &str) -> Option<&LoadRule> {
         let is_leader = || self.recent.leader().is_some_and(|leader| leader == node);
         self.rules.iter().find(|rule| {
-            let hit = self.active.targets(rule.during);
-            (rule.during.is_none() || hit.is_some())
+            let fault_targets = self.active.targets(rule.during);
+            (rule.during.is_none() || fault_targets.is_some())
                 && match rule.servers.as_str() {
                     "all" => true,
                     RECOVERING => self.recovering.is_active(),
                     "leader" => is_leader(),
                     "follower" => !is_leader(),
-                    "hit" => hit.iter().flatten().any(|target| target == node),
+                    "hit" => fault_targets.iter().flatten().any(|target| target == node),
                     name => name == node,
                 }
         })

@@ -27,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_EXTENSIONS: [&str; 3] = ["log", "out", "err"];
 /// Only this much of a line is read.
 const MAX_LINE_BYTES: u64 = 4 << 10;
-/// An error that was logged this long before a verdict, or later, is taken to persist.
-const PERSISTING: u64 = 10 * SECOND;
+/// An error counts as persistent if it was last logged at most this long before the verdict.
+const PERSISTENCE_WINDOW: u64 = 10 * SECOND;
 
 /// The size of a log at a time, in nanoseconds since the start of the run.
 #[derive(Serialize, Deserialize)]
@@ -93,7 +93,7 @@ pub struct LogLine {
     pub file: String,
     /// Counted from 1.
     pub number: u64,
-    /// `None` in runs of earlier releases, and for logs that the server opens itself.
+    /// When the line was written. `None` in runs of earlier releases, and for logs that the server opens itself.
     pub time: Option<u64>,
     pub text: String,
 }
@@ -199,16 +199,16 @@ impl ServerLogs {
     pub fn locate(&self, finding: &Finding, error: &str) -> Option<String> {
         let mut located = None;
         self.read_all(&finding.node, |line| {
-            let is_it = line.text.ends_with(error)
+            let is_match = line.text.ends_with(error)
                 || !line.text.is_empty() && error.starts_with(&format!("{} ", line.text));
-            if located.is_none() && is_it && line.time >= Some(finding.last_good) {
+            if located.is_none() && is_match && line.time >= Some(finding.last_good) {
                 located = Some(format!("{error} ({}:{})", line.file, line.number));
             }
         });
         located
     }
 
-    /// Returns the error that best explains why a server has been wrong until the given time, with its location.
+    /// Returns the logged error that best explains a server's bad state up to `until`, with its location.
     ///
     /// Servers log many errors while their peers are down. So a crash is preferred, then an error that persists, then one
     /// from after the fault, and among equals the first.
@@ -229,14 +229,14 @@ impl ServerLogs {
         });
         let rank = |(first, last): &(LogLine, u64)| {
             let severity = log_excerpt::severity(&first.text);
-            let (persists, is_late) = (
-                last + PERSISTING >= until,
+            let (persists, is_after_first_bad) = (
+                last + PERSISTENCE_WINDOW >= until,
                 last + SECOND >= finding.first_bad,
             );
             let is_error = severity >= Severity::Error;
             (
                 severity == Severity::Crash,
-                is_late,
+                is_after_first_bad,
                 is_error,
                 persists,
                 std::cmp::Reverse((first.time, first.number)),

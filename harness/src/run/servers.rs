@@ -22,8 +22,8 @@ pub async fn wait_ready(
     let mut ready = system.ready(limit);
     let mut reported = None;
     loop {
-        if let Ok(ended) = tokio::time::timeout(POLL_INTERVAL, &mut ready).await {
-            return ended;
+        if let Ok(result) = tokio::time::timeout(POLL_INTERVAL, &mut ready).await {
+            return result;
         }
         let why = system.awaited().unwrap_or_else(|| "it is not ready".into());
         if reported.as_ref() != Some(&why) {
@@ -38,8 +38,8 @@ pub async fn wait_ready(
 }
 
 pub fn require(system: &dyn System) -> Result<&dyn Servers> {
-    let none = || Failure::usage(format!("system {} runs no servers", system.name()));
-    system.servers().ok_or_else(none)
+    let no_servers = || Failure::usage(format!("system {} runs no servers", system.name()));
+    system.servers().ok_or_else(no_servers)
 }
 
 /// Returns the maximum time from a server's start to its first response.

@@ -56,9 +56,9 @@ pub fn within(
     };
     runtime()?.block_on(async {
         let session = Session::begin(choice, quiet)?;
-        let ended = work(&session).await;
+        let result = work(&session).await;
         session.progress.finish();
-        ended
+        result
     })
 }
 

@@ -47,10 +47,10 @@ impl Fault {
     pub fn all(records: &[FaultRecord]) -> Vec<Self> {
         let mut faults: Vec<Self> = Vec::new();
         for record in records {
-            let known = faults
+            let existing = faults
                 .iter_mut()
                 .rfind(|fault| fault.number == record.fault);
-            match (record.step, known) {
+            match (record.step, existing) {
                 (Step::Intend, _) => faults.push(Self {
                     number: record.fault,
                     title: format!(
@@ -125,7 +125,7 @@ impl Evidence<'_> {
             .filter(|(_, verdict)| verdict.valid == Validity::Invalid);
         let findings = invalid
             .filter_map(|(check, verdict)| Some((self.finding(check, verdict)?, check, verdict)));
-        // The exits and log lines of a server that does not recover are symptoms of that.
+        // Prefer a failed recovery, because that server's exits and log lines are only its symptoms.
         let rank = |finding: &Finding, check: &str| {
             let head_start = if check == recovery::CHECK {
                 TRAILING_WINDOW
@@ -187,8 +187,8 @@ impl Evidence<'_> {
             }
             backups::CHECK => {
                 let time = |name: &str| verdict.details.get(name)?.as_u64();
-                let taken = time("began_at")?..=time("finished_at")?;
-                Some((capitalize(&verdict.reason), taken))
+                let backup_period = time("began_at")?..=time("finished_at")?;
+                Some((capitalize(&verdict.reason), backup_period))
             }
             _ => None,
         }
@@ -254,7 +254,8 @@ impl Evidence<'_> {
                 )
             }
         };
-        // A crash shows a state that is bad now. A wrong result may come from data that went bad unnoticed.
+        // A crash shows a bad state at once, so an earlier recovery counts as good. A wrong result may come from older,
+        // unnoticed corruption, so only agreement of the replicas does.
         let is_crash = [CRASHES, LOG_PATTERNS].contains(&check);
         let was_good = |event: &&Event| match &event.kind {
             EventKind::Recovered { node: recovered } => is_crash && *recovered == node,
@@ -403,11 +404,11 @@ impl Evidence<'_> {
             .flat_map(|anchor| around(lines.partition_point(|line| line.time < Some(*anchor))));
         let near_errors = errors.iter().flat_map(|index| around(*index));
         let latest_errors = errors.iter().rev().copied().take(MAX_LINES_SHOWN / 4);
-        let wanted = latest_errors
+        let by_priority = latest_errors
             .chain(near_anchors)
             .chain(near_errors)
             .chain(0..lines.len());
-        let shown = wanted.unique().take(MAX_LINES_SHOWN).sorted();
+        let shown = by_priority.unique().take(MAX_LINES_SHOWN).sorted();
         let entry = |index: usize| {
             let line: &LogLine = &lines[index];
             let kind = if errors.contains(&index) {

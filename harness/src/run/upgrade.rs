@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 /// Maximum number of bytes to write under each release so that it creates data files, and the timeout for those writes.
 const REHEARSAL_WRITES: (u64, Duration) = (1 << 20, Duration::from_secs(30));
 /// Time to wait before a rollback. Stores switch to a new format a few seconds after their last server is upgraded.
-const SETTLE: Duration = Duration::from_secs(6);
+const ROLLBACK_DELAY: Duration = Duration::from_secs(6);
 
 /// Adds the fault `upgrade` if the spec has `upgrade_to`. It replaces the default faults, and joins explicitly chosen
 /// ones.
@@ -102,26 +102,26 @@ pub async fn rehearse(
                 prepared.spec.prefill.0.min(REHEARSAL_WRITES.0),
                 prepared.spec.deadline.0,
             );
-            if let Err(less) = writes
+            if let Err(shortfall) = writes
                 .make(system, &nodes, Instant::now() + REHEARSAL_WRITES.1)
                 .await?
             {
-                progress.note(&less);
+                progress.note(&shortfall);
             }
         }
         if direction == Direction::ToOld {
-            sleep(SETTLE).await;
+            sleep(ROLLBACK_DELAY).await;
         }
         for group in nodes
             .chunks(if at_once { nodes.len() } else { 1 })
             .take_while(|_| !interrupt.happened())
         {
-            change(&ctx, group, direction).await.map_err(|why| {
+            switch_release(&ctx, group, direction).await.map_err(|why| {
                 Failure::usage(format!("upgrade_to: even without load the servers can't {what}, so the test was not started{remedy}.\n{why}"))
             })?;
         }
     }
-    Kill::default().inject(&ctx, &targeting(&nodes)).await?;
+    Kill::default().inject(&ctx, &target_for(&nodes)).await?;
     for node in &nodes {
         servers.wipe(node).await?;
         servers
@@ -132,9 +132,9 @@ pub async fn rehearse(
     Ok(())
 }
 
-async fn change(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesis::Result<()> {
+async fn switch_release(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesis::Result<()> {
     let mut upgrade = Upgrade::new(direction);
-    upgrade.inject(ctx, &targeting(nodes)).await?;
+    upgrade.inject(ctx, &target_for(nodes)).await?;
     upgrade.heal(ctx).await?;
     Ok(ctx
         .system
@@ -142,7 +142,7 @@ async fn change(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesi
         .await?)
 }
 
-fn targeting(nodes: &[NodeId]) -> FaultTarget {
+fn target_for(nodes: &[NodeId]) -> FaultTarget {
     FaultTarget {
         nodes: nodes.to_vec(),
         ..FaultTarget::default()

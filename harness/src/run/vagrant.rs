@@ -136,7 +136,7 @@ fn run_vagrant(directory: &Path, args: &[&str], limit: Duration) -> Result<Strin
         .spawn()
         .map_err(|error| Failure::usage(format!("{what}: {error}; is vagrant installed?")))?;
     let stdout = child.stdout.take();
-    let reading = std::thread::spawn(move || {
+    let reader = std::thread::spawn(move || {
         let mut text = String::new();
         if let Some(mut stdout) = stdout {
             // After a read error, the output so far is still returned.
@@ -147,7 +147,7 @@ fn run_vagrant(directory: &Path, args: &[&str], limit: Duration) -> Result<Strin
     let status = super::program::wait(&mut child, limit)?;
     let status =
         status.ok_or_else(|| Failure::harness(format!("{what}: timed out after {limit:?}")))?;
-    let text = reading.join().unwrap_or_default();
+    let text = reader.join().unwrap_or_default();
     if status.success() {
         Ok(text)
     } else {
@@ -182,7 +182,7 @@ mod tests {
         let up = line("n1", "running") + "1732,n2,provider-name,libvirt\n" + &line("n2", "running");
         let without_controller = up.clone() + &line("controller", "not_created");
         assert!(stopped(&without_controller).is_empty());
-        let two = up + &line("n3", "shutoff") + &line("n4", "not_created");
-        assert_eq!(stopped(&two), ["n3", "n4"]);
+        let with_two_stopped = up + &line("n3", "shutoff") + &line("n4", "not_created");
+        assert_eq!(stopped(&with_two_stopped), ["n3", "n4"]);
     }
 }

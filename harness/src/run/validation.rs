@@ -86,19 +86,19 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Va
 /// the same specs.
 pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     upgrade::add_fault(&mut spec);
-    let wanted = requested_environment(&spec)?;
+    let environment_kind = requested_environment(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
         [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
-        faults => faults.iter().map(|one| one.kind).sorted().dedup().collect(),
+        faults => faults.iter().map(|planned| planned.kind).sorted().dedup().collect(),
     };
     workload::by_names(&spec.workloads)?;
     // `STRATA_BIN` applies only to strata, whereas `--binary` applies to whichever system is tested.
     let is_strata_bin =
-        |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|own| own == *path.as_os_str());
+        |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|strata_bin| strata_bin == *path.as_os_str());
     let binary = match binary.filter(|path| described.is_none() || !is_strata_bin(path)) {
         Some(path) => Binary::Named(path),
-        None if wanted.is_remote() && described.is_none() => {
+        None if environment_kind.is_remote() && described.is_none() => {
             Binary::Sibling(program::sibling("strata")?)
         }
         None => Binary::BuiltIn,
@@ -109,7 +109,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             settings: spec.system_settings(),
         };
         let system = match described {
-            Some(description) => Described::at(description, options, wanted.is_remote())
+            Some(description) => Described::at(description, options, environment_kind.is_remote())
                 .map(|system| Arc::new(system) as _),
             None => systems::by_name(&spec.system, options),
         };
@@ -124,18 +124,18 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
         system = with_settings(&spec)?;
     }
     upgrade::offer(&spec, system.as_ref())?;
-    let usual = workload::defaults_for(system.as_ref());
-    if described.is_some() && spec.workloads == Spec::default().workloads && !usual.is_empty() {
-        spec.workloads = usual;
+    let default_workloads = workload::defaults_for(system.as_ref());
+    if described.is_some() && spec.workloads == Spec::default().workloads && !default_workloads.is_empty() {
+        spec.workloads = default_workloads;
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
-    let by_program =
+    let uses_client_program =
         |description: &Description| description.client.is_some() || description.maelstrom.is_some();
-    if described.is_some_and(by_program) {
+    if described.is_some_and(uses_client_program) {
         spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
     }
     spec.adapt_to(described)?;
-    if system.shares_folder() && wanted.is_remote() {
+    if system.shares_folder() && environment_kind.is_remote() {
         return Err(Failure::usage(format!(
             "env: {} uses {{shared}}, a directory that only nodes on this machine can share",
             system.name()
@@ -153,20 +153,20 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             spec.system
         )));
     }
-    if wanted.is_remote() && nemesis::need_archive_disk(&kinds) {
+    if environment_kind.is_remote() && nemesis::need_archive_disk(&kinds) {
         return Err(Failure::usage(
             "nemesis: archive needs a disk that all nodes share, as those of netns do",
         ));
     }
     if kinds.contains(&Kind::Clock)
-        && !wanted.is_remote()
+        && !environment_kind.is_remote()
         && described.and_then(Description::image_name).is_some()
     {
         return Err(Failure::usage(
             "nemesis: clock: programs in a container image can't load this machine's libfaketime; use ssh or vagrant",
         ));
     }
-    let capabilities = capabilities(&spec, wanted);
+    let capabilities = capabilities(&spec, environment_kind);
     let uses_default_faults =
         described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
     let mut missing = Vec::new();
@@ -195,7 +195,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     crash_points::check(&spec, &capabilities)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {
-        machines::check(wanted, &spec)?;
+        machines::check(environment_kind, &spec)?;
     }
     Ok(ValidatedSpec {
         spec,
@@ -213,7 +213,7 @@ fn check_scheduled_settings(
     spec: &Spec,
     system: impl Fn(&Spec) -> Result<Arc<dyn System>>,
 ) -> Result<()> {
-    let mut then = spec.clone();
+    let mut updated_spec = spec.clone();
     for (number, fault) in (1..)
         .zip(&spec.schedule)
         .filter(|(_, fault)| !fault.settings.is_empty())
@@ -222,9 +222,9 @@ fn check_scheduled_settings(
             Failure::usage(format!("schedule: fault {number} ({}): {why}", fault.kind))
         };
         let changed = fault.settings.clone().into_iter();
-        then.settings
+        updated_spec.settings
             .extend(changed.map(|(name, value)| (name, Setting(value))));
-        let system = system(&then).map_err(|why| refused(why.to_string()))?;
+        let system = system(&updated_spec).map_err(|why| refused(why.to_string()))?;
         if let Some(servers) = system.servers() {
             servers
                 .set(&fault.settings)
@@ -249,22 +249,22 @@ fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
 }
 
 /// Returns the environment's support for faults, as far as it is known before the environment is created.
-fn capabilities(spec: &Spec, wanted: EnvironmentKind) -> Capabilities {
+fn capabilities(spec: &Spec, environment_kind: EnvironmentKind) -> Capabilities {
     Capabilities {
         name: spec.env.clone(),
         nodes: spec.nodes,
         cuts: true,
-        no_shapes: wanted
+        no_shapes: environment_kind
             .description()
             .filter(|known| !known.shapes)
             .map(|_| environments::NO_TRAFFIC_SHAPING.into()),
-        reboots: wanted.is_remote(),
-        no_disks: match wanted.description() {
+        reboots: environment_kind.is_remote(),
+        no_disks: match environment_kind.description() {
             Some(known) if !known.disks => Some(NO_DISKS.into()),
             Some(known) if known.elsewhere => None,
             _ => testbed::disk::unavailable(),
         },
-        no_clocks: match wanted.description() {
+        no_clocks: match environment_kind.description() {
             Some(known) if known.elsewhere => None,
             Some(known) if known.name != "netns" => Some(environments::NO_CLOCKS.into()),
             _ => testbed::netns::clock::unavailable(),
@@ -300,8 +300,8 @@ impl ValidatedSpec {
             name: environment.to_owned(),
             ..capabilities(&self.spec, requested_environment(&self.spec)?)
         };
-        let (supported, more) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
-        missing.extend(more);
+        let (supported, unsupported) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
+        missing.extend(unsupported);
         Ok((supported, missing))
     }
 

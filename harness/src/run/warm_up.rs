@@ -62,12 +62,12 @@ fn operations() -> [Op; 5] {
 /// and none timed out.
 async fn all_respond(clients: &mut [Box<dyn Client>], op: &Op, deadline: Duration) -> bool {
     let outcomes = join_all(clients.iter_mut().map(|client| client.invoke(op, deadline))).await;
-    let (mut served, mut silent) = (false, false);
+    let (mut any_succeeded, mut any_timed_out) = (false, false);
     for outcome in outcomes {
         match outcome {
-            Outcome::Ok(_) => served = true,
-            Outcome::Fail(reason) | Outcome::Info(reason) => silent |= reason.code() == "timeout",
+            Outcome::Ok(_) => any_succeeded = true,
+            Outcome::Fail(reason) | Outcome::Info(reason) => any_timed_out |= reason.code() == "timeout",
         }
     }
-    served && !silent
+    any_succeeded && !any_timed_out
 }

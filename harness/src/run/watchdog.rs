@@ -50,7 +50,7 @@ pub fn within<T: Send + 'static>(
                 return Ok((last, WatchdogStop::OutOfTime));
             }
             Err(RecvTimeoutError::Timeout) => {
-                if resident_bytes().is_some_and(|held| held > bounds.memory) {
+                if resident_bytes().is_some_and(|resident| resident > bounds.memory) {
                     return Ok((last, WatchdogStop::OutOfMemory));
                 }
             }
@@ -79,12 +79,12 @@ mod tests {
 
     #[test]
     fn finished_work_returns_its_last_result() {
-        let ended = within(UNLIMITED, |results| {
+        let outcome = within(UNLIMITED, |results| {
             for n in 0..3 {
                 results.send(n).unwrap();
             }
         });
-        assert_eq!(ended.unwrap(), (Some(2), WatchdogStop::ByItself));
+        assert_eq!(outcome.unwrap(), (Some(2), WatchdogStop::ByItself));
     }
 
     #[test]
@@ -94,20 +94,20 @@ mod tests {
                 std::thread::park();
             }
         };
-        let late = Bounds {
+        let short_time = Bounds {
             time: Duration::from_millis(20),
             ..UNLIMITED
         };
         assert_eq!(
-            within(late, stuck).unwrap(),
+            within(short_time, stuck).unwrap(),
             (None, WatchdogStop::OutOfTime)
         );
-        let small = Bounds {
+        let low_memory = Bounds {
             memory: 1,
             ..UNLIMITED
         };
         assert_eq!(
-            within(small, stuck).unwrap(),
+            within(low_memory, stuck).unwrap(),
             (None, WatchdogStop::OutOfMemory)
         );
         assert!(resident_bytes() <= peak_resident_bytes() && resident_bytes() > Some(1 << 20));

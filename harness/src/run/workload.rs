@@ -30,27 +30,27 @@ pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
     Ok(())
 }
 
-/// Returns the default workloads that a system supports, in a form without the operations that it lacks. If it supports
-/// none, returns for each supported data type the workload with the weakest ordering requirements.
+/// Returns the default workloads that a system supports, using variants that avoid unsupported operations. If it
+/// supports none, returns for each supported data type the workload with the weakest ordering requirements.
 pub fn defaults_for(system: &dyn System) -> Vec<String> {
-    let usual = [&["register", "register:cas=0"][..], &["ledger"]];
-    let others = [
+    let preferred = [&["register", "register:cas=0"][..], &["ledger"]];
+    let fallbacks = [
         &["list-append", "rw-register", "unique-ids"][..],
         &["total-queue"],
         &["set-full"],
         &["counter-bounds"],
         &["mutex"],
     ];
-    let served = |choices: &[&[&str]]| -> Vec<String> {
-        let served = choices.iter().filter_map(|forms| {
+    let supported = |choices: &[&[&str]]| -> Vec<String> {
+        let supported = choices.iter().filter_map(|forms| {
             let mut forms = forms.iter().map(|name| (*name).to_owned());
             forms.find(|name| check_served(std::slice::from_ref(name), system).is_ok())
         });
-        served.collect()
+        supported.collect()
     };
-    let found = served(&usual);
+    let found = supported(&preferred);
     if found.is_empty() {
-        served(&others)
+        supported(&fallbacks)
     } else {
         found
     }
@@ -72,8 +72,8 @@ pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerMetric
     }
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
     // Other workloads also append to lists, but their own checkers cover those.
-    let own = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
-    let metrics = ledger.only(own).analyze(history).figures;
+    let is_ledger_key = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
+    let metrics = ledger.only(is_ledger_key).analyze(history).figures;
     vec![results::LedgerMetrics {
         name: "ledger".into(),
         acknowledged: metrics.acknowledged,
@@ -91,13 +91,13 @@ mod tests {
 
     #[test]
     fn a_ledger_counts_however_it_was_joined_with_others() {
-        let retained = |names: &[&str]| {
+        let ledger_count = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
             ledgers(&names, &History::default()).len()
         };
-        assert_eq!(retained(&["register", "ledger"]), 1);
-        assert_eq!(retained(&["transfers+ledger"]), 1);
-        assert_eq!(retained(&["register+bank"]), 0);
+        assert_eq!(ledger_count(&["register", "ledger"]), 1);
+        assert_eq!(ledger_count(&["transfers+ledger"]), 1);
+        assert_eq!(ledger_count(&["register+bank"]), 0);
     }
 
     #[test]

@@ -42,12 +42,12 @@ pub fn file_response(name: &Name, file: File, length: u64) -> Response {
 }
 
 fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result<Bytes>> {
-    stream::try_unfold((file, length), |(mut file, left)| async move {
-        if left == 0 {
+    stream::try_unfold((file, length), |(mut file, remaining)| async move {
+        if remaining == 0 {
             return Ok(None);
         }
         let read = tokio::task::spawn_blocking(move || {
-            let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(left).unwrap_or(CHUNK_BYTES))];
+            let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(remaining).unwrap_or(CHUNK_BYTES))];
             let bytes = file.read(&mut chunk)?;
             chunk.truncate(bytes);
             std::io::Result::Ok((file, chunk))
@@ -57,7 +57,7 @@ fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result
             0 => Err(std::io::Error::other(
                 "the file was truncated while it was being sent",
             )),
-            bytes => Ok(Some((Bytes::from(chunk), (file, left - bytes)))),
+            bytes => Ok(Some((Bytes::from(chunk), (file, remaining - bytes)))),
         }
     })
 }

@@ -83,7 +83,7 @@ fn is_loopback_host(host: &str) -> bool {
     };
     ["127.0.0.1", "localhost", "[::1]"]
         .iter()
-        .any(|own| name.eq_ignore_ascii_case(own))
+        .any(|loopback_name| name.eq_ignore_ascii_case(loopback_name))
 }
 
 #[cfg(test)]

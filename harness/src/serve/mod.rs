@@ -28,11 +28,11 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 /// Parses the listen address. Only loopback addresses are accepted.
 pub fn address(text: &str) -> Result<SocketAddr> {
-    let named = match text.strip_prefix("localhost:") {
+    let numeric = match text.strip_prefix("localhost:") {
         Some(port) => format!("127.0.0.1:{port}"),
         None => text.to_owned(),
     };
-    let address: SocketAddr = named.parse().map_err(|_| {
+    let address: SocketAddr = numeric.parse().map_err(|_| {
         Failure::usage(format!(
             "--listen {text}: not an address with a port, like 127.0.0.1:8742"
         ))
@@ -60,20 +60,20 @@ pub async fn serve(
         .await
         .map_err(|error| Failure::usage(format!("--listen {address}: {error}")))?;
     on_listen(listener.local_addr()?);
-    let (end, ended) = tokio::sync::oneshot::channel::<()>();
+    let (shutdown_sender, shutdown_receiver) = tokio::sync::oneshot::channel::<()>();
     let server = axum::serve(listener, pages::router(store));
-    let server = server.with_graceful_shutdown(async { ended.await.unwrap_or_default() });
-    let overdue = async {
+    let server = server.with_graceful_shutdown(async { shutdown_receiver.await.unwrap_or_default() });
+    let grace_expired = async {
         tokio::select! {
             _ = interrupts.recv() => {}
             _ = terminations.recv() => {}
         }
-        drop(end);
+        drop(shutdown_sender);
         tokio::time::sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
         served = server => Ok(served?),
-        () = overdue => Ok(()),
+        () = grace_expired => Ok(()),
     }
 }
 

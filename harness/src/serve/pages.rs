@@ -125,9 +125,9 @@ impl Shared {
     }
 
     fn found(&self, id: &str) -> Result<Id, Refusal> {
-        let none = || missing("There is no such run. It may have been removed.");
-        let id = Id::parse(id).ok_or_else(none)?;
-        self.store.run(&id).map(|_| id).ok_or_else(none)
+        let not_found = || missing("There is no such run. It may have been removed.");
+        let id = Id::parse(id).ok_or_else(not_found)?;
+        self.store.run(&id).map(|_| id).ok_or_else(not_found)
     }
 }
 
@@ -183,33 +183,33 @@ fn live_run(site: &Shared, Path(id): Path<String>) -> PageResult {
 /// Infers the phase of a run in progress from its files.
 fn phase(store: &Store, id: &Id, newest: u64, planned: f64) -> String {
     let seconds = newest as f64 / 1e9;
-    let quiet = writer::idle_time(store, id) > IDLE_BEFORE_CHECKING;
+    let is_idle = writer::idle_time(store, id) > IDLE_BEFORE_CHECKING;
     match () {
         () if newest == 0 => "the cluster is being set up",
         () if seconds < planned => "under load",
-        () if quiet => "the load has ended and the history is being checked",
+        () if is_idle => "the load has ended and the history is being checked",
         () => "the load has ended and the final reads are running",
     }
     .to_owned()
 }
 
 async fn compared(State(site): Site, Query(fields): Fields) -> PageResult {
-    let _turn = site.comparing.lock().await;
+    let _guard = site.comparing.lock().await;
     let shared = site.clone();
-    render_blocking(move || comparison_of(&shared, &fields)).await
+    render_blocking(move || render_comparison(&shared, &fields)).await
 }
 
-fn comparison_of(site: &Shared, fields: &[(String, String)]) -> PageResult {
-    let wrong = |why: &str| Refusal(StatusCode::BAD_REQUEST, why.into());
+fn render_comparison(site: &Shared, fields: &[(String, String)]) -> PageResult {
+    let bad_request = |why: &str| Refusal(StatusCode::BAD_REQUEST, why.into());
     let found = site.scan()?;
     let side = |name: &str| -> Result<Selection, Refusal> {
-        let given = fields.iter().filter(|(field, _)| field == name);
-        let compared = Selection::from_ids(site, &found, given.map(|(_, id)| id.as_str()))?;
+        let side_values = fields.iter().filter(|(field, _)| field == name);
+        let compared = Selection::from_ids(site, &found, side_values.map(|(_, id)| id.as_str()))?;
         match compared.runs.len() {
-            0 => Err(wrong(&format!(
+            0 => Err(bad_request(&format!(
                 "No run is selected as {name}. Go back and select at least one for each side."
             ))),
-            n if n > MAX_COMPARED_RUNS => Err(wrong(&format!(
+            n if n > MAX_COMPARED_RUNS => Err(bad_request(&format!(
                 "{n} runs are selected as {name}. Select at most {MAX_COMPARED_RUNS}."
             ))),
             _ => Ok(compared),
@@ -223,17 +223,17 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> PageResult {
         .filter_map(|id| site.store.metadata(id, "history.jsonl"));
     let recoveries = lengths.map(|file| file.len()).sum::<u64>() <= MAX_HISTORY_BYTES;
     let read = |compared: &Selection| {
-        let label = match compared.named.as_slice() {
+        let label = match compared.selected_ids.as_slice() {
             [one] => one.to_string(),
             [first, .., last] => {
                 format!("{first} to {last} ({} runs)", compared.runs.len())
             }
             [] => String::new(),
         };
-        let named = compared.named.iter();
-        let paths: Vec<_> = named.filter_map(|id| site.store.directory(id)).collect();
+        let selected_ids = compared.selected_ids.iter();
+        let paths: Vec<_> = selected_ids.filter_map(|id| site.store.directory(id)).collect();
         let mut read = subject::side(&label, &paths, recoveries)
-            .map_err(|failure| wrong(&failure.to_string()))?;
+            .map_err(|failure| bad_request(&failure.to_string()))?;
         // Show paths relative to the store, as the list of runs does.
         let root = site.store.root().canonicalize().unwrap_or_default();
         let prefix = format!("{}/", root.display());
@@ -256,7 +256,7 @@ fn comparison_of(site: &Shared, fields: &[(String, String)]) -> PageResult {
 /// The selection for one side of a comparison: runs, and directories of runs such as sweeps and suites.
 #[derive(Default)]
 struct Selection {
-    named: Vec<Id>,
+    selected_ids: Vec<Id>,
     /// The selected runs and all runs in the selected directories.
     runs: Vec<Id>,
 }
@@ -265,22 +265,22 @@ impl Selection {
     fn from_ids<'a>(
         site: &Shared,
         found: &Listing,
-        given: impl Iterator<Item = &'a str>,
+        side_values: impl Iterator<Item = &'a str>,
     ) -> Result<Self, Refusal> {
         let mut compared = Self::default();
-        for text in given {
-            let none = || missing("There is no such run. It may have been removed.");
-            let id = Id::parse(text).ok_or_else(none)?;
+        for text in side_values {
+            let not_found = || missing("There is no such run. It may have been removed.");
+            let id = Id::parse(text).ok_or_else(not_found)?;
             if site.store.run(&id).is_some() {
                 compared.runs.push(id.clone());
             } else {
                 let before = compared.runs.len();
                 compared.runs.extend(found.below(&id).cloned());
                 if compared.runs.len() == before {
-                    return Err(none());
+                    return Err(not_found());
                 }
             }
-            compared.named.push(id);
+            compared.selected_ids.push(id);
         }
         Ok(compared)
     }
@@ -298,10 +298,10 @@ fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
     for id in found.collections.iter().rev() {
         directories.entry(id.split().0).or_default().push(id);
     }
-    let lasts = directories
+    let latest_runs = directories
         .iter()
         .filter_map(|(suite, ids)| Some((*suite, ids.iter().copied().find_map(read)?)));
-    let mut suites: Vec<_> = lasts.collect();
+    let mut suites: Vec<_> = latest_runs.collect();
     suites.sort_by(|(_, a), (_, b)| b.night.cmp(&a.night));
     let suite = match field(&fields, "suite") {
         "" => suites.first().map_or("", |(suite, _)| suite),
@@ -383,7 +383,7 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     }
 }
 
-/// Renders the report of an exploration from its records, which are ahead of its `report.html` until it has finished.
+/// Renders the report of an exploration from its records, because its `report.html` is stale until it has finished.
 fn exploration_report(site: &Shared, path: &str) -> Option<Response> {
     let id = Id::parse(path.strip_suffix("/report.html")?)?;
     let store = site.store.exploration(&id)?;

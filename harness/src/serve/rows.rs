@@ -24,10 +24,10 @@ impl Rows {
     pub fn all(&self, store: &Store) -> io::Result<Vec<Row>> {
         let ids = store.find()?.runs;
         let mut cache = self.0.lock();
-        let mut before = std::mem::take(&mut *cache);
+        let mut cached = std::mem::take(&mut *cache);
         let mut rows = Vec::with_capacity(ids.len());
         for id in ids {
-            let (stamp, row) = fresh(store, &id, before.remove(&id));
+            let (stamp, row) = refresh(store, &id, cached.remove(&id));
             rows.push(row.clone());
             cache.insert(id, (stamp, row));
         }
@@ -35,21 +35,21 @@ impl Rows {
     }
 
     pub fn one(&self, store: &Store, id: &Id) -> Row {
-        let before = self.0.lock().get(id).cloned();
-        fresh(store, id, before).1
+        let cached = self.0.lock().get(id).cloned();
+        refresh(store, id, cached).1
     }
 }
 
-fn fresh(store: &Store, id: &Id, before: Option<(Stamp, Row)>) -> (Stamp, Row) {
+fn refresh(store: &Store, id: &Id, cached: Option<(Stamp, Row)>) -> (Stamp, Row) {
     let stamp = ["results.json", "spec.yaml"].map(|name| {
         let metadata = store.metadata(id, name)?;
         Some((changed(&metadata), metadata.len()))
     });
-    match before {
-        Some((known, mut row)) if known == stamp => {
+    match cached {
+        Some((cached_stamp, mut row)) if cached_stamp == stamp => {
             // Neither file changes when the writing process is killed or is slow to start.
             if matches!(row.state, State::Live | State::Interrupted) {
-                row.state = unfinished(store, id);
+                row.state = unfinished_state(store, id);
             }
             (stamp, row)
         }
@@ -61,7 +61,7 @@ fn read(store: &Store, id: &Id, has_results: bool) -> Row {
     let state = match has_results.then(|| results(store, id)) {
         Some(Ok(results)) => return Row::from_results(&id.to_string(), &results),
         Some(Err(why)) => State::Damaged(why),
-        None => unfinished(store, id),
+        None => unfinished_state(store, id),
     };
     let run = stored(store, id)
         .map(|stored| stored.run)
@@ -69,7 +69,7 @@ fn read(store: &Store, id: &Id, has_results: bool) -> Row {
     Row::without_results(&id.to_string(), state, &run)
 }
 
-fn unfinished(store: &Store, id: &Id) -> State {
+fn unfinished_state(store: &Store, id: &Id) -> State {
     if writer::is_live(store, id) {
         State::Live
     } else {

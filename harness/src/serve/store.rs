@@ -69,22 +69,22 @@ impl Id {
 
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.strip_suffix('/').unwrap_or(text);
-        (text.len() <= MAX_ID_BYTES && text.split('/').all(plain)).then(|| Self(text.to_owned()))
+        (text.len() <= MAX_ID_BYTES && text.split('/').all(is_plain)).then(|| Self(text.to_owned()))
     }
 }
 
 impl Name {
     pub fn parse(text: &str) -> Option<Self> {
         let parts: Vec<&str> = text.split('/').collect();
-        let ends = |part: &str, ending: &str| plain(part) && part.ends_with(ending);
-        let shown = match parts.as_slice() {
+        let has_extension = |part: &str, ending: &str| is_plain(part) && part.ends_with(ending);
+        let is_served = match parts.as_slice() {
             [file] => SERVED_FILES.contains(file),
             ["shrink", "smallest.yaml"] => true,
-            ["plots", file] => ends(file, ".svg"),
-            ["nodes", node, file] => plain(node) && ends(file, ".log"),
+            ["plots", file] => has_extension(file, ".svg"),
+            ["nodes", node, file] => is_plain(node) && has_extension(file, ".log"),
             _ => false,
         };
-        shown.then(|| Self(text.to_owned()))
+        is_served.then(|| Self(text.to_owned()))
     }
 
     /// Splits a URL path into a directory and a file, choosing the longest directory for which the rest is a valid
@@ -114,9 +114,9 @@ impl fmt::Display for Name {
 }
 
 /// Returns whether a path component is safe, so that it can only name an entry of its directory.
-fn plain(part: &str) -> bool {
-    let letter = |c: char| c.is_ascii_alphanumeric() || "-_.+=,@".contains(c);
-    !part.is_empty() && !part.starts_with('.') && part.chars().all(letter)
+fn is_plain(part: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.+=,@".contains(c);
+    !part.is_empty() && !part.starts_with('.') && part.chars().all(is_allowed)
 }
 
 /// Read-only access to the directory that holds the runs.
@@ -154,7 +154,7 @@ impl Store {
 
     /// Returns the canonical path of a directory, or `None` if it does not exist or is outside the store.
     pub fn directory(&self, id: &Id) -> Option<PathBuf> {
-        let path = self.inside(Path::new(&id.0))?;
+        let path = self.resolve_inside(Path::new(&id.0))?;
         path.is_dir().then_some(path)
     }
 
@@ -162,7 +162,7 @@ impl Store {
         RunDir::open(&self.directory(id)?).ok()
     }
 
-    /// Returns the exploration in this directory, unless one of its records is something that [`Self::open`] refuses.
+    /// Returns the exploration in this directory, unless [`Self::open`] would reject one of its record files.
     pub(super) fn exploration(&self, id: &Id) -> Option<explore::Store> {
         self.metadata(id, "explore.json")?;
         let directory = self.directory(id)?;
@@ -175,7 +175,7 @@ impl Store {
     pub fn open(&self, id: &Id, name: &Name) -> io::Result<(File, Metadata)> {
         let missing = || io::Error::from(io::ErrorKind::NotFound);
         let path = Path::new(&id.0).join(&name.0);
-        let path = self.inside(&path).ok_or_else(missing)?;
+        let path = self.resolve_inside(&path).ok_or_else(missing)?;
         // Check before opening, because opening a FIFO would block until it has a writer.
         if !fs::symlink_metadata(&path)?.is_file() {
             return Err(missing());
@@ -190,7 +190,7 @@ impl Store {
     }
 
     pub fn metadata(&self, id: &Id, name: &str) -> Option<Metadata> {
-        let path = self.inside(&Path::new(&id.0).join(&Name::parse(name)?.0))?;
+        let path = self.resolve_inside(&Path::new(&id.0).join(&Name::parse(name)?.0))?;
         fs::symlink_metadata(path).ok().filter(Metadata::is_file)
     }
 
@@ -241,7 +241,7 @@ impl Store {
         Ok(found)
     }
 
-    fn inside(&self, path: &Path) -> Option<PathBuf> {
+    fn resolve_inside(&self, path: &Path) -> Option<PathBuf> {
         let root = self.root.canonicalize().ok()?;
         let path = root.join(path).canonicalize().ok()?;
         (path != root && path.starts_with(&root)).then_some(path)
@@ -252,7 +252,7 @@ impl Store {
 fn entries(directory: &Path) -> impl Iterator<Item = String> + use<> {
     let read = fs::read_dir(directory).into_iter().flatten().flatten();
     let names = read.filter_map(|entry| entry.file_name().into_string().ok());
-    names.filter(|name| plain(name)).sorted()
+    names.filter(|name| is_plain(name)).sorted()
 }
 
 /// Returns the modification time of a file.

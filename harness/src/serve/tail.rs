@@ -35,7 +35,7 @@ pub struct Tail {
 struct Reader {
     offset: u64,
     /// The last line, if it is still incomplete.
-    rest: Vec<u8>,
+    partial_line: Vec<u8>,
 }
 
 impl Tails {
@@ -87,18 +87,18 @@ impl Reader {
             Err(error) => return Err(error),
         };
         file.seek(SeekFrom::Start(self.offset))?;
-        let mut part = std::mem::take(&mut self.rest);
-        self.offset += file.take(MAX_POLL_BYTES).read_to_end(&mut part)? as u64;
-        let whole = part
+        let mut buffer = std::mem::take(&mut self.partial_line);
+        self.offset += file.take(MAX_POLL_BYTES).read_to_end(&mut buffer)? as u64;
+        let complete_len = buffer
             .iter()
             .rposition(|byte| *byte == b'\n')
             .map_or(0, |at| at + 1);
-        part[..whole]
+        buffer[..complete_len]
             .split(|byte| *byte == b'\n')
             .filter(|text| !text.is_empty())
             .for_each(&mut line);
-        if part.len() - whole <= MAX_LINE_BYTES {
-            self.rest = part.split_off(whole);
+        if buffer.len() - complete_len <= MAX_LINE_BYTES {
+            self.partial_line = buffer.split_off(complete_len);
         }
         Ok(metadata.len())
     }
@@ -119,18 +119,18 @@ mod tests {
         let mut tail = Tail::default();
         tail.poll(&store, &id).unwrap();
         let mut file = std::fs::File::create(run.join("history.jsonl")).unwrap();
-        let mut written = |text: &str| {
+        let mut append_and_count = |text: &str| {
             file.write_all(text.as_bytes()).unwrap();
             tail.poll(&store, &id).unwrap();
             tail.follow.ok
         };
         assert_eq!(
-            written("{\"process\":1,\"time\":5,\"type\":\"ok\",\"f\":\"re"),
+            append_and_count("{\"process\":1,\"time\":5,\"type\":\"ok\",\"f\":\"re"),
             0
         );
-        assert_eq!(written("ad\"}\n{\"process\":2,"), 1);
-        assert_eq!(written("\"time\":6,\"type\":\"ok\"}\n"), 2);
-        assert_eq!(written(""), 2);
+        assert_eq!(append_and_count("ad\"}\n{\"process\":2,"), 1);
+        assert_eq!(append_and_count("\"time\":6,\"type\":\"ok\"}\n"), 2);
+        assert_eq!(append_and_count(""), 2);
     }
 
     #[test]

@@ -25,14 +25,14 @@ struct Header {
 
 /// Returns whether a run without results is still being written.
 pub fn is_live(store: &Store, id: &Id) -> bool {
-    let quiet = idle_time(store, id);
+    let idle = idle_time(store, id);
     // Searching `/proc` is slow, so skip it for old runs.
-    if quiet >= MAX_IDLE_WHILE_CHECKING {
+    if idle >= MAX_IDLE_WHILE_CHECKING {
         return false;
     }
     match header(store, id) {
         Some(header) => header.is_live(),
-        None => quiet < MAX_IDLE,
+        None => idle < MAX_IDLE,
     }
 }
 
@@ -72,22 +72,22 @@ impl Header {
                 .any(|entry| {
                     let name = entry.file_name();
                     let is_process = name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
-                    is_process && self.is(&entry.path())
+                    is_process && self.matches_process(&entry.path())
                 })
     }
 
     /// Returns whether a directory in `/proc` is that of the writer. The recorded PID is that of the innermost
     /// namespace.
-    fn is(&self, process: &std::path::Path) -> bool {
+    fn matches_process(&self, process: &std::path::Path) -> bool {
         let read = |file: &str| fs::read_to_string(process.join(file)).unwrap_or_default();
         let stat = testbed::process::stat::parse(&read("stat"));
         let alive = stat.filter(|stat| !matches!(stat.state, 'Z' | 'X'));
-        let namespaced = || {
+        let namespace_pid = || {
             let status = read("status");
             let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
             line.and_then(|ids| ids.split_whitespace().last()?.parse::<u32>().ok())
         };
         alive.is_some_and(|stat| stat.started == self.started)
-            && namespaced() == Some(self.controller)
+            && namespace_pid() == Some(self.controller)
     }
 }

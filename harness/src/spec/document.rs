@@ -13,12 +13,12 @@ struct Row {
 }
 
 fn rows() -> Vec<Row> {
-    let plain = |cell: &str| cell.trim().replace('`', "");
+    let cell_text = |cell: &str| cell.trim().replace('`', "");
     DOCUMENT
         .lines()
         .filter(|line| line.starts_with("| `"))
         .map(|line| {
-            let cells: Vec<_> = line.split('|').map(plain).collect();
+            let cells: Vec<_> = line.split('|').map(cell_text).collect();
             Row {
                 field: cells[1].clone(),
                 default: cells[2].clone(),
@@ -72,7 +72,7 @@ fn the_documented_defaults_are_those_of_the_code() {
 
 #[test]
 fn the_documented_bounds_are_those_that_are_enforced() {
-    let beyond = [
+    let out_of_bounds = [
         ("nodes", "1000"),
         ("clients", "100000"),
         ("rate", "100000000000"),
@@ -84,7 +84,7 @@ fn the_documented_bounds_are_those_that_are_enforced() {
         ("fault_time_scale", "1000"),
         ("prefill", "90000GiB"),
     ];
-    for (field, value) in beyond {
+    for (field, value) in out_of_bounds {
         let spec = Spec::parse(&format!("{field}: {value}"), "spec").unwrap();
         let rejection = spec.validate().unwrap_err().to_string();
         let (_, enforced) = rejection.split_once(" is outside ").unwrap();

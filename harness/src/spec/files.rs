@@ -47,10 +47,10 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
     let (installed, adjacent): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
     let directory = description.folder.canonicalize().unwrap_or_default();
-    let mut own: Vec<PathBuf> = adjacent.iter().map(|path| join(&directory, path)).collect();
-    add_imports(&mut own);
+    let mut local_files: Vec<PathBuf> = adjacent.iter().map(|path| join(&directory, path)).collect();
+    add_imports(&mut local_files);
     let name = systems::registry::file(&spec.system).and_then(Path::file_name);
-    own.splice(0..0, name.map(|name| directory.join(name)));
+    local_files.splice(0..0, name.map(|name| directory.join(name)));
     let source = description.source();
     let image = source
         .as_ref()
@@ -58,19 +58,19 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
     let image = image.map(|path| join(&directory, path));
     let root = directory
         .ancestors()
-        .find(|root| own.iter().chain(&image).all(|path| path.starts_with(root)));
+        .find(|root| local_files.iter().chain(&image).all(|path| path.starts_with(root)));
     let mut used: Vec<UsedFile> = Vec::new();
-    for path in own.iter().chain(&installed) {
+    for path in local_files.iter().chain(&installed) {
         let is_new = path.to_str().is_some() && used.iter().all(|known| known.path != *path);
         // Skip kernel pseudo-files, which have length 0, and programs that are executable but not readable.
-        let is_stored = own.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
+        let is_stored = local_files.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
         let Some(Ok(content)) = (is_new && is_stored).then(|| content::from_file(path)) else {
             continue;
         };
-        let below = root
-            .filter(|_| own.contains(path))
+        let relative = root
+            .filter(|_| local_files.contains(path))
             .and_then(|root| path.strip_prefix(root).ok());
-        let copy = below.map(|below| Path::new("system").join(below));
+        let copy = relative.map(|relative| Path::new("system").join(relative));
         if let Some(copy) = &copy {
             let to = run.join(copy);
             fs::create_dir_all(to.parent().unwrap_or(run)).harness_at(&to)?;

@@ -7,7 +7,7 @@ use testbed::NodeId;
 
 /// The roles that a rule can name instead of a node.
 const ROLES: [&str; 5] = ["all", "leader", "follower", "hit", RECOVERING];
-/// Stands for all servers from the healing of a fault until they have recovered.
+/// The role that matches all servers from the healing of a fault until they have recovered.
 pub(crate) const RECOVERING: &str = "recovering";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

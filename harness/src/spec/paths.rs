@@ -1,7 +1,7 @@
 //! Resolves the paths that spec, suite and sweep files contain.
 //!
-//! A relative path starts at the directory of the file that names it. Earlier releases started at the current
-//! directory, so that is tried second. Stored runs have rules of their own: see [`super::repeat`].
+//! A relative path is resolved against the directory of the file that contains it. Earlier releases used the current
+//! directory, so that is the fallback. Stored runs follow different rules: see [`super::repeat`].
 
 use super::Spec;
 use serde_yaml::{Mapping, Value};
@@ -17,7 +17,7 @@ impl Spec {
         }
     }
 
-    /// Returns the spec with absolute paths, which mean the same wherever it is written.
+    /// Returns the spec with absolute paths, so that it can be saved in any directory.
     pub(crate) fn with_absolute_paths(&self) -> Self {
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let description = registry::file(&self.system).map(absolute);
@@ -58,11 +58,12 @@ fn resolve(path: &Path, file: &Path) -> PathBuf {
     let beside_file = file.parent().unwrap_or(Path::new("")).join(path);
     let from_current = path.canonicalize().ok();
     match beside_file.canonicalize().ok() {
-        // The same file keeps its spelling, by which comparisons and suite histories recognize a system.
+        // If both resolve to the same file, keep the path as written: comparisons and suite histories identify a system
+        // by it.
         Some(found) if Some(&found) == from_current.as_ref() => path.to_owned(),
         // `system: etcd.yaml` in `specs/etcd.yaml` does not mean the spec itself.
         Some(found)
-            if from_current.is_some() && file.canonicalize().is_ok_and(|own| own == found) =>
+            if from_current.is_some() && file.canonicalize().is_ok_and(|spec_file| spec_file == found) =>
         {
             path.to_owned()
         }

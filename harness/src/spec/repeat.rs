@@ -132,9 +132,9 @@ impl Repeat {
             return Vec::new();
         }
         let (mut notes, run) = (self.notes, self.stored.run);
-        let mut compare = |what: &str, was: &str, is: &str| {
-            if was != is {
-                notes.push(format!("{what} was {was} in the run, and is {is} now"));
+        let mut compare = |what: &str, previous: &str, current: &str| {
+            if previous != current {
+                notes.push(format!("{what} was {previous} in the run, and is {current} now"));
             }
         };
         compare(
@@ -142,12 +142,12 @@ impl Repeat {
             &run.version,
             env!("CARGO_PKG_VERSION"),
         );
-        if let (Some(was), Some(is)) = (&run.program, program) {
-            compare(&format!("the hash of {}", is.path), was.short(), is.short());
+        if let (Some(previous), Some(current)) = (&run.program, program) {
+            compare(&format!("the hash of {}", current.path), previous.short(), current.short());
         }
-        for (name, is) in system.versions() {
-            if let Some((_, was)) = run.machine.iter().find(|(known, _)| *known == name) {
-                compare(&format!("the {name}"), was, &is);
+        for (name, current) in system.versions() {
+            if let Some((_, previous)) = run.machine.iter().find(|(known, _)| *known == name) {
+                compare(&format!("the {name}"), previous, &current);
             }
         }
         if let Ok(Some(description)) = registry::described(&spec.system) {
@@ -155,9 +155,9 @@ impl Repeat {
                 .files
                 .iter()
                 .map(|(name, text)| (format!("nodes/{name}"), *text));
-            for (name, is) in clients.chain([("system.yaml".to_owned(), &*description.text)]) {
+            for (name, current) in clients.chain([("system.yaml".to_owned(), &*description.text)]) {
                 let saved = self.directory.join(name);
-                if std::fs::read_to_string(&saved).is_ok_and(|was| was != is) {
+                if std::fs::read_to_string(&saved).is_ok_and(|previous| previous != current) {
                     notes.push(format!("the current file differs from {}", saved.display()));
                 }
             }

@@ -17,9 +17,9 @@ struct WithUnit<T> {
 
 impl<T: FromStr<Err = String>> WithUnit<T> {
     fn no_unit<E: Error>(&self, number: impl fmt::Display) -> Result<T, E> {
-        let [one, other] = self.units;
+        let [first_unit, second_unit] = self.units;
         Err(E::custom(format!(
-            "`{number}` has no unit; write it with its unit, such as {number}{one} or {number}{other}"
+            "`{number}` has no unit; write it with its unit, such as {number}{first_unit} or {number}{second_unit}"
         )))
     }
 }
@@ -28,8 +28,8 @@ impl<T: FromStr<Err = String>> Visitor<'_> for WithUnit<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [one, other] = self.units;
-        write!(f, "{}, such as 5{one} or 50{other}", self.what)
+        let [first_unit, second_unit] = self.units;
+        write!(f, "{}, such as 5{first_unit} or 50{second_unit}", self.what)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {

@@ -1,7 +1,7 @@
 //! The serialized form of a [`Spec`].
 //!
-//! `Spec` cannot get new fields without breaking struct literals, so newer fields are kept in [`Spec::settings`], under
-//! keys that no system has. This type moves them there and back. `docs/extending.md` shows how to add one.
+//! `Spec` cannot get new fields without breaking struct literals, so newer fields are stored in [`Spec::settings`],
+//! under reserved keys. This type converts between the two layouts. `docs/extending.md` shows how to add a field.
 
 use super::load::LoadRule;
 use super::{Background, Setting, Size, Span, Spec};

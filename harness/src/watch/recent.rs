@@ -18,18 +18,18 @@ const RETENTION: u64 = 4_000_000_000;
 const TOLERATED_LAG: u64 = 250_000_000;
 /// Minimum commit rate of a steady cluster, as a fraction of the baseline.
 const MIN_RATE_FRACTION: f64 = 0.8;
-/// Maximum median latency of a steady cluster, as a multiple of the baseline. `NOISE` is added to the result.
+/// Maximum median latency of a steady cluster, as a multiple of the baseline. `LATENCY_SLACK` is added to the result.
 const MAX_LATENCY_FACTOR: f64 = 1.5;
-const NOISE: u64 = 2_000_000;
+const LATENCY_SLACK: u64 = 2_000_000;
 
 /// The recent observations. Clones are cheap and share their state.
 #[derive(Clone, Default)]
-pub struct Recent(Arc<Mutex<Seen>>);
+pub struct Recent(Arc<Mutex<Observations>>);
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     /// Latency above which a probe counts as failed, as in the run's metrics.
-    late: Option<Duration>,
+    slow_threshold: Option<Duration>,
     /// For each probe: its completion time, its latency, and whether it succeeded in time.
     probes: VecDeque<(u64, u64, bool)>,
     /// Pairs of a time and the highest commit index of any server until then.
@@ -52,10 +52,10 @@ pub struct ServiceLevel {
 }
 
 impl Recent {
-    pub fn late_after(late: Duration) -> Self {
-        Self(Arc::new(Mutex::new(Seen {
-            late: Some(late),
-            ..Seen::default()
+    pub fn late_after(slow_threshold: Duration) -> Self {
+        Self(Arc::new(Mutex::new(Observations {
+            slow_threshold: Some(slow_threshold),
+            ..Observations::default()
         })))
     }
 
@@ -87,8 +87,8 @@ impl Recent {
 
     /// Returns the node that reports being the leader in the highest term.
     pub fn leader(&self) -> Option<String> {
-        let seen = self.0.lock();
-        let samples = seen.newest.values();
+        let observations = self.0.lock();
+        let samples = observations.newest.values();
         let leaders = samples.filter(|sample| sample.up && sample.role == "leader");
         let newest = leaders.max_by_key(|sample| sample.term);
         newest.map(|sample| sample.node.clone())
@@ -96,20 +96,20 @@ impl Recent {
 
     /// Returns the level of service between two times, which must be within the last four seconds.
     pub fn level(&self, from: u64, to: u64) -> ServiceLevel {
-        let seen = self.0.lock();
-        let probes = seen.probes.iter();
+        let observations = self.0.lock();
+        let probes = observations.probes.iter();
         let probes: Vec<_> = probes
             .filter(|(done, ..)| (from..to).contains(done))
             .collect();
-        let mut took: Vec<u64> = probes.iter().map(|(_, took, _)| *took).collect();
-        took.sort_unstable();
+        let mut latency: Vec<u64> = probes.iter().map(|(_, latency, _)| *latency).collect();
+        latency.sort_unstable();
         let within = |(time, _): &&(u64, u64)| (from..to).contains(time);
-        let first = seen.commits.iter().find(within);
-        let last = seen.commits.iter().rfind(within);
+        let first = observations.commits.iter().find(within);
+        let last = observations.commits.iter().rfind(within);
         let entries = first.zip(last).filter(|(first, last)| last.0 > first.0);
         ServiceLevel {
             served: !probes.is_empty() && probes.iter().all(|(_, _, served)| *served),
-            median: took.get(took.len() / 2).copied().unwrap_or_default(),
+            median: latency.get(latency.len() / 2).copied().unwrap_or_default(),
             entries: entries
                 .map(|(first, last)| (last.1 - first.1) as f64 * 1e9 / (last.0 - first.0) as f64),
         }
@@ -117,24 +117,24 @@ impl Recent {
 
     /// Returns whether every server responds and has applied everything that was committed a moment ago.
     pub fn is_caught_up(&self, now: u64) -> bool {
-        let seen = self.0.lock();
+        let observations = self.0.lock();
         let before = |(time, _): &&(u64, u64)| *time + TOLERATED_LAG <= now;
-        let goal = seen.commits.iter().rfind(before).map(|(_, commit)| *commit);
-        let mut servers = seen.newest.values();
-        servers.all(|one| one.up && (one.applied.is_none() || one.applied >= goal))
+        let goal = observations.commits.iter().rfind(before).map(|(_, commit)| *commit);
+        let mut servers = observations.newest.values();
+        servers.all(|server| server.up && (server.applied.is_none() || server.applied >= goal))
     }
 }
 
-impl Seen {
+impl Observations {
     fn probe(&mut self, probe: &Probe) {
         if probe.ok {
             self.served_at.insert(probe.node.clone(), probe.sent);
             self.written_at = self.written_at.max(probe.write.then_some(probe.sent));
         }
-        let took = probe.done.saturating_sub(probe.intended);
+        let latency = probe.done.saturating_sub(probe.intended);
         let served = probe.ok
-            && Duration::from_nanos(took) <= self.late.unwrap_or(systems::DEFAULT_SLOW_RESPONSE);
-        self.probes.push_back((probe.done, took, served));
+            && Duration::from_nanos(latency) <= self.slow_threshold.unwrap_or(systems::DEFAULT_SLOW_RESPONSE);
+        self.probes.push_back((probe.done, latency, served));
         let is_old = |(done, ..): &mut (u64, u64, bool)| *done + RETENTION < probe.done;
         while self.probes.pop_front_if(is_old).is_some() {}
     }
@@ -159,13 +159,13 @@ impl ServiceLevel {
         let mut rates: Vec<f64> = before.iter().filter_map(|level| level.entries).collect();
         rates.sort_by(f64::total_cmp);
         let median = medians.get(medians.len() / 2).copied();
-        let quick = median.is_none_or(|median| {
-            self.median <= (median as f64 * MAX_LATENCY_FACTOR) as u64 + NOISE
+        let latency_recovered = median.is_none_or(|median| {
+            self.median <= (median as f64 * MAX_LATENCY_FACTOR) as u64 + LATENCY_SLACK
         });
         let rate = rates.get(rates.len() / 2).copied();
-        let busy =
+        let throughput_recovered =
             rate.is_none_or(|rate| self.entries.unwrap_or_default() >= MIN_RATE_FRACTION * rate);
-        self.served && quick && busy
+        self.served && latency_recovered && throughput_recovered
     }
 }
 
@@ -177,17 +177,17 @@ mod tests {
     const MS: u64 = 1_000_000;
 
     /// Feeds one second of observations: a probe every 20 ms and a status sample every 10 ms.
-    fn second(recent: &Recent, from_ms: u64, took_ms: u64, entries_per_ms: u64) {
+    fn feed_second(recent: &Recent, from_ms: u64, latency_ms: u64, entries_per_ms: u64) {
         for at in (from_ms..from_ms + 1_000).step_by(10) {
             if at % 20 == 0 {
                 recent.observe(&Observation::Probe(Probe {
                     intended: at * MS,
                     sent: at * MS,
-                    done: (at + took_ms) * MS,
+                    done: (at + latency_ms) * MS,
                     node: "n1".into(),
                     connection: Connection::New,
                     write: true,
-                    ok: took_ms < 500,
+                    ok: latency_ms < 500,
                     error: None,
                 }));
             }
@@ -213,27 +213,27 @@ mod tests {
     #[test]
     fn higher_latency_or_lower_throughput_is_below_the_baseline() {
         let recent = Recent::default();
-        second(&recent, 0, 3, 2);
+        feed_second(&recent, 0, 3, 2);
         let before = level(&recent, 0);
         assert_eq!((before.served, before.median), (true, 3 * MS));
         assert!((before.entries.unwrap() - 2_000.0).abs() < 1.0);
-        for (at, (took_ms, entries_per_ms, good)) in
+        for (at, (latency_ms, entries_per_ms, good)) in
             [(4, 2, true), (9, 2, false), (3, 1, false), (600, 2, false)]
                 .into_iter()
                 .enumerate()
         {
             let recent = Recent::default();
             let from_ms = (at as u64 + 1) * 1_000;
-            second(&recent, from_ms, took_ms, entries_per_ms);
+            feed_second(&recent, from_ms, latency_ms, entries_per_ms);
             let now = level(&recent, from_ms);
-            assert_eq!(now.is_as_good_as(&[before]), good, "{took_ms}: {now:?}");
+            assert_eq!(now.is_as_good_as(&[before]), good, "{latency_ms}: {now:?}");
         }
     }
 
     #[test]
     fn a_server_that_lacks_entries_has_not_caught_up() {
         let recent = Recent::default();
-        second(&recent, 0, 3, 2);
+        feed_second(&recent, 0, 3, 2);
         assert!(recent.is_caught_up(1_000 * MS));
         let mut behind = Sample {
             time: 1_000 * MS,

@@ -80,29 +80,29 @@ fn txn(step: Mop) -> Op {
     Op::Txn { ops: [step].into() }
 }
 
-fn shape(step: &Mop) -> store::ObjectType {
+fn step_object_type(step: &Mop) -> store::ObjectType {
     let (Mop::Read { key } | Mop::Write { key, .. } | Mop::Append { key, .. }) = step;
     store::object_type(key)
 }
 
 impl Requests {
     /// Chooses the preferred requests that a system supports. `txn` and `add` apply to several data types, of which a
-    /// client program may support only one, so they are used only as `load` uses them.
+    /// client program may support only one, so they are used only on the data types that appear in `load`.
     pub fn choose(supports: impl Fn(&Op) -> bool, load: &[Op]) -> Option<Self> {
-        let is_known = |op: &Op| {
+        let is_usable = |op: &Op| {
             supports(op) && match op {
-Op::Txn { ops: own } => load.iter().any(|other| {
-let matching = |step| shape(step) == shape(&own[0]);
+Op::Txn { ops: candidate } => load.iter().any(|other| {
+let matching = |step| step_object_type(step) == step_object_type(&candidate[0]);
 matches!(other, Op::Txn { ops } if ops.iter().any(matching))
 }),
-Op::Add { key: own, .. } => load.iter().any(|other| matches!(other, Op::Add { key, .. } if store::object_type(key) == store::object_type(own))),
+Op::Add { key: candidate, .. } => load.iter().any(|other| matches!(other, Op::Add { key, .. } if store::object_type(key) == store::object_type(candidate))),
 _ => true,
 }
         };
         CANDIDATES.into_iter().find_map(|(first_key, write, read)| {
-            let can = |make: BuildOp| is_known(&make(Key::Int(first_key), 0));
-            let read = if can(read) { read } else { write };
-            can(write).then_some(Self {
+            let can_build = |make: BuildOp| is_usable(&make(Key::Int(first_key), 0));
+            let read = if can_build(read) { read } else { write };
+            can_build(write).then_some(Self {
                 first_key,
                 write,
                 read,

@@ -78,13 +78,13 @@ fn shards_that_lost_everything_are_restored_to_one_point_in_time() {
 
 /// Returns the states of all shards at a global snapshot.
 fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
-    let wanted = RestoreTarget {
+    let restore_target = RestoreTarget {
         cluster: ClusterSelector::Newest,
         point: Point::Time(snapshot),
         voters: None,
     };
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let restored = restore(objects, &wanted, disk.clone()).unwrap();
+    let restored = restore(objects, &restore_target, disk.clone()).unwrap();
     assert_eq!(restored.snapshot, snapshot);
     let policy = Policy {
         mode: Mode::Levels,
@@ -111,7 +111,7 @@ fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
 fn accounts_and_messages(shards: &[Machine]) -> (BTreeMap<i64, i64>, i64) {
     let mut accounts = BTreeMap::new();
     let mut in_flight = 0;
-    for (own, machine) in (0..).zip(shards) {
+    for (shard_number, machine) in (0..).zip(shards) {
         let all = Scan {
             from: String::new(),
             to: None,
@@ -131,11 +131,11 @@ fn accounts_and_messages(shards: &[Machine]) -> (BTreeMap<i64, i64>, i64) {
         }
         for (to, first, _) in machine.outbox() {
             // The sender may not know yet which messages the receiver has applied.
-            let taken = shards[usize::from(to.0)].taken_from(ShardId(own));
+            let consumed = shards[usize::from(to.0)].taken_from(ShardId(shard_number));
             let messages = machine.messages(to, first, usize::MAX);
             for (_, message) in (first..)
                 .zip(messages)
-                .filter(|(number, _)| *number > taken)
+                .filter(|(number, _)| *number > consumed)
             {
                 let Message::Credit { amount, .. } = message;
                 in_flight += amount;
@@ -177,7 +177,7 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
         let objects = location::open(archive.to_str().unwrap(), false).unwrap();
         let (cluster, manifest) = clusters(objects.as_ref()).unwrap().pop().unwrap();
         let shard_inventories = inventories(objects.as_ref(), cluster, &manifest).unwrap();
-        let (mut until, mut whole, mut sent) = (u64::MAX, 0, 0);
+        let (mut until, mut complete_snapshots, mut with_in_flight) = (u64::MAX, 0, 0);
         while let Some((snapshot, _)) = newest_snapshot(&shard_inventories, until) {
             until = snapshot - 1;
             let (accounts, in_flight) =
@@ -189,12 +189,12 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
                     total, TOTAL,
                     "seed {seed}, snapshot {snapshot}: {accounts:?}"
                 );
-                whole += 1;
-                sent += u64::from(in_flight > 0);
+                complete_snapshots += 1;
+                with_in_flight += u64::from(in_flight > 0);
             }
         }
-        println!("seed {seed}: {whole} snapshots, {sent} of them with amounts under way");
-        assert!(whole >= 5, "seed {seed}: {whole} snapshots");
+        println!("seed {seed}: {complete_snapshots} snapshots, {with_in_flight} of them with amounts under way");
+        assert!(complete_snapshots >= 5, "seed {seed}: {complete_snapshots} snapshots");
     }
 }
 
@@ -325,8 +325,8 @@ impl S3 {
 
 /// Returns distinct unused ports.
 fn free_ports<const N: usize>() -> [String; N] {
-    let taken = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    taken.map(|port| port.local_addr().unwrap().port().to_string())
+    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    listeners.map(|port| port.local_addr().unwrap().port().to_string())
 }
 
 impl Drop for S3 {

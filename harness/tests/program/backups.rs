@@ -9,7 +9,7 @@ use serde_json::Value;
 
 const LOSS: &str = "{kind: lose-everything, target: all, start_ms: 3600, duration_ms: 100}";
 
-/// Asserts that no loss reaches back beyond its backup, and that the parts of each recovery add up.
+/// Asserts that no data loss exceeds the age of its backup, and that the phases of each recovery add up to its RTO.
 fn assert_losses_are_explained(results: &Value) {
     let losses = results["checks"]["backups"]["backups"]["losses"]
         .as_array()

@@ -36,7 +36,7 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
         git(&["add", "store"]);
         git(&["commit", "-m", &format!("change {n}")]);
     }
-    let mine = sandbox.write("store", "not committed");
+    let uncommitted = sandbox.write("store", "not committed");
     sandbox.write("t.yaml", "{nodes: 1, nemesis: [], workloads: [ledger], time: 1s, quiet: 0s, rate: 100, clients: 2, min_ops: 1, prefill: 0B}");
     let build = "! grep 'no build' store && cp store \"$SHAKEDOWN_PROGRAM\"";
     let bisect = |good, bad| {
@@ -60,7 +60,7 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
         "{stdout}"
     );
     assert!(stderr.contains("5 versions; "), "{stderr}");
-    assert_eq!(std::fs::read_to_string(mine).unwrap(), "not committed");
+    assert_eq!(std::fs::read_to_string(uncommitted).unwrap(), "not committed");
 
     let (code, _, stderr) = bisect("HEAD~4", "HEAD");
     assert!(

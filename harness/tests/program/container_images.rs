@@ -27,7 +27,7 @@ pub fn with_etcd() -> Option<Sandbox> {
     sh(&sandbox, &text::shell::quoted(&store("etcd-image.sh")));
     let (code, _, errors) = sandbox.run(&["system", "new", "db.yaml", "--compose", "compose.yaml"]);
     assert_eq!(code, 0, "{errors}");
-    let more = "defaults: {prefill: 16KiB, status_every: 500ms, probe_every: 200ms}
+    let extra = "defaults: {prefill: 16KiB, status_every: 500ms, probe_every: 200ms}
 server:
   late-after: 2s
   answers-within: 60s
@@ -36,15 +36,15 @@ server:
 ";
     sandbox.write(
         "db.yaml",
-        &sh(&sandbox, "cat db.yaml").replace("server:\n", more),
+        &sh(&sandbox, "cat db.yaml").replace("server:\n", extra),
     );
     Some(sandbox)
 }
 
 /// Runs a test of [`with_etcd`]'s store with additional arguments. Every server starts at least twice.
-pub fn test_etcd(sandbox: &Sandbox, more: &[&str]) {
+pub fn test_etcd(sandbox: &Sandbox, extra: &[&str]) {
     let line = "test --system db.yaml --nodes 3 --time 10s --rate 50 --clients 6 --min-ops 20 --seed 1 --nemesis power-loss";
-    let (code, output, errors) = sandbox.run(&[&Vec::from_iter(line.split(' ')), more].concat());
+    let (code, output, errors) = sandbox.run(&[&Vec::from_iter(line.split(' ')), extra].concat());
     assert_eq!(code, 0, "{output}{errors}");
     let logged = sh(sandbox, "grep '^as ' runs/latest/nodes/n2/etcd.log");
     let expected = "as 999:998 in /opt/db with seed mounted n2\nas 999:998 in /opt/db with seed changed n2 n2\n";

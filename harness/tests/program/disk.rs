@@ -1,4 +1,4 @@
-//! The verdicts that the simulated disk gives a toy store with and without mistakes.
+//! Tests the verdicts of disk faults on a toy store with and without planted bugs.
 
 use crate::faults::can_inject;
 use crate::runs::cluster_permit;

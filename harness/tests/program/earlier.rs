@@ -48,15 +48,15 @@ fn an_old_run_is_checked_again_with_the_same_results() {
     for (name, check) in before["checks"].as_object().unwrap() {
         assert_eq!(after["checks"][name]["valid"], check["valid"], "{name}");
     }
-    for (now, then) in [("first_success", "first_success"), ("rejoin", "rejoin")] {
-        assert_eq!(after["rto"][now], before["rto"][then], "{now}");
+    for (new_key, old_key) in [("first_success", "first_success"), ("rejoin", "rejoin")] {
+        assert_eq!(after["rto"][new_key], before["rto"][old_key], "{new_key}");
     }
     // One of the three recoveries was censored before the load was steady, and the old version omitted it.
-    let (now, then) = (&after["rto"]["steady"], &before["rto"]["steady"]);
-    assert_eq!((&then["n"], &then["p95_ms"]), (&2.into(), &600.0.into()));
-    assert_eq!((&now["n"], &now["cut_off"]), (&3.into(), &1.into()));
+    let (new_value, old_value) = (&after["rto"]["steady"], &before["rto"]["steady"]);
+    assert_eq!((&old_value["n"], &old_value["p95_ms"]), (&2.into(), &600.0.into()));
+    assert_eq!((&new_value["n"], &new_value["cut_off"]), (&3.into(), &1.into()));
     assert_eq!(
-        (&now["p50_ms"], &now["p95_ms"]),
+        (&new_value["p50_ms"], &new_value["p95_ms"]),
         (&600.0.into(), &Value::Null)
     );
 

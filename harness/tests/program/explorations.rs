@@ -129,14 +129,14 @@ fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
         record(directory, has_finding, json!({}));
     }
     write(&runs.join("suites/s/1/suite.json"), "{}");
-    let left_after = |also: &[&str]| {
+    let surviving_rounds = |also: &[&str]| {
         let args = [&["gc", "--keep-days", "1", "--delete"], also].concat();
         run(&sandbox, &args, 0);
         directories.each_ref().map(|path| path.join(ROUND).exists())
     };
-    assert_eq!(left_after(&[]), [true, true, true]);
-    assert_eq!(left_after(&["--also", "sweeps"]), [false, true, true]);
-    assert_eq!(left_after(&["--also", "suites"]), [false, true, false]);
+    assert_eq!(surviving_rounds(&[]), [true, true, true]);
+    assert_eq!(surviving_rounds(&["--also", "sweeps"]), [false, true, true]);
+    assert_eq!(surviving_rounds(&["--also", "suites"]), [false, true, false]);
     assert!(directories[0].join("rounds.jsonl").exists());
 }
 
@@ -277,7 +277,8 @@ fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
     assert_eq!([&found["runs"], &found["passed"]], [1, 1]);
 }
 
-/// Each case is a mistake of the test store, a fault that shows it, and a part of what the script reports.
+/// Each case has a planted bug of the test store, a fault and crash point that expose it, and text that the replay
+/// script must print.
 #[test]
 #[ignore = "slow: two runs and four replays"]
 fn slow_the_script_of_the_evidence_crashes_a_server_at_its_point_without_shakedown() {

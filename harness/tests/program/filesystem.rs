@@ -1,4 +1,4 @@
-//! The verdicts that `--filesystem` gives a toy store with and without a directory sync.
+//! Tests the verdicts of `--filesystem` on a toy store with and without a directory sync.
 
 use crate::crash_points::{BEFORE_RENAME, Run, at};
 use crate::disk::{INVALID, POWER_LOSS, VALID};

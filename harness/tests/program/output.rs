@@ -84,8 +84,8 @@ impl Transcript {
 fn help() {
     fn record(transcript: &mut Transcript, path: &str, command: &clap::Command) {
         transcript.run(format!("{path} --help").trim_start(), VALID);
-        for below in command.get_subcommands().filter(|one| !one.is_hide_set()) {
-            record(transcript, &format!("{path} {}", below.get_name()), below);
+        for subcommand in command.get_subcommands().filter(|item| !item.is_hide_set()) {
+            record(transcript, &format!("{path} {}", subcommand.get_name()), subcommand);
         }
     }
     let mut transcript = Transcript::new();
@@ -190,7 +190,7 @@ fn golden_histories() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../checker/tests/histories");
     let paths = fs::read_dir(directory).unwrap();
     let paths = paths.map(|entry| entry.unwrap().path());
-    let scripts = paths.filter(|path| path.extension().is_some_and(|one| one == "txt"));
+    let scripts = paths.filter(|path| path.extension().is_some_and(|item| item == "txt"));
     let mut transcript = Transcript::new();
     for path in scripts.sorted() {
         let text = fs::read_to_string(&path).unwrap();
@@ -265,7 +265,7 @@ fn stored_campaigns() {
     ] {
         transcript.run(&command, VALID);
     }
-    // No command prints the summary of a suite run again.
+    // No command prints the summary of a stored suite run, so call the formatter directly.
     for suite in [
         fixtures::SUITE_RUN,
         third::FINISHED_SUITE,

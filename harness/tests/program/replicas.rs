@@ -9,13 +9,13 @@ use checker::{History, Phase};
 
 const SHORT: &str = "--nodes 3 --nemesis none --workload ledger --min-ops 1 --quiet-period 0s -q";
 
-/// Returns a sandbox with a store whose replicas behave as the mode `how` of `copies.py` specifies.
-fn copies(how: &str) -> Sandbox {
+/// Returns a sandbox with a store whose replicas behave according to this `mode` of `copies.py`.
+fn copies(mode: &str) -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.write("copies.py", include_str!("../stores/copies.py"));
     let server = "start: [python3, -m, http.server, '8080', --bind, '{addr}'], answers-within: 2s";
     let client = format!(
-        "program: [python3, copies.py, {how}], operations: [append, list], own: [list], parallel: 200"
+        "program: [python3, copies.py, {mode}], operations: [append, list], own: [list], parallel: 200"
     );
     sandbox.write(
         "a.yaml",
@@ -30,12 +30,12 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
         return skip("python3 is not installed");
     }
     let _permit = cluster_permit();
-    for (how, code, word) in [
+    for (mode, code, reason_prefix) in [
         ("skips", 1, "diverged: "),
         ("lags", 2, "stale: "),
         ("agrees", 0, ""),
     ] {
-        let sandbox = copies(how);
+        let sandbox = copies(mode);
         run_expecting(
             &sandbox,
             &format!("test --system a.yaml --rate 50 --clients 3 --time 2s {SHORT}"),
@@ -45,7 +45,7 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
         let checks = &sandbox.results()["checks"];
         let reason = checks["replicas"]["reason"].as_str().unwrap_or_default();
         assert!(
-            reason.starts_with(word) && (code == 0 || reason.contains("; n2 holds")),
+            reason.starts_with(reason_prefix) && (code == 0 || reason.contains("; n2 holds")),
             "{reason}"
         );
         assert_eq!(checks["replicas"]["keys_compared"], 3);
@@ -91,7 +91,7 @@ fn each_server_gets_the_load_of_its_rule() {
         0,
     );
     let history = History::from_path(sandbox.dir.path().join("runs/latest/history.jsonl")).unwrap();
-    let requested = |server: u64, during: std::ops::Range<u64>| {
+    let invocations = |server: u64, during: std::ops::Range<u64>| {
         let events = history
             .events
             .iter()
@@ -101,13 +101,13 @@ fn each_server_gets_the_load_of_its_rule() {
     let (cut, healed) = (history.nemesis[0].time, history.nemesis[1].time);
     let load = || 0..4_000_000_000;
     assert!(
-        !requested(0, load()).is_empty()
-            && requested(0, load())
+        !invocations(0, load()).is_empty()
+            && invocations(0, load())
                 .iter()
                 .all(|event| event.op.is_read_only())
     );
-    assert!((1..=21).contains(&requested(1, load()).len()));
+    assert!((1..=21).contains(&invocations(1, load()).len()));
     assert!(
-        !requested(2, 0..cut).is_empty() && requested(2, (cut + healed) / 2..healed).is_empty()
+        !invocations(2, 0..cut).is_empty() && invocations(2, (cut + healed) / 2..healed).is_empty()
     );
 }

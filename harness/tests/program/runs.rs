@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// Maximum number of concurrent clusters. They are mostly idle, but more would disturb each other's timing.
 const SLOTS: usize = 2;
 
-static TAKEN: Mutex<usize> = Mutex::new(0);
+static SLOTS_IN_USE: Mutex<usize> = Mutex::new(0);
 static RELEASED: Condvar = Condvar::new();
 
 /// A permit to run a cluster. It is released on drop.
@@ -29,19 +29,19 @@ impl ClusterPermit {
     fn take(slots: usize) -> Self {
         // Waiters queue up, so that one that needs all slots is not starved.
         static QUEUE: Mutex<()> = Mutex::new(());
-        let _first = QUEUE.lock().unwrap();
-        let taken = TAKEN.lock().unwrap();
-        let mut taken = RELEASED
-            .wait_while(taken, |taken| *taken + slots > SLOTS)
+        let _queue_guard = QUEUE.lock().unwrap();
+        let in_use = SLOTS_IN_USE.lock().unwrap();
+        let mut in_use = RELEASED
+            .wait_while(in_use, |in_use| *in_use + slots > SLOTS)
             .unwrap();
-        *taken += slots;
+        *in_use += slots;
         Self { slots }
     }
 }
 
 impl Drop for ClusterPermit {
     fn drop(&mut self) {
-        *TAKEN.lock().unwrap() -= self.slots;
+        *SLOTS_IN_USE.lock().unwrap() -= self.slots;
         RELEASED.notify_one();
     }
 }
@@ -120,15 +120,15 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
     let results = sandbox.results();
     assert_eq!(results["rpo"]["lost"], 0);
     let faults = results["faults"].as_array().unwrap();
-    let of = |kind: &str, variant: &str| {
-        let like = |fault: &&serde_json::Value| {
+    let healed_faults = |kind: &str, variant: &str| {
+        let is_match = |fault: &&serde_json::Value| {
             fault["kind"] == kind && fault["variant"] == variant && fault["healed"] == true
         };
-        faults.iter().filter(like).collect::<Vec<_>>()
+        faults.iter().filter(is_match).collect::<Vec<_>>()
     };
-    assert!(!of("transfer", "").is_empty(), "{faults:?}");
-    assert!(!of("members", "remove-add").is_empty(), "{faults:?}");
-    let replaced = of("members", "replace");
+    assert!(!healed_faults("transfer", "").is_empty(), "{faults:?}");
+    assert!(!healed_faults("members", "remove-add").is_empty(), "{faults:?}");
+    let replaced = healed_faults("members", "replace");
     assert!(!replaced.is_empty(), "{faults:?}");
     for fault in replaced {
         assert_eq!(fault["returns"][0]["by"], "full", "{fault}");
@@ -139,12 +139,12 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
 fn reads_from_stale_servers_are_found() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let weak = "test --time 15s --set reads=local --nemesis partition,pause -q";
-    let weak: Vec<&str> = weak.split(' ').collect();
+    let unsafe_args = "test --time 15s --set reads=local --nemesis partition,pause -q";
+    let unsafe_args: Vec<&str> = unsafe_args.split(' ').collect();
     let mut output = String::new();
     // With some seeds, no client happens to read a stale value from a partitioned server.
     for seed in ["3", "4", "5", "6"] {
-        let (code, stdout, _) = sandbox.run(&[&weak[..], &["--seed", seed]].concat());
+        let (code, stdout, _) = sandbox.run(&[&unsafe_args[..], &["--seed", seed]].concat());
         if code == 1 && stdout.contains("not linearizable") {
             return;
         }
@@ -158,13 +158,13 @@ fn reads_from_stale_servers_are_found() {
 fn a_power_loss_without_syncs_costs_acknowledged_writes() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let weak = "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
-    let weak: Vec<&str> = weak.split(' ').collect();
+    let unsafe_args = "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
+    let unsafe_args: Vec<&str> = unsafe_args.split(' ').collect();
     let mut output = String::new();
-    // Sometimes a server finds that entries it knows of are lost everywhere, and stops permanently. That run is invalid
+    // Sometimes a server detects that known entries are lost on all servers, and stops permanently. That run is invalid
     // too, but its lost writes cannot be counted.
     for seed in ["3", "4", "5"] {
-        let (code, stdout, _) = sandbox.run(&[&weak[..], &["--seed", seed]].concat());
+        let (code, stdout, _) = sandbox.run(&[&unsafe_args[..], &["--seed", seed]].concat());
         assert_eq!(code, 1, "{stdout}");
         if stdout.contains("acknowledged appends are missing") {
             assert!(sandbox.results()["rpo"]["lost"].as_u64().unwrap() > 0);

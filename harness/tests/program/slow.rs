@@ -9,7 +9,7 @@ use std::process::Stdio;
 
 const SLOW: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/slow.yaml");
 
-/// Runs a test with these kinds of fault and their targets.
+/// Runs a test with a schedule of `(kind, target)` faults, and returns its exit code and output.
 fn scheduled(sandbox: &Sandbox, faults: &[(&str, &str)]) -> (i32, String) {
     let faults = (1..).zip(faults).map(|(second, (kind, target))| {
         format!("{{kind: {kind}, target: {target}, start_ms: {second}000, duration_ms: 500, pause_ms: 100}}")

@@ -43,8 +43,8 @@ fn suite_run(sandbox: &Sandbox, suite: &str) -> PathBuf {
 
 fn lines(path: &Path) -> Vec<Value> {
     let text = fs::read_to_string(path).unwrap_or_default();
-    let whole = text.rfind('\n').map_or(0, |end| end + 1);
-    text[..whole]
+    let complete_len = text.rfind('\n').map_or(0, |end| end + 1);
+    text[..complete_len]
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect()
@@ -236,13 +236,13 @@ fn a_killed_suite_run_is_resumed() {
         "nothing recorded is lost"
     );
     assert_eq!(after.len(), 5);
-    let mut made: Vec<String> = after
+    let mut executed: Vec<String> = after
         .iter()
         .map(|run| format!("{} {}", run["test"], run["seed"]))
         .collect();
-    made.sort();
-    made.dedup();
-    assert_eq!(made.len(), 5, "no run was made twice: {made:?}");
+    executed.sort();
+    executed.dedup();
+    assert_eq!(executed.len(), 5, "no run was made twice: {executed:?}");
     assert_eq!(
         after,
         lines(&suite_run.parent().unwrap().join("history.jsonl"))
@@ -292,8 +292,8 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
         assert_eq!(code, 0, "{stderr}");
     }
     let runs = lines(&sandbox.dir.path().join("runs/suites/quick/history.jsonl"));
-    let of = |test: &str| runs.iter().filter(|run| run["test"] == test).count();
-    assert!(of("a") > 0 && of("a").abs_diff(of("b")) <= 1, "{runs:?}");
+    let run_count = |test: &str| runs.iter().filter(|run| run["test"] == test).count();
+    assert!(run_count("a") > 0 && run_count("a").abs_diff(run_count("b")) <= 1, "{runs:?}");
     let seeds: std::collections::BTreeSet<String> = runs
         .iter()
         .map(|run| format!("{} {}", run["test"], run["seed"]))

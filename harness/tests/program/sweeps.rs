@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Returns the spec of a sweep with four runs of one second each and no servers.
-fn quick() -> String {
+fn quick_spec() -> String {
     let base = "base: {system: \"null\", quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}";
     let grid = "vary: {clients: [1, 2]}\nscenarios: []\ncontrols: 2\ncontrol_time: 1s";
     format!("name: quick\nseed: 7\n{base}\n{grid}\n")
@@ -30,7 +30,7 @@ fn repeats(sweep_dir: &std::path::Path) -> Vec<Value> {
 }
 
 fn keys(repeats: &[Value]) -> Vec<String> {
-    let key = |one: &Value| format!("{}/{} {}", one["cell"], one["number"], one["seed"]);
+    let key = |repeat: &Value| format!("{}/{} {}", repeat["cell"], repeat["number"], repeat["seed"]);
     let mut keys: Vec<String> = repeats.iter().map(key).collect();
     keys.sort();
     keys
@@ -39,7 +39,7 @@ fn keys(repeats: &[Value]) -> Vec<String> {
 #[test]
 fn a_sweep_runs_its_grid_and_writes_its_reports() {
     let sandbox = Sandbox::new();
-    sandbox.write("quick.yaml", &quick());
+    sandbox.write("quick.yaml", &quick_spec());
     let (code, plan, _) = sandbox.run(&["sweep", "quick.yaml", "--plan"]);
     assert!(code == 0 && plan.contains("2 cells, 4 runs"), "{plan}");
     assert!(
@@ -76,12 +76,12 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
 #[test]
 fn a_killed_sweep_resumes_with_the_same_runs() {
     let whole = Sandbox::new();
-    whole.write("quick.yaml", &quick());
+    whole.write("quick.yaml", &quick_spec());
     assert_eq!(whole.run(&["sweep", "quick.yaml"]).0, 0);
     let expected = keys(&repeats(&sweep_dir(&whole).unwrap()));
 
     let sandbox = Sandbox::new();
-    sandbox.write("quick.yaml", &quick());
+    sandbox.write("quick.yaml", &quick_spec());
     let mut child = sandbox
         .command(&["sweep", "quick.yaml", "--quiet"])
         .spawn()
@@ -110,7 +110,7 @@ fn a_killed_sweep_resumes_with_the_same_runs() {
 #[test]
 fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
     let sandbox = Sandbox::new();
-    sandbox.write("quick.yaml", &quick());
+    sandbox.write("quick.yaml", &quick_spec());
     let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--for", "1s"]);
     assert!(
         code == 2 && text.contains("resume: shakedown sweep"),
@@ -122,7 +122,7 @@ fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
 #[test]
 fn a_target_that_nothing_meets_is_a_missed_threshold() {
     let sandbox = Sandbox::new();
-    sandbox.write("quick.yaml", &quick());
+    sandbox.write("quick.yaml", &quick_spec());
     let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--rto", "1ms", "--rpo", "0"]);
     assert!(
         code == 3 && text.contains("No setting meets RTO 1 ms and RPO 0"),
@@ -133,9 +133,9 @@ fn a_target_that_nothing_meets_is_a_missed_threshold() {
 #[test]
 fn invalid_input_is_reported_before_anything_runs() {
     let sandbox = Sandbox::new();
-    sandbox.write("quick.yaml", &quick());
+    sandbox.write("quick.yaml", &quick_spec());
     sandbox.write("ours.yaml", "base: {system: \"null\", time: 3s}\n");
-    sandbox.write("field.yaml", &quick().replace("clients:", "client:"));
+    sandbox.write("field.yaml", &quick_spec().replace("clients:", "client:"));
     sandbox.write("unknown.yaml", "base: {system: \"null\", nodse: 3}\n");
     std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
     let cases: &[(&[&str], &str)] = &[

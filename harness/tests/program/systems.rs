@@ -54,14 +54,14 @@ fn slow_a_store_in_python_is_tested_like_any_other() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let kv = kv();
-    let usual =
+    let base_args =
         "test --nodes 3 --time 15s --rate 100 --clients 10 --seed 3 --quiet --min-ops 300 --system";
-    let usual: Vec<&str> = usual.split(' ').chain([kv.as_str()]).collect();
-    let (code, stdout, stderr) = sandbox.run(&[&usual[..], &["--nemesis", "kill"]].concat());
+    let base_args: Vec<&str> = base_args.split(' ').chain([kv.as_str()]).collect();
+    let (code, stdout, stderr) = sandbox.run(&[&base_args[..], &["--nemesis", "kill"]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(sandbox.results()["run"]["system"], "kv");
     let stale = ["--nemesis", "none", "--set", "reads=--stale"];
-    let (code, stdout, stderr) = sandbox.run(&[&usual[..], &stale].concat());
+    let (code, stdout, stderr) = sandbox.run(&[&base_args[..], &stale].concat());
     assert_eq!(code, 1, "{stdout}{stderr}");
     assert!(stdout.contains("not linearizable"), "{stdout}");
 }
@@ -77,8 +77,8 @@ fn a_program_written_for_maelstrom_runs_under_faults() {
     let (code, stdout, stderr) = sandbox.run(&["system", "try", &lin_kv]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains(r#""type":"read_ok""#), "{stdout}");
-    let usual = "test --nodes 3 --time 15s --rate 100 --clients 10 --seed 3 --quiet --min-ops 300 --nemesis kill,partition --system";
-    let args: Vec<&str> = usual.split(' ').chain([lin_kv.as_str()]).collect();
+    let base_args = "test --nodes 3 --time 15s --rate 100 --clients 10 --seed 3 --quiet --min-ops 300 --nemesis kill,partition --system";
+    let args: Vec<&str> = base_args.split(' ').chain([lin_kv.as_str()]).collect();
     let (code, stdout, stderr) = sandbox.run(&args);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(sandbox.results()["run"]["system"], "lin-kv");

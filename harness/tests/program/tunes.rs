@@ -198,7 +198,7 @@ fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
 fn invalid_arguments_are_rejected_by_name() {
     let sandbox = Sandbox::new();
     std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
-    for (args, named) in [
+    for (args, expected_error) in [
         (&["tune"][..], "--rto is missing"),
         (&["tune", "--rto", "2"], "write it with its unit"),
         (
@@ -280,7 +280,7 @@ fn invalid_arguments_are_rejected_by_name() {
     ] {
         let (code, _, stderr) = sandbox.run(args);
         assert!(code == 254 || code == 2, "{args:?}: {code}: {stderr}");
-        assert!(stderr.contains(named), "{args:?}: {stderr}");
+        assert!(stderr.contains(expected_error), "{args:?}: {stderr}");
     }
     assert!(!sandbox.dir.path().join("runs").exists());
 }

@@ -56,14 +56,14 @@ fn machines_are_halted_if_shakedown_is_killed_while_they_start() {
     fs::write(sandbox.dir.path().join("machines/slow"), "").unwrap();
     let mut killed = heal(&sandbox).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(30);
-    let until = |wanted: &str| {
-        while !calls(&sandbox).ends_with(wanted) {
+    let await_call = |expected_call: &str| {
+        while !calls(&sandbox).ends_with(expected_call) {
             assert!(Instant::now() < end, "{}", calls(&sandbox));
             std::thread::sleep(Duration::from_millis(10));
         }
     };
-    until("up\n");
+    await_call("up\n");
     killed.kill().unwrap();
     killed.wait().unwrap();
-    until("halt n2\n");
+    await_call("halt n2\n");
 }

@@ -12,7 +12,7 @@ use std::process::Command;
 const SUITE: &str = "{name: nightly, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 
-/// Stands in for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as that of run 1.
+/// A stub for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as the artifact of run 1.
 const STUB: &str = r#"#!/bin/sh
 echo "${0##*/} $*" >> calls
 case "$*" in
@@ -97,14 +97,14 @@ fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -
 fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_eviction() {
     let workflow = workflow("## On GitHub");
     let steps = workflow["jobs"]["nightly"]["steps"].as_sequence().unwrap();
-    let of = |always: bool| {
+    let steps_with_always = |always: bool| {
         steps
             .iter()
             .filter(move |step| (step["if"] == "always()") == always)
     };
-    let commands = |always| Vec::from_iter(of(always).filter_map(|step| step["run"].as_str()));
+    let commands = |always| Vec::from_iter(steps_with_always(always).filter_map(|step| step["run"].as_str()));
     let path = |always, action: &str| {
-        let step = of(always).rfind(|step| {
+        let step = steps_with_always(always).rfind(|step| {
             step["uses"]
                 .as_str()
                 .is_some_and(|uses| uses.contains(action))
@@ -125,7 +125,7 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
     assert!(calls.ends_with("gh cache delete nightly-1\n"), "{calls}");
 
     // The cache is evicted before the third job.
-    let state = of(true).find(|step| step["with"]["name"] == "nightly-state");
+    let state = steps_with_always(true).find(|step| step["with"]["name"] == "nightly-state");
     let state = state.unwrap()["with"]["path"].as_str().unwrap();
     let third = Sandbox::new();
     let artifact = third.dir.path().join("artifact");

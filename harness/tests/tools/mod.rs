@@ -59,7 +59,8 @@ pub fn skip_unavailable(reason: &str) {
 /// Prints the line for a skipped test.
 pub fn report_skipped(test: &str, reason: &str) {
     let reason = Vec::from_iter(reason.split_whitespace()).join(" ");
-    // The test runner captures `println!`, but not this. One write keeps the line whole among those of other tests.
+    // The test runner captures `println!`, but not direct writes. A single write keeps other tests' output from
+    // splitting the line.
     let line = format!("SKIPPED {test}: {reason}\n");
     std::io::stdout().write_all(line.as_bytes()).unwrap();
 }

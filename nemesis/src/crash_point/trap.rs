@@ -119,20 +119,20 @@ impl<'c> Trap<'c> {
 
     /// Explains that the point was not reached, and lists the most similar ones that any disk has passed.
     pub async fn explain_miss(&self, point: &Point, within: Duration) -> Result<String> {
-        let mut seen: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut passed_points: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for node in self.ctx.node_ids() {
             let disk = disks::for_node(self.ctx, &node)?;
             for (point, count) in disks::run_blocking(&disk, |disk| disk.points()).await?? {
-                let counts = seen.entry(point.to_string()).or_default();
+                let counts = passed_points.entry(point.to_string()).or_default();
                 counts.push(format!("{node}: {count}"));
             }
         }
-        let wanted = point.to_string();
-        let mut seen = Vec::from_iter(seen);
-        seen.sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&wanted, name)));
-        let similar = seen.iter().take(SUGGESTIONS);
+        let point_name = point.to_string();
+        let mut passed_points = Vec::from_iter(passed_points);
+        passed_points.sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&point_name, name)));
+        let similar = passed_points.iter().take(SUGGESTIONS);
         let similar = similar.map(|(name, counts)| format!("`{name}` ({})", counts.join(", ")));
-        let hint = if seen.is_empty() {
+        let hint = if passed_points.is_empty() {
             "No file operation was seen at all: keep the store's data in {data}".to_owned()
         } else {
             let similar = Vec::from_iter(similar).join(", ");
@@ -143,7 +143,7 @@ impl<'c> Trap<'c> {
             nodes => nodes,
         };
         Ok(format!(
-            "the crash point `{wanted}` was not reached on {nodes} within {within:?}. {hint}"
+            "the crash point `{point_name}` was not reached on {nodes} within {within:?}. {hint}"
         ))
     }
 }

@@ -1,7 +1,7 @@
 //! The serialized form of [`Details`].
 //!
-//! [`When`] cannot get new fields without breaking struct literals, so those of a crash point are kept in
-//! [`Details::unknown`], under keys of their own, and so is `filler`. These types move them there and back.
+//! [`When`] cannot get new fields without breaking struct literals, so the crash-point fields are stored in
+//! [`Details::unknown`], under reserved keys, as is `filler`. These types convert between the two layouts.
 
 use super::{Details, FILLER, WHEN_FILE, WHEN_ON, WHEN_SKIP};
 use crate::lag::FillerAmount;
@@ -14,7 +14,7 @@ use testbed::NodeId;
 #[derive(Serialize, Deserialize)]
 pub(super) struct WrittenDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
-    when: Option<WrittenWhen>,
+    when: Option<SerializedWhen>,
     #[serde(skip_serializing_if = "Option::is_none")]
     led_by: Option<NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,7 +38,7 @@ pub(super) struct WrittenDetails {
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "struct When")]
-struct WrittenWhen {
+struct SerializedWhen {
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -106,7 +106,7 @@ impl From<Details> for WrittenDetails {
         let file = details.when_file().map(str::to_owned);
         let (on, skip) = (details.when_on(), details.when_skip());
         let filler = details.filler();
-        let when = details.when.map(|when| WrittenWhen {
+        let when = details.when.map(|when| SerializedWhen {
             file,
             on,
             skip,

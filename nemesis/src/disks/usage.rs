@@ -38,11 +38,11 @@ pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
         }
     }
     let shared = ctx.env.shared_disk().filter(|_| ctx.system.shares_folder());
-    let mut witnesses = vec![shared];
+    let mut other_disks = vec![shared];
     if activities.iter().any(|activity| activity.setup_bytes > 0) {
-        witnesses.extend(ctx.env.nodes().iter().map(|node| node.disk()));
+        other_disks.extend(ctx.env.nodes().iter().map(|node| node.disk()));
     }
-    for disk in witnesses {
+    for disk in other_disks {
         if (activity(disk).await?).is_some_and(|activity| activity.data_bytes > 0) {
             return Ok(());
         }
@@ -59,7 +59,7 @@ async fn activity(disk: Option<Arc<dyn Disk>>) -> Result<Option<Activity>> {
 
 fn explanation(targets: &[NodeId], activities: &[Activity]) -> String {
     let nodes = Vec::from_iter(targets.iter().map(NodeId::as_str)).join(", ");
-    let ignored = activities.iter().flat_map(|one| &one.ignored_files);
+    let ignored = activities.iter().flat_map(|disk_activity| &disk_activity.ignored_files);
     let ignored = BTreeSet::from_iter(ignored.map(|file| file.display().to_string()));
     let ignored = if ignored.is_empty() {
         String::new()

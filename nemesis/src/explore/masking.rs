@@ -7,7 +7,7 @@ use crate::Kind;
 
 /// Groups of faults that tend to expose the same bugs. Kills are not listed, because every site must get one.
 const GROUPS: [&[Kind]; 2] = [&[Kind::PowerLoss], &[Kind::DiskError, Kind::DiskFull]];
-/// A group masks others once this many of its episodes have failed, if that is at least one in
+/// A group counts as masking other bugs once at least this many of its episodes have failed, and at least one in
 /// `MAX_EPISODES_PER_FAILURE`.
 const MIN_FAILURES: u32 = 2;
 const MAX_EPISODES_PER_FAILURE: u32 = 4;
@@ -31,7 +31,7 @@ struct Tally {
 
 impl Masking {
     /// Records an episode with faults of these kinds.
-    pub fn note_episode(&mut self, kinds: &[Kind], has_failed: bool) {
+    pub fn record_episode(&mut self, kinds: &[Kind], has_failed: bool) {
         for (group, tally) in GROUPS.iter().zip(&mut self.tallies) {
             if kinds.iter().any(|kind| group.contains(kind)) {
                 tally.episodes += 1;
@@ -64,9 +64,9 @@ mod tests {
     #[test]
     fn faults_that_fail_nearly_everywhere_take_part_in_every_fourth_round() {
         let mut masking = Masking::default();
-        masking.note_episode(&[Kind::Kill, Kind::PowerLoss], true);
+        masking.record_episode(&[Kind::Kill, Kind::PowerLoss], true);
         assert_eq!(masking.begin_round(), []);
-        masking.note_episode(&[Kind::DiskFull, Kind::PowerLoss], true);
+        masking.record_episode(&[Kind::DiskFull, Kind::PowerLoss], true);
         let rounds = Vec::from_iter((0..5).map(|_| masking.begin_round() == [Kind::PowerLoss]));
         assert_eq!(rounds, [true, true, true, false, true]);
     }
@@ -75,8 +75,8 @@ mod tests {
     fn faults_that_seldom_fail_and_kills_are_never_left_out() {
         let mut masking = Masking::default();
         for episode in 0..50 {
-            masking.note_episode(&[Kind::DiskError], episode % 10 == 0);
-            masking.note_episode(&[Kind::Kill], true);
+            masking.record_episode(&[Kind::DiskError], episode % 10 == 0);
+            masking.record_episode(&[Kind::Kill], true);
         }
         assert_eq!(masking.begin_round(), []);
     }

@@ -122,7 +122,7 @@ pub(crate) struct State {
     pub injections: u64,
     /// Moving average of the time from the end of a fault until the servers are verified.
     pub recovery: Duration,
-    /// The actions that the cluster of the last round allowed.
+    /// The actions that the last round's cluster supported.
     pub actions: Vec<Action>,
 }
 
@@ -168,7 +168,7 @@ impl Explorer {
         }
     }
 
-    /// Returns the actions that the cluster of the last round allowed.
+    /// Returns the actions that the last round's cluster supported.
     pub fn actions(&self) -> Vec<Action> {
         self.state().actions.clone()
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Initial downtime of a follower, for a store that does not report when its log is compacted.
 const FIRST_ABSENCE: Duration = Duration::from_millis(1_500);
 const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
-/// A scenario's time is charged at this fraction while its sites lag behind those of the steady phase.
+/// A scenario's time is divided by this while the coverage of its sites lags behind that of the steady phase.
 const LAGGING_DISCOUNT: u32 = 4;
 /// Maximum downtime of a follower.
 pub(crate) const MAX_ABSENCE: Duration = Duration::from_secs(24);
@@ -92,9 +92,9 @@ impl Scenarios {
         (possible.iter().copied().min_by_key(used)).unwrap_or(Scenario::Steady)
     }
 
-    /// Charges a scenario for an episode. `is_lagging` tells whether its own sites are mostly untried although the steady ones
-    /// are mostly tried.
-    pub fn note(&mut self, scenario: Scenario, took: Duration, is_lagging: bool) {
+    /// Charges an episode's duration to its scenario. `is_lagging` is whether the coverage of the scenario's sites lags
+    /// far behind that of the steady phase.
+    pub fn charge(&mut self, scenario: Scenario, took: Duration, is_lagging: bool) {
         let took = if is_lagging {
             took / LAGGING_DISCOUNT
         } else {
@@ -103,8 +103,9 @@ impl Scenarios {
         *self.spent.entry(scenario).or_default() += took;
     }
 
-    /// Adapts the absence to whether the last follower needed a snapshot. If that is unknown, all lengths are tried in turn.
-    pub fn note_catch_up(&mut self, needed_snapshot: Option<bool>) {
+    /// Adapts the follower's downtime to whether the last one needed a snapshot. If that is unknown, cycles through all
+    /// downtimes.
+    pub fn record_catch_up(&mut self, needed_snapshot: Option<bool>) {
         self.absence = match needed_snapshot {
             Some(true) => FIRST_ABSENCE.max(self.absence * 9 / 10),
             None if self.absence >= MAX_ABSENCE / 2 => FIRST_ABSENCE,
@@ -129,7 +130,7 @@ mod tests {
             let next = scenarios.next(&[Scenario::Steady, Scenario::CatchUp]);
             catch_ups += u32::from(next == Scenario::CatchUp);
             let seconds = if next == Scenario::CatchUp { 10 } else { 1 };
-            scenarios.note(
+            scenarios.charge(
                 next,
                 Duration::from_secs(seconds),
                 is_lagging && next == Scenario::CatchUp,

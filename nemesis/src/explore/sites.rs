@@ -9,24 +9,24 @@ mod cost;
 
 use super::{Action, Phase, Role, Site};
 use crate::Stream;
-use cost::{TRY, weight};
+use cost::{TRY_COST, weight};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use testbed::disk::Point;
 
-/// Maximum number of sites of one phase and role. Random file names that escape masking would produce new ones without end.
+/// Maximum number of sites per phase and role. Random file names that are not masked would otherwise add sites forever.
 const MAX_SITES: usize = 400;
 /// Maximum number of power losses that unsynced files of one name trigger. Many such files, like pid files, do not
 /// matter.
 const MAX_LOSSES: u32 = 3;
-/// Maximum number of passes of a point that are let through.
+/// Maximum number of passes of a point to skip before injecting there.
 const MAX_SKIPS: u64 = 16;
 /// Bounds of the time for which the sites of the steady phase are awaited.
 const MIN_WAIT: Duration = Duration::from_millis(1_200);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Sites {
-    known: BTreeMap<Site, Known>,
+    known: BTreeMap<Site, SiteStats>,
     /// In the order of the store's operations.
     order: Vec<Site>,
     /// Total time for which the steady phase has been observed.
@@ -38,7 +38,7 @@ pub(crate) struct Sites {
 }
 
 #[derive(Default)]
-struct Known {
+struct SiteStats {
     passes: u64,
     /// Maximum number of passes in one window.
     max_passes: u64,
@@ -47,12 +47,12 @@ struct Known {
     tries: BTreeMap<Action, u32>,
 }
 
-impl Known {
+impl SiteStats {
     fn tries(&self, action: Action) -> u32 {
         self.tries.get(&action).copied().unwrap_or(0)
     }
 
-    /// Returns whether no chance to kill a server here should be missed.
+    /// Returns whether the site was missed before and has had no kill yet, in which case it always stays armed.
     fn is_rare_and_unkilled(&self) -> bool {
         self.tries(Action::Kill) == 0 && self.misses > 0
     }
@@ -121,8 +121,8 @@ impl Sites {
         self.in_phase(phase).map(|(_, known)| known.passes).sum()
     }
 
-    /// Returns the site of a point that is passed in this phase. A point that merely coincides with this phase keeps
-    /// the phase in which it was first seen.
+    /// Returns the site of a point that is passed in this phase. A point that belongs to another phase, such as a
+    /// steady write during maintenance, keeps that phase.
     pub fn site(&self, phase: Phase, role: Role, point: &Point) -> Site {
         let is_steady = self.is_known_in(Phase::Steady, point);
         let (phase, role) = match phase {
@@ -144,17 +144,17 @@ impl Sites {
 
     /// Records the points that one server has passed, in order. A new site is inserted after its predecessor.
     pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
-        let (mut position, mut room) = (None, MAX_SITES.saturating_sub(self.count(phase, role)));
+        let (mut position, mut free_slots) = (None, MAX_SITES.saturating_sub(self.count(phase, role)));
         for (point, count) in passed {
             let site = self.site(phase, role, point);
             let is_new = !self.known.contains_key(&site);
-            if site.phase != phase || is_new && room == 0 {
+            if site.phase != phase || is_new && free_slots == 0 {
                 continue;
             }
             if is_new {
                 let at = position.map_or(self.order.len(), |position| position + 1);
                 self.order.insert(at, site.clone());
-                room -= 1;
+                free_slots -= 1;
             }
             position = self.order.iter().position(|other| *other == site);
             let known = self.known.entry(site).or_default();
@@ -163,11 +163,11 @@ impl Sites {
         }
     }
 
-    pub fn note_steady_time(&mut self, time: Duration) {
+    pub fn record_steady_time(&mut self, time: Duration) {
         self.steady_time += time;
     }
 
-    pub fn note_try(&mut self, site: &Site, action: Action) {
+    pub fn record_try(&mut self, site: &Site, action: Action) {
         if let Some(known) = self.known.get_mut(site) {
             *known.tries.entry(action).or_default() += 1;
         }
@@ -175,14 +175,14 @@ impl Sites {
 
     /// Postpones an action after it has caused a violation, which it would most likely find again. Kills are exempt,
     /// because every site must get one.
-    pub fn note_violation(&mut self, action: Action) {
+    pub fn record_violation(&mut self, action: Action) {
         for phase in Phase::ALL.into_iter().filter(|_| action != Action::Kill) {
             *self.draws.entry((phase, action)).or_default() += 2;
         }
     }
 
     /// Records that none of the awaited sites was reached.
-    pub fn note_miss(&mut self, choice: &Choice) {
+    pub fn record_miss(&mut self, choice: &Choice) {
         for site in &choice.awaited {
             let known = self.known.entry(site.clone()).or_default();
             if choice.skips == 0 {
@@ -211,18 +211,18 @@ impl Sites {
         let useful = possible
             .iter()
             .filter(|action| sites().any(|(site, _)| action.applies_at(site)));
-        let behind_its_share = |action: &Action| {
+        let weighted_draws = |action: &Action| {
             let draws = self.draws.get(&(phase, *action)).copied().unwrap_or(0);
             (u64::from(draws) * 1_000 + stream.between(600, 1_200)) / weight(*action, has_unkilled)
         };
-        let Some(action) = useful.copied().min_by_key(behind_its_share) else {
+        let Some(action) = useful.copied().min_by_key(weighted_draws) else {
             return Choice::only_rare(phase);
         };
         let costs = sites()
             .filter(|(site, _)| action.applies_at(site))
             .map(|(site, known)| {
                 let cost = self.cost(site, action);
-                (site, cost, cost + TRY * known.misses)
+                (site, cost, cost + TRY_COST * known.misses)
             });
         let costs = Vec::from_iter(costs);
         let threshold = costs
@@ -254,7 +254,8 @@ impl Sites {
         }
     }
 
-    /// Returns whether one of these unsynced files has not been lost often enough, and counts this time if so.
+    /// Returns whether any of these unsynced files has triggered fewer than `MAX_LOSSES` power losses, and increments
+    /// their counts.
     pub fn is_worth_losing(&mut self, paths: impl Iterator<Item = String>) -> bool {
         let mut is_worth_it = false;
         let names = paths.filter_map(|path| format!("after write {path}").parse().ok());
@@ -285,7 +286,7 @@ impl Sites {
         points
     }
 
-    /// Returns the points that are armed under a choice, if new ones must not be.
+    /// Returns the points to arm for a choice once `MAX_SITES` is reached, when unknown points must no longer be armed.
     pub fn armed_if_full(&self, choice: &Choice, role: Role) -> Option<Vec<Point>> {
         let armed = choice.armed.iter().filter(|site| site.role == role);
         (self.count(choice.phase, role) >= MAX_SITES)
@@ -336,8 +337,11 @@ impl Sites {
         (tried.count(), sites().count())
     }
 
-    /// A catch-up may pass one point in several steps, such as the start of the server and the install of the snapshot, or all
-    /// along a transfer. Successive tries take the first pass, the middle and the last. Steady work repeats itself anyway.
+    /// Returns how many passes of the awaited points to skip before injecting.
+    ///
+    /// A catch-up may pass one point in several steps, such as the server's start and the snapshot's installation, or
+    /// throughout a transfer. Successive tries hit the first, the middle and the last pass. The steady phase is
+    /// repetitive, so it skips none.
     fn skips(&self, choice: &Choice) -> u64 {
         let awaited = || choice.awaited.iter().map(|site| &self.known[site]);
         let passes = awaited().map(|known| known.max_passes).min().unwrap_or(0);
@@ -351,7 +355,7 @@ impl Sites {
         [0, passes / 2, passes - 1][tries as usize % 3].min(MAX_SKIPS)
     }
 
-    fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &Known)> {
+    fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &SiteStats)> {
         self.known
             .iter()
             .filter(move |(site, _)| site.phase == phase)

@@ -21,18 +21,18 @@ pub(super) struct FakeDisk {
 }
 
 impl FakeDisk {
-    fn note(&self, what: &str) -> MutexGuard<'_, State> {
+    fn record_action(&self, what: &str) -> MutexGuard<'_, State> {
         let mut state = self.state.lock().unwrap();
         state.advance();
-        state.note(format!("{what} {}", self.id));
+        state.record_action(format!("{what} {}", self.id));
         state
     }
 }
 
 impl Disk for FakeDisk {
     fn set_trouble(&self, fault: DiskFault) {
-        let mut state = self.note(&format!("disk {fault:?}"));
-        let ends = state.has(Fault::ExitsOnDiskError) && fault != DiskFault::None;
+        let mut state = self.record_action(&format!("disk {fault:?}"));
+        let exits = state.has(Fault::ExitsOnDiskError) && fault != DiskFault::None;
         if fault != DiskFault::None {
             state.unresponsive_until = state
                 .unresponsive_for()
@@ -40,7 +40,7 @@ impl Disk for FakeDisk {
         }
         state.disk_faults.insert(self.id.clone(), fault);
         let server = state.servers.get_mut(&self.id);
-        if let (true, Some((_, now))) = (ends, server.and_then(|one| one.process.as_mut())) {
+        if let (true, Some((_, now))) = (exits, server.and_then(|entry| entry.process.as_mut())) {
             *now = ProcessState::Gone;
         }
     }
@@ -65,7 +65,7 @@ impl Disk for FakeDisk {
     }
 
     fn lose_power(&self) -> testbed::Result<u64> {
-        drop(self.note("lose power"));
+        drop(self.record_action("lose power"));
         Ok(4096)
     }
 
@@ -86,7 +86,7 @@ impl Disk for FakeDisk {
     }
 
     fn tear(&self, tear: TornWrite) -> testbed::Result<(u64, u64)> {
-        drop(self.note("tear"));
+        drop(self.record_action("tear"));
         Ok((4096, tear.piece))
     }
 
@@ -96,7 +96,7 @@ impl Disk for FakeDisk {
         count: usize,
         among: &dyn Fn(&std::path::Path) -> bool,
     ) -> testbed::Result<Vec<Flip>> {
-        let mut state = self.note("corrupt");
+        let mut state = self.record_action("corrupt");
         if !among("wal/log".as_ref()) || state.has(Fault::EmptyDisk) && self.id.as_str() == "n2" {
             return Ok(Vec::new());
         }
@@ -111,7 +111,7 @@ impl Disk for FakeDisk {
     }
 
     fn repair(&self, _flips: &[Flip]) -> testbed::Result<()> {
-        let mut state = self.note("repair");
+        let mut state = self.record_action("repair");
         if state.has(Fault::NoRepair) && self.id.as_str() == "n2" {
             return Err(testbed::Error::Io {
                 what: "restore flipped bits".into(),

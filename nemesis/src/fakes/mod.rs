@@ -102,8 +102,8 @@ pub(crate) enum Fault {
 }
 
 /// Checkpoint interval and trailing entries of the fake's log.
-const EVERY: u64 = 1000;
-const TRAILING: u64 = 100;
+const CHECKPOINT_INTERVAL: u64 = 1000;
+const TRAILING_ENTRIES: u64 = 100;
 
 struct State {
     servers: BTreeMap<NodeId, Server>,
@@ -119,12 +119,12 @@ struct State {
     leader: Option<NodeId>,
     term: u64,
     commit: u64,
-    grown: Instant,
+    advanced_at: Instant,
     /// No server responds before this time.
     unresponsive_until: Option<Instant>,
     next_pid: i32,
     done: Vec<String>,
-    /// The fault journal. Its last record is logged before the first action that follows it.
+    /// Path of the fault journal. Its newest record is added to the action log before the next action.
     journal: Option<PathBuf>,
 }
 
@@ -135,9 +135,9 @@ struct Server {
     ahead_ms: i64,
     is_corrupt: bool,
     process: Option<(Process, ProcessState)>,
-    /// Running time until it was last stopped. `since` is when it was last resumed.
-    ran: Duration,
-    since: Instant,
+    /// Running time until it was last stopped. `resumed_at` is when it was last resumed.
+    run_time: Duration,
+    resumed_at: Instant,
     last_index: u64,
     snapshots: u64,
     deltas: u64,
@@ -172,8 +172,8 @@ impl FakeCluster {
                 ahead_ms: 0,
                 is_corrupt: false,
                 process: Some((process, ProcessState::Running)),
-                ran: Duration::ZERO,
-                since: Instant::now(),
+                run_time: Duration::ZERO,
+                resumed_at: Instant::now(),
                 last_index: 0,
                 snapshots: 0,
                 deltas: 0,
@@ -192,7 +192,7 @@ impl FakeCluster {
             leader: None,
             term: 0,
             commit: 0,
-            grown: Instant::now(),
+            advanced_at: Instant::now(),
             unresponsive_until: None,
             next_pid: 201,
             done: Vec::new(),
@@ -282,7 +282,7 @@ impl State {
         self.faults.contains(&fault)
     }
 
-    fn note(&mut self, act: String) {
+    fn record_action(&mut self, act: String) {
         if let Some(path) = &self.journal
             && let Ok(text) = std::fs::read_to_string(path)
             && let Some(line) = text.lines().last()
@@ -316,9 +316,9 @@ impl State {
     /// Returns the running members that exchange messages with this running node.
     fn connected_peers(&self, node: &NodeId) -> Vec<NodeId> {
         let all = self.members.iter();
-        let meets =
+        let is_connected =
             |peer: &&NodeId| self.runs(peer) && self.passes(node, peer) && self.passes(peer, node);
-        all.filter(meets).cloned().collect()
+        all.filter(is_connected).cloned().collect()
     }
 
     /// Simulates the elections and replication since the last call.
@@ -330,14 +330,14 @@ impl State {
                 && state.connected_peers(node).len() >= quorum
                 && !state.has(Fault::NoLeader)
         };
-        let leads = self.leader.clone().filter(|node| can_lead(self, node));
-        if leads.is_none() {
+        let current_leader = self.leader.clone().filter(|node| can_lead(self, node));
+        if current_leader.is_none() {
             let next = self.members.iter().find(|node| can_lead(self, node));
             self.leader = next.cloned();
             self.term += u64::from(self.leader.is_some());
         }
-        let passed = self.grown.elapsed().as_millis() as u64;
-        self.grown = Instant::now();
+        let passed = self.advanced_at.elapsed().as_millis() as u64;
+        self.advanced_at = Instant::now();
         let Some(leader) = self.leader.clone() else {
             return;
         };
@@ -364,8 +364,8 @@ impl State {
         if self.has(Fault::NeverCompacts) {
             return 1;
         }
-        (self.commit / EVERY * EVERY)
-            .saturating_sub(TRAILING)
+        (self.commit / CHECKPOINT_INTERVAL * CHECKPOINT_INTERVAL)
+            .saturating_sub(TRAILING_ENTRIES)
             .max(1)
     }
 }
@@ -391,7 +391,7 @@ impl Node for FakeNode {
     async fn spawn(&self, _program: &Program) -> testbed::Result<Process> {
         let mut state = self.state.lock().unwrap();
         state.advance();
-        state.note(format!("start {}", self.id));
+        state.record_action(format!("start {}", self.id));
         if state.has(Fault::NoStarts) {
             let text = format!("{}: the server does not start", self.id);
             return Err(testbed::Error::Failed(text));
@@ -403,9 +403,9 @@ impl Node for FakeNode {
             pid,
             started: pid as u64 * 10,
         };
-        let careful = state.has(Fault::RefusesCorruptData);
+        let refuses_corrupt_data = state.has(Fault::RefusesCorruptData);
         let server = state.servers.get_mut(&self.id).unwrap();
-        let now = if careful && server.is_corrupt {
+        let now = if refuses_corrupt_data && server.is_corrupt {
             ProcessState::Gone
         } else {
             ProcessState::Running
@@ -417,7 +417,7 @@ impl Node for FakeNode {
     async fn signal(&self, process: &Process, signal: Signal) -> testbed::Result<()> {
         let mut state = self.state.lock().unwrap();
         state.advance();
-        state.note(format!("{signal:?} {} {}", process.node, process.pid));
+        state.record_action(format!("{signal:?} {} {}", process.node, process.pid));
         let unkillable = state.has(Fault::Unkillable);
         let runs_while_stopped = state.has(Fault::RunsWhileStopped);
         let server = state.servers.get_mut(&self.id).unwrap();
@@ -425,8 +425,8 @@ impl Node for FakeNode {
             && held == process
         {
             match signal {
-                Signal::Stop if !runs_while_stopped => server.ran += server.since.elapsed(),
-                Signal::Continue if !runs_while_stopped => server.since = Instant::now(),
+                Signal::Stop if !runs_while_stopped => server.run_time += server.resumed_at.elapsed(),
+                Signal::Continue if !runs_while_stopped => server.resumed_at = Instant::now(),
                 _ => {}
             }
             *now = match signal {
@@ -459,7 +459,7 @@ impl Node for FakeNode {
 
     async fn set_clock(&self, ahead_ms: i64) -> testbed::Result<()> {
         let mut state = self.state.lock().unwrap();
-        state.note(format!("clock {} {ahead_ms:+}", self.id));
+        state.record_action(format!("clock {} {ahead_ms:+}", self.id));
         if !state.has(Fault::TimeService) {
             state.servers.get_mut(&self.id).unwrap().ahead_ms = ahead_ms;
         }
@@ -470,7 +470,7 @@ impl Node for FakeNode {
         let same = self.boot().await? == boot;
         let mut state = self.state.lock().unwrap();
         state.advance();
-        state.note(format!("reboot {}", self.id));
+        state.record_action(format!("reboot {}", self.id));
         if state.has(Fault::NoReset) {
             let text = format!("{}: it still responds", self.id);
             return Err(testbed::Error::Failed(text));
@@ -494,12 +494,12 @@ impl Node for FakeNode {
         let state = self.state.lock().unwrap();
         let server = &state.servers[&self.id];
         let now = if runs || state.has(Fault::RunsWhileStopped) {
-            server.since.elapsed()
+            server.resumed_at.elapsed()
         } else {
             Duration::ZERO
         };
         // The server keeps two threads busy.
-        Ok((server.ran + now) * 2)
+        Ok((server.run_time + now) * 2)
     }
 
     async fn state(&self, process: &Process) -> testbed::Result<ProcessState> {
@@ -513,14 +513,14 @@ impl Node for FakeNode {
     async fn await_state(
         &self,
         process: &Process,
-        wanted: ProcessState,
+        expected: ProcessState,
         limit: Duration,
     ) -> testbed::Result<std::time::Instant> {
-        if self.state(process).await? == wanted {
+        if self.state(process).await? == expected {
             return Ok(Instant::now().into_std());
         }
         tokio::time::sleep(limit).await;
-        let text = format!("{}: process {} is not {wanted:?}", self.id, process.pid);
+        let text = format!("{}: process {} is not {expected:?}", self.id, process.pid);
         Err(testbed::Error::Failed(text))
     }
 }

@@ -9,7 +9,7 @@ impl Network for FakeNetwork {
     async fn cut(&self, from: &NodeId, to: &NodeId) -> testbed::Result<std::time::Instant> {
         let mut state = self.0.lock();
         state.advance();
-        state.note(format!("cut {from}->{to}"));
+        state.record_action(format!("cut {from}->{to}"));
         let (from, to) = (from.clone(), to.clone());
         state.cuts.insert(Link { from, to });
         Ok(Instant::now().into_std())
@@ -18,7 +18,7 @@ impl Network for FakeNetwork {
     async fn mend(&self, from: &NodeId, to: &NodeId) -> testbed::Result<()> {
         let mut state = self.0.lock();
         state.advance();
-        state.note(format!("mend {from}->{to}"));
+        state.record_action(format!("mend {from}->{to}"));
         if state.has(Fault::NoUnblocking) {
             let text = format!("link {from}->{to} can't be mended");
             return Err(testbed::Error::Failed(text));
@@ -44,7 +44,7 @@ impl Network for FakeNetwork {
         let mut state = self.0.lock();
         state.advance();
         let shaped = quality != LinkQuality::default();
-        state.note(format!(
+        state.record_action(format!(
             "{} {from}->{to}",
             if shaped { "slow" } else { "smooth" }
         ));
@@ -56,7 +56,7 @@ impl Network for FakeNetwork {
     async fn hold(&self, from: &NodeId, to: &NodeId, holds: bool) -> testbed::Result<()> {
         let mut state = self.0.lock();
         state.advance();
-        state.note(format!(
+        state.record_action(format!(
             "{} {from}->{to}",
             if holds { "hold" } else { "release" }
         ));

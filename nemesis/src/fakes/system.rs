@@ -41,7 +41,7 @@ impl System for FakeSystem {
 
     async fn perform_upkeep(&self, task: &str) -> systems::Result<()> {
         self.status(&NodeId::numbered(1), Duration::ZERO).await?;
-        self.0.lock().note(task.to_owned());
+        self.0.lock().record_action(task.to_owned());
         Ok(())
     }
 
@@ -73,7 +73,7 @@ impl Archive for FakeSystem {
     async fn restore(&self, node: &NodeId, _limit: Duration) -> systems::Result<String> {
         let mut state = self.0.lock();
         assert!(!state.runs(node), "the data of a running server");
-        state.note(format!("restore {node}"));
+        state.record_action(format!("restore {node}"));
         Ok("restored index 9".into())
     }
 }
@@ -99,14 +99,14 @@ impl Servers for FakeSystem {
     async fn wipe(&self, node: &NodeId) -> systems::Result<()> {
         let mut state = self.0.lock();
         assert!(!state.runs(node), "the data of a running server");
-        state.note(format!("wipe {node}"));
+        state.record_action(format!("wipe {node}"));
         let server = state.servers.get_mut(node).unwrap();
         (server.last_index, server.snapshots, server.deltas) = (0, 0, 0);
         Ok(())
     }
 
     fn set(&self, settings: &BTreeMap<String, String>) -> systems::Result<()> {
-        self.0.lock().note(format!("set {settings:?}"));
+        self.0.lock().record_action(format!("set {settings:?}"));
         Ok(())
     }
 }
@@ -168,7 +168,7 @@ impl Admin for FakeSystem {
         {
             let mut state = self.0.lock();
             if state.has(Fault::RefusesTransfer) {
-                state.note("refused".to_owned());
+                state.record_action("refused".to_owned());
                 return Ok(Some("no standby yet".into()));
             }
         }
@@ -186,7 +186,7 @@ impl Admin for FakeSystem {
         let successor = to.cloned();
         let next = state.members.iter().find(|node| **node != old).cloned();
         let next = successor.or(next).unwrap();
-        state.note(format!("transfer {old} to {next}"));
+        state.record_action(format!("transfer {old} to {next}"));
         if !state.has(Fault::IgnoresTransfer) {
             state.leader = Some(next);
             state.term += 1;
@@ -197,7 +197,7 @@ impl Admin for FakeSystem {
     async fn remove_member(&self, node: &NodeId, _limit: Duration) -> systems::Result<()> {
         let mut state = self.0.lock();
         state.advance();
-        state.note(format!("remove {node}"));
+        state.record_action(format!("remove {node}"));
         if !state.has(Fault::NoRemovals) {
             state.members.remove(node);
         }
@@ -207,7 +207,7 @@ impl Admin for FakeSystem {
     async fn add_member(&self, node: &NodeId, _limit: Duration) -> systems::Result<()> {
         let mut state = self.0.lock();
         state.advance();
-        state.note(format!("add {node}"));
+        state.record_action(format!("add {node}"));
         state.members.insert(node.clone());
         Ok(())
     }

@@ -111,7 +111,7 @@ impl ArchiveVariant {
 pub struct Archive {
     variant: ArchiveVariant,
     /// Set before the disk fault is applied.
-    hit: bool,
+    is_injected: bool,
     /// Number of requests that the fault affected, as of the first attempt to heal.
     met: Option<u64>,
     loss: LoseEverything,
@@ -121,7 +121,7 @@ impl Archive {
     pub fn new(variant: ArchiveVariant) -> Self {
         Self {
             variant,
-            hit: false,
+            is_injected: false,
             met: None,
             loss: LoseEverything::default(),
         }
@@ -161,7 +161,7 @@ impl Nemesis for Archive {
         let disk = disk(ctx)?;
         let fault = self.variant.disk_fault();
         await_archive_lag(ctx, MAX_LAG_MS).await?;
-        self.hit = true;
+        self.is_injected = true;
         disk.set_trouble(fault);
         let mut effect = Effect::nothing(ctx);
         let met = prove(&disk, "the archive", fault).await?;
@@ -175,7 +175,7 @@ impl Nemesis for Archive {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let mut effect = Effect::nothing(ctx);
-        if !self.hit {
+        if !self.is_injected {
             return Ok(effect);
         }
         let disk = disk(ctx)?;
@@ -195,7 +195,7 @@ impl Nemesis for Archive {
             )));
         }
         let lag_ms = await_archive_lag(ctx, MAX_LAG_MS).await?;
-        self.hit = false;
+        self.is_injected = false;
         let text = format!("server requests affected: {met}; the archive now lags by {lag_ms} ms");
         effect.proof.insert("archive".into(), json!(text));
         Ok(effect)

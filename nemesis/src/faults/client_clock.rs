@@ -32,7 +32,7 @@ pub static DEFINITION: Definition = Definition {
     create: |fault| {
         Box::new(ClientClock {
             jump: fault.variant_as().unwrap_or_default(),
-            set: Vec::new(),
+            skewed_nodes: Vec::new(),
         })
     },
 };
@@ -45,7 +45,7 @@ pub(super) const OVERLAP: Overlap = Overlap {
 
 pub struct ClientClock {
     jump: Jump,
-    set: Vec<NodeId>,
+    skewed_nodes: Vec<NodeId>,
 }
 
 fn clocks(ctx: &Context) -> Result<&ClientClocks> {
@@ -56,7 +56,7 @@ fn clocks(ctx: &Context) -> Result<&ClientClocks> {
 
 impl ClientClock {
     fn effect(&self, at: u64, clocks: &ClientClocks) -> Effect {
-        let proof = self.set.iter().map(|node| {
+        let proof = self.skewed_nodes.iter().map(|node| {
             let text = format!(
                 "requests with a clock skew of {:+} ms: {}",
                 self.jump.ahead_ms(),
@@ -83,8 +83,8 @@ impl Nemesis for ClientClock {
             ahead_ms: self.jump.ahead_ms(),
             turn: (self.jump == Jump::BackAndForth).then_some(JUMP_INTERVAL),
         };
-        self.set.clone_from(&target.nodes);
-        self.set.iter().for_each(|node| clocks.set_skew(node, skew));
+        self.skewed_nodes.clone_from(&target.nodes);
+        self.skewed_nodes.iter().for_each(|node| clocks.set_skew(node, skew));
         let at = ctx.clock.now();
         let is_idle = |node: &&NodeId| clocks.skewed_readings(node) == 0;
         let all_active = || async {
@@ -102,7 +102,7 @@ impl Nemesis for ClientClock {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let effect = self.effect(ctx.clock.now(), clocks);
-        self.set.drain(..).for_each(|node| clocks.clear_skew(&node));
+        self.skewed_nodes.drain(..).for_each(|node| clocks.clear_skew(&node));
         Ok(effect)
     }
 }

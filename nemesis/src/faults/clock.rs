@@ -76,24 +76,24 @@ impl Jump {
 pub struct Clocks {
     jump: Jump,
     /// The affected nodes with their original offsets. Recorded before any clock is changed.
-    set: Vec<(NodeId, ClockOffset)>,
+    original_offsets: Vec<(NodeId, ClockOffset)>,
     /// The tasks that move clocks back and forth. They are aborted when the fault is dropped.
     tasks: JoinSet<()>,
-    over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 impl Clocks {
     pub fn new(jump: Jump) -> Self {
         Self {
             jump,
-            set: Vec::new(),
+            original_offsets: Vec::new(),
             tasks: JoinSet::new(),
-            over: Arc::default(),
+            should_stop: Arc::default(),
         }
     }
 
     async fn set_all(&self, ctx: &Context, ahead_ms: i64) -> Result<Effect> {
-        let setting = self.set.iter().map(|(id, before)| async move {
+        let setting = self.original_offsets.iter().map(|(id, before)| async move {
             let node = ctx.node(id)?;
             node.set_clock(ahead_ms).await?;
             verify_offset(node.as_ref(), before, ahead_ms).await
@@ -117,13 +117,13 @@ impl Nemesis for Clocks {
             let offset = ctx.node(id)?.clock_offset().await?;
             Ok::<_, Error>((id.clone(), offset))
         });
-        self.set = try_join_all(queries).await?;
+        self.original_offsets = try_join_all(queries).await?;
         let ahead_ms = self.jump.ahead_ms();
         let effect = self.set_all(ctx, ahead_ms).await?;
         if self.jump == Jump::BackAndForth {
-            for (id, _) in &self.set {
+            for (id, _) in &self.original_offsets {
                 self.tasks
-                    .spawn(oscillate(ctx.node(id)?, ahead_ms, self.over.clone()));
+                    .spawn(oscillate(ctx.node(id)?, ahead_ms, self.should_stop.clone()));
             }
         }
         Ok(effect)
@@ -131,20 +131,21 @@ impl Nemesis for Clocks {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         // Wait for the tasks to finish, so that none skews a clock after it has been restored.
-        self.over.store(true, Relaxed);
+        self.should_stop.store(true, Relaxed);
         while self.tasks.join_next().await.is_some() {}
         let effect = self.set_all(ctx, 0).await?;
-        self.set.clear();
+        self.original_offsets.clear();
         Ok(effect)
     }
 }
 
-/// Alternates a clock between the correct and the skewed time, until `over` is set or a request to the node fails.
-async fn oscillate(node: Arc<dyn Node>, ahead_ms: i64, over: Arc<AtomicBool>) {
+/// Alternates a clock between the correct and the skewed time, until `should_stop` is set or a request to the node
+/// fails.
+async fn oscillate(node: Arc<dyn Node>, ahead_ms: i64, should_stop: Arc<AtomicBool>) {
     for turn in 0_u64.. {
         sleep(JUMP_INTERVAL).await;
         let ahead_ms = if turn % 2 == 0 { 0 } else { ahead_ms };
-        if over.load(Relaxed) || node.set_clock(ahead_ms).await.is_err() {
+        if should_stop.load(Relaxed) || node.set_clock(ahead_ms).await.is_err() {
             return;
         }
     }
@@ -158,10 +159,10 @@ async fn verify_offset(
 ) -> Result<(String, serde_json::Value)> {
     let now = node.clock_offset().await?;
     let ms = |ns: f64| ns / 1e6;
-    let moved = ms((now.offset_ns - before.offset_ns) as f64);
-    let uncertain = ms((now.uncertainty_ns + before.uncertainty_ns) as f64);
-    let text = format!("its clock has moved by {moved:+.0} ms (± {uncertain:.0} ms)");
-    if (moved - ahead_ms as f64).abs() > uncertain + MAX_DRIFT_MS {
+    let moved_ms = ms((now.offset_ns - before.offset_ns) as f64);
+    let uncertainty_ms = ms((now.uncertainty_ns + before.uncertainty_ns) as f64);
+    let text = format!("its clock has moved by {moved_ms:+.0} ms (± {uncertainty_ms:.0} ms)");
+    if (moved_ms - ahead_ms as f64).abs() > uncertainty_ms + MAX_DRIFT_MS {
         return Err(Error::NoEffect(format!(
             "{}: {text} instead of {ahead_ms:+} ms; check whether a time service corrects it",
             node.id()

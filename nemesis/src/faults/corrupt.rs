@@ -41,7 +41,7 @@ pub static DEFINITION: Definition = Definition {
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(Corrupt {
-            stay: fault.variant_as() == Some(Bits::Stay),
+            keeps_flipped_bits: fault.variant_as() == Some(Bits::Stay),
             files: fault.details.files.clone(),
             bits: fault.details.bits,
             ..Corrupt::default()
@@ -65,11 +65,11 @@ named! {
 
 #[derive(Default)]
 pub struct Corrupt {
-    stay: bool,
+    keeps_flipped_bits: bool,
     files: Option<String>,
     bits: Option<u64>,
     kill: Kill,
-    hit: Vec<NodeId>,
+    target_nodes: Vec<NodeId>,
     flipped: Vec<(NodeId, Vec<Flip>)>,
     /// Whether bits were flipped on all target nodes.
     effective: bool,
@@ -97,16 +97,16 @@ impl Nemesis for Corrupt {
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
-        self.hit.clone_from(&target.nodes);
+        self.target_nodes.clone_from(&target.nodes);
         let mut effect = self.kill.inject(ctx, target).await?;
         for (i, node) in target.nodes.iter().enumerate() {
             let disk = disks::for_node(ctx, node)?;
             let seed = target.seed() + i as u64;
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
-            let among = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
+            let is_eligible = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
             let bits = self.bits.unwrap_or(DEFAULT_BITS) as usize;
             let flips =
-                disks::run_blocking(&disk, move |disk| disk.corrupt_among(seed, bits, &among))
+                disks::run_blocking(&disk, move |disk| disk.corrupt_among(seed, bits, &is_eligible))
                     .await??;
             if flips.is_empty() {
                 let text = match &self.files {
@@ -119,8 +119,8 @@ impl Nemesis for Corrupt {
                 .iter()
                 .map(|flip| format!("{} at {}", flip.file.display(), flip.offset));
             let offsets = offsets.collect::<Vec<_>>().join(", ");
-            effect.update_text(node.as_str(), |gone| {
-                format!("{gone}; bits flipped: {offsets}")
+            effect.update_text(node.as_str(), |kill_proof| {
+                format!("{kill_proof}; bits flipped: {offsets}")
             });
             self.flipped.push((node.clone(), flips));
         }
@@ -137,7 +137,7 @@ impl Nemesis for Corrupt {
         if self.refusal.is_none() {
             self.refusal = Some(match self.kill.heal(ctx).await {
                 Ok(effect) => match self.find_exited(ctx).await? {
-                    None if self.stay => {
+                    None if self.keeps_flipped_bits => {
                         self.flipped.clear();
                         return Ok(effect);
                     }
@@ -150,7 +150,7 @@ impl Nemesis for Corrupt {
         for (node, _) in self.flipped.clone() {
             if ctx.status(&node, servers::STATUS_TIMEOUT).await.is_ok() {
                 self.flipped
-                    .retain(|(other, _)| !self.stay || *other != node);
+                    .retain(|(other, _)| !self.keeps_flipped_bits || *other != node);
             } else if let Some(server) = ctx.process(&node) {
                 kill::ensure_dead(ctx, &server).await?;
             }
@@ -158,14 +158,14 @@ impl Nemesis for Corrupt {
         let repaired_nodes = Vec::from_iter(self.flipped.iter().map(|(node, _)| node.to_string()));
         let repaired = self.repair(ctx).await;
         let at = ctx.clock.now();
-        let back = join_all(self.hit.iter().map(|node| ensure_running(ctx, node))).await;
+        let restarts = join_all(self.target_nodes.iter().map(|node| ensure_running(ctx, node))).await;
         repaired?;
         let mut proof = proof_from([
             ("refused", json!(self.refusal)),
             ("bits_turned_back_on", json!(repaired_nodes.join(" "))),
         ]);
-        for (node, how) in self.hit.iter().zip(back) {
-            proof.insert(node.to_string(), json!(how?));
+        for (node, restart_proof) in self.target_nodes.iter().zip(restarts) {
+            proof.insert(node.to_string(), json!(restart_proof?));
         }
         *self = Self::default();
         Ok(Effect { at, proof })
@@ -199,14 +199,14 @@ impl Corrupt {
     /// Restores the flipped bits, even where a server is already running with them. A disk whose repair fails is kept
     /// for the next attempt.
     async fn repair(&mut self, ctx: &Context) -> Result<()> {
-        let mut all = Ok(());
+        let mut outcome = Ok(());
         for (node, flips) in self.flipped.clone() {
             let disk = disks::for_node(ctx, &node)?;
             match disks::run_blocking(&disk, move |disk| disk.repair(&flips)).await? {
                 Ok(()) => self.flipped.retain(|(other, _)| *other != node),
-                Err(error) => all = all.and(Err(error.into())),
+                Err(error) => outcome = outcome.and(Err(error.into())),
             }
         }
-        all
+        outcome
     }
 }

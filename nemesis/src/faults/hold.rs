@@ -78,33 +78,33 @@ impl Nemesis for Hold {
     }
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        let (hit, nodes) = (fault.target.resolve(view, stream)?, view.nodes());
-        let mut held = if hit == nodes {
+        let (target_nodes, nodes) = (fault.target.resolve(view, stream)?, view.nodes());
+        let mut held = if target_nodes == nodes {
             links::all(&nodes)
         } else {
-            links::isolate(&hit, &nodes)
+            links::isolate(&target_nodes, &nodes)
         };
         held.retain(|link| match fault.variant_as() {
-            Some(Packets::Outgoing) => hit.contains(&link.from),
-            Some(Packets::Incoming) => hit.contains(&link.to),
+            Some(Packets::Outgoing) => target_nodes.contains(&link.from),
+            Some(Packets::Incoming) => target_nodes.contains(&link.to),
             Some(Packets::BothWays) | None => true,
         });
-        let held = with_peers(held, &hit, fault, view, stream)?;
-        Ok(target_links(hit, held, view, None))
+        let held = with_peers(held, &target_nodes, fault, view, stream)?;
+        Ok(target_links(target_nodes, held, view, None))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let network = network(ctx)?;
         let at = self.0.begin(ctx, &target.cuts, Impairment::Hold).await?;
-        let mut empty = target.cuts.clone();
-        while !empty.is_empty() {
-            let probes = probe(network.as_ref(), &empty, PROBE_TIMEOUT).await?;
+        let mut unproven = target.cuts.clone();
+        while !unproven.is_empty() {
+            let probes = probe(network.as_ref(), &unproven, PROBE_TIMEOUT).await?;
             if let Some((link, _)) = probes.iter().find(|(_, arrived)| *arrived) {
                 return Err(Error::NoEffect(format!(
                     "a probe passed the held link {link}"
                 )));
             }
-            empty.retain(|link| {
+            unproven.retain(|link| {
                 network.held(&link.from, &link.to) == 0 && !self.0.is_disturbed(ctx, link)
             });
         }

@@ -100,7 +100,7 @@ struct Behind {
 }
 
 /// The observations from one reconnection of the follower.
-struct Return {
+struct Reconnection {
     effect: Effect,
     goal: Goal,
     has_proof: bool,
@@ -166,8 +166,8 @@ impl Nemesis for Lag {
             .system
             .snapshots()
             .map_or(0, |snapshots| snapshots.rules().retained_bytes);
-        let sufficed = ctx.impairments.lag_filler_bytes.load(Ordering::Relaxed);
-        let filler_bytes = MIN_FILLER_BYTES.max(retained).max(sufficed);
+        let last_sufficient_bytes = ctx.impairments.lag_filler_bytes.load(Ordering::Relaxed);
+        let filler_bytes = MIN_FILLER_BYTES.max(retained).max(last_sufficient_bytes);
         let (behind, proof) = self.leave_behind(ctx, target, 0, filler_bytes).await?;
         self.behind = Some(behind);
         Ok(Effect::now(ctx, proof))
@@ -185,40 +185,40 @@ impl Nemesis for Lag {
         let retry_until = Instant::now() + retry_time;
         let (mut attempts, mut retry_error) = (1, None);
         loop {
-            let mut seen = self.await_return(ctx, &behind).await?;
-            if !seen.has_proof
+            let mut reconnection = self.await_return(ctx, &behind).await?;
+            if !reconnection.has_proof
                 && attempts < max_attempts
                 && retry_error.is_none()
                 && Instant::now() < retry_until
-                && behind.can_be_isolated_again(ctx, seen.goal).await
+                && behind.can_be_isolated_again(ctx, reconnection.goal).await
             {
                 // The follower has received either the log, or a snapshot that is larger than the filler.
                 let filler_bytes =
-                    (2 * behind.missed_bytes()).max(seen.bytes_received.unwrap_or(0) * 3 / 2);
+                    (2 * behind.missed_bytes()).max(reconnection.bytes_received.unwrap_or(0) * 3 / 2);
                 match self
                     .leave_behind(ctx, &behind.target, attempts, filler_bytes)
                     .await
                 {
-                    Ok((again, _)) => behind = again,
+                    Ok((next_behind, _)) => behind = next_behind,
                     Err(error) => (behind.filler, retry_error) = (None, Some(error)),
                 }
                 attempts += 1;
                 continue;
             }
             if attempts > 1 {
-                seen.effect.proof.insert("attempts".into(), json!(attempts));
-                if seen.has_proof {
+                reconnection.effect.proof.insert("attempts".into(), json!(attempts));
+                if reconnection.has_proof {
                     ctx.impairments
                         .lag_filler_bytes
                         .store(behind.missed_bytes(), Ordering::Relaxed);
                 }
             }
             if let Some(error) = retry_error {
-                seen.effect
+                reconnection.effect
                     .proof
                     .insert("retry_error".into(), json!(error.to_string()));
             }
-            return Ok(seen.effect);
+            return Ok(reconnection.effect);
         }
     }
 }
@@ -234,7 +234,8 @@ impl Lag {
     ) -> Result<(Behind, Map<String, Value>)> {
         let follower = target.nodes[0].clone();
         let mut hold = MIN_HOLD;
-        // A follower that does not respond while it is isolated keeps its count. One that is killed starts at zero.
+        // Read the snapshot count now, in case the follower does not respond while isolated. A killed follower restarts
+        // at zero.
         let mut before = None;
         if !is_indexed(ctx) && !kills(ctx) {
             before = ctx
@@ -242,7 +243,7 @@ impl Lag {
                 .await
                 .ok();
         }
-        let gone = if kills(ctx) {
+        let isolation = if kills(ctx) {
             self.kill.inject(ctx, target).await?
         } else {
             let cut = self.partition.inject(ctx, target).await?;
@@ -260,23 +261,23 @@ impl Lag {
             }
             cut
         };
-        let mut proof = gone.proof;
-        proof.insert("cut_at".into(), json!(gone.at));
-        let (held, filler) = if is_indexed(ctx) {
-            let (held, first) = compaction::by_indexes(ctx, &follower, hold).await?;
+        let mut proof = isolation.proof;
+        proof.insert("cut_at".into(), json!(isolation.at));
+        let (follower_status, filler) = if is_indexed(ctx) {
+            let (follower_status, first) = compaction::by_indexes(ctx, &follower, hold).await?;
             proof.insert("leader_first_index".into(), json!(first));
-            proof.insert("follower_last_index".into(), json!(held.last_index));
-            (Some(held), None)
+            proof.insert("follower_last_index".into(), json!(follower_status.last_index));
+            (Some(follower_status), None)
         } else {
             if !filler::is_supported(ctx.system.as_ref()) {
                 hold = MIN_HOLD * 2u32.pow(failed_attempts.min(3));
             }
             let filler = compaction::by_writes(ctx, &follower, hold, filler_bytes).await?;
             proof.insert("missed_bytes".into(), json!(filler.entropy()));
-            let held = ctx.status(&follower, catch_up::request_timeout(ctx)).await;
-            (held.ok(), Some(filler))
+            let follower_status = ctx.status(&follower, catch_up::request_timeout(ctx)).await;
+            (follower_status.ok(), Some(filler))
         };
-        let baseline = held.or(before).unwrap_or_default();
+        let baseline = follower_status.or(before).unwrap_or_default();
         let behind = Behind {
             follower,
             target: target.clone(),
@@ -299,7 +300,7 @@ impl Lag {
     }
 
     /// Reconnects the follower, waits until it has caught up, and looks for proof of a snapshot.
-    async fn await_return(&mut self, ctx: &Context, behind: &Behind) -> Result<Return> {
+    async fn await_return(&mut self, ctx: &Context, behind: &Behind) -> Result<Reconnection> {
         let follower = &behind.follower;
         let goal = Goal::set(ctx, follower).await;
         let witness = Witness::new(ctx, follower).await?;
@@ -358,7 +359,7 @@ impl Lag {
                 .into_iter()
                 .filter_map(|(name, value)| Some((name.into(), value?))),
         );
-        Ok(Return {
+        Ok(Reconnection {
             effect,
             goal,
             has_proof,
@@ -430,16 +431,16 @@ impl Behind {
         } else {
             CATCH_UP_TIMEOUT / 3
         };
-        let is_fit = View::until(ctx, max_wait, POLL_INTERVAL, |view| {
+        let can_retry = View::until(ctx, max_wait, POLL_INTERVAL, |view| {
             let has_grown = !is_indexed(ctx)
                 || !matches!(reached, Goal::Index(index) if highest_index(view) <= index);
-            let is_fit = view.why_unhealthy().is_none()
+            let can_retry = view.why_unhealthy().is_none()
                 && view.leader() != Some(&self.follower)
                 && has_grown;
-            is_fit
+            can_retry
                 .then_some(())
                 .ok_or_else(|| Error::Failed(view.summary()))
         });
-        is_fit.await.is_ok()
+        can_retry.await.is_ok()
     }
 }

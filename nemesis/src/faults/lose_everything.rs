@@ -145,8 +145,8 @@ impl Nemesis for LoseEverything {
             node.remove_folder(&dir).await?;
             crate::disks::persist_wipe(ctx, id).await?;
             crate::disks::check_empty(ctx, id).await?;
-            effect.update_text(id.as_str(), |gone| {
-                format!("{gone}; {bytes} bytes of data were deleted")
+            effect.update_text(id.as_str(), |kill_proof| {
+                format!("{kill_proof}; {bytes} bytes of data were deleted")
             });
         }
         Ok(effect)
@@ -171,7 +171,7 @@ impl Nemesis for LoseEverything {
         self.lost.clear();
         let mut effect = self.kill.heal(ctx).await?;
         for (node, report) in restored {
-            effect.update_text(&node, |runs| format!("{report}; {runs}"));
+            effect.update_text(&node, |restart_proof| format!("{report}; {restart_proof}"));
         }
         Ok(effect)
     }

@@ -181,14 +181,14 @@ impl Nemesis for Members {
 /// log.
 async fn await_discarded(ctx: &Context, node: &NodeId) -> Result<()> {
     let discarded = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
-        let whole = view.nodes().into_iter().find(|peer| {
+        let uncompacted = view.nodes().into_iter().find(|peer| {
             let status = view.status(peer);
             peer != node && status.is_none_or(|status| status.first_index <= Some(1))
         });
-        match whole {
+        match uncompacted {
             None => Ok(()),
-            Some(whole) => Err(Error::NoEffect(format!(
-                "{whole} did not compact its log within {WAIT_TIMEOUT:?}, so an empty server would catch up without \
+            Some(uncompacted) => Err(Error::NoEffect(format!(
+                "{uncompacted} did not compact its log within {WAIT_TIMEOUT:?}, so an empty server would catch up without \
                  a snapshot: write more, or checkpoint more often"
             ))),
         }

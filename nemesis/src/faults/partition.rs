@@ -60,22 +60,22 @@ impl Nemesis for Partition {
 
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = view.nodes();
-        let mut hit = fault.target.resolve(view, stream)?;
+        let mut target_nodes = fault.target.resolve(view, stream)?;
         let mut direction = None;
-        let first = hit[0].clone();
+        let first = target_nodes[0].clone();
         let cuts = match fault.variant_as().unwrap_or(Shape::One) {
-            Shape::One | Shape::LeaderAlone if hit == nodes => links::all(&nodes),
-            Shape::One | Shape::LeaderAlone => links::isolate(&hit, &nodes),
+            Shape::One | Shape::LeaderAlone if target_nodes == nodes => links::all(&nodes),
+            Shape::One | Shape::LeaderAlone => links::isolate(&target_nodes, &nodes),
             Shape::Halves => {
                 // An even number of nodes is split exactly in half, which leaves no majority.
                 let mut drawn = nodes.clone();
                 stream.shuffle(&mut drawn);
                 if fault.target.is_particular() {
-                    drawn.sort_by_key(|node| !hit.contains(node));
+                    drawn.sort_by_key(|node| !target_nodes.contains(node));
                 }
-                hit = drawn[..(nodes.len() / 2).max(fault.target.named().len())].to_vec();
-                hit.sort_by_key(|node| nodes.iter().position(|other| other == node));
-                links::isolate(&hit, &nodes)
+                target_nodes = drawn[..(nodes.len() / 2).max(fault.target.named().len())].to_vec();
+                target_nodes.sort_by_key(|node| nodes.iter().position(|other| other == node));
+                links::isolate(&target_nodes, &nodes)
             }
             Shape::MajorityRing => links::majority_ring(&nodes, stream),
             Shape::Bridge => links::bridge(&first, &nodes, stream),
@@ -85,8 +85,8 @@ impl Nemesis for Partition {
                 links::one_way(&first, outgoing, &nodes)
             }
         };
-        let cuts = with_peers(cuts, &hit, fault, view, stream)?;
-        Ok(target_links(hit, cuts, view, direction))
+        let cuts = with_peers(cuts, &target_nodes, fault, view, stream)?;
+        Ok(target_links(target_nodes, cuts, view, direction))
     }
 
     /// Blocks the links, then verifies that exactly these are blocked.
@@ -98,17 +98,17 @@ impl Nemesis for Partition {
 
         let mut intact = links::all(&ctx.node_ids());
         intact.retain(|link| !links.contains(link) && !self.0.is_disturbed(ctx, link));
-        let (over_cut, over_intact) = futures::future::join(
+        let (cut_probes, intact_probes) = futures::future::join(
             probe(network.as_ref(), links, LOST_AFTER),
             probe(network.as_ref(), &intact, ARRIVAL_TIMEOUT),
         )
         .await;
-        if let Some((link, _)) = over_cut?.into_iter().find(|(_, arrived)| *arrived) {
+        if let Some((link, _)) = cut_probes?.into_iter().find(|(_, arrived)| *arrived) {
             return Err(Error::NoEffect(format!(
                 "a probe passed the blocked link {link}"
             )));
         }
-        let mut intact = over_intact?;
+        let mut intact = intact_probes?;
         intact.retain(|(link, _)| !self.0.is_disturbed(ctx, link));
         if let Some((link, _)) = intact.iter().find(|(_, arrived)| !*arrived) {
             return Err(Error::Failed(format!(
@@ -162,14 +162,14 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
 /// If the fault names `peers`, keeps only the links between them and the target nodes.
 pub(crate) fn with_peers(
     mut links: Vec<Link>,
-    hit: &[NodeId],
+    target_nodes: &[NodeId],
     fault: &PlannedFault,
     view: &View,
     stream: &mut Stream,
 ) -> Result<Vec<Link>> {
     if let Some(target) = &fault.details.peers {
         let peers = target.resolve(view, stream)?;
-        let joins = |one, other| hit.contains(&one) && peers.contains(&other);
+        let joins = |one, other| target_nodes.contains(&one) && peers.contains(&other);
         links.retain(|Link { from, to }| {
             joins(from.clone(), to.clone()) || joins(to.clone(), from.clone())
         });
@@ -194,9 +194,9 @@ pub(crate) fn target_links(
     let impact = impact::compute(&all, view.leader(), &[], &cuts);
     let reach = links::reachable(&all, &cuts)
         .into_iter()
-        .map(|(node, seen)| {
-            let seen: Vec<_> = seen.iter().map(NodeId::as_str).collect();
-            (node.to_string(), json!(seen.join(" ")))
+        .map(|(node, reachable_peers)| {
+            let reachable_peers: Vec<_> = reachable_peers.iter().map(NodeId::as_str).collect();
+            (node.to_string(), json!(reachable_peers.join(" ")))
         });
     let mut shape = proof_from([("reach", Value::Object(reach.collect()))]);
     if let Some(direction) = direction {
@@ -252,24 +252,24 @@ pub(crate) async fn reopen(
     let network = network(ctx)?;
     let at = impaired.end(ctx).await?;
     let end = Instant::now() + HEAL_TIMEOUT;
-    let (mut silent, mut open) = (impaired.links.clone(), 0);
+    let (mut unverified, mut verified_count) = (impaired.links.clone(), 0);
     loop {
-        silent.retain(|link| !impaired.is_disturbed(ctx, link));
-        match silent.first() {
+        unverified.retain(|link| !impaired.is_disturbed(ctx, link));
+        match unverified.first() {
             None => break,
             Some(link) if Instant::now() >= end => return Err(Error::Failed(why_not(link))),
             Some(_) => {}
         }
-        let mut lost = probe(network.as_ref(), &silent, within).await?;
+        let mut lost = probe(network.as_ref(), &unverified, within).await?;
         lost.retain(|(_, arrived)| !*arrived);
-        open += silent.len() - lost.len();
-        silent = lost.into_iter().map(|(link, _)| link).collect();
+        verified_count += unverified.len() - lost.len();
+        unverified = lost.into_iter().map(|(link, _)| link).collect();
     }
-    let mut proof = proof_from([("probes_arrived", json!(open))]);
-    if open < impaired.links.len() {
+    let mut proof = proof_from([("probes_arrived", json!(verified_count))]);
+    if verified_count < impaired.links.len() {
         proof.insert(
             "links_of_other_faults".into(),
-            json!(impaired.links.len() - open),
+            json!(impaired.links.len() - verified_count),
         );
     }
     impaired.links.clear();

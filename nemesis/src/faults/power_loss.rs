@@ -69,8 +69,8 @@ pub struct PowerLoss {
     kill: Kill,
     tear: Option<TornWrite>,
     /// Nodes that are marked as without power.
-    held: Vec<NodeId>,
-    /// Nodes whose servers the disk fault on them will restart.
+    without_power: Vec<NodeId>,
+    /// Nodes that also have an active disk fault, whose healing will restart their servers.
     left_down: Vec<NodeId>,
 }
 
@@ -108,8 +108,8 @@ impl Nemesis for PowerLoss {
                     (lost, format!("; {retained} other bytes survived"))
                 }
             };
-            effect.update_text(node.as_str(), |gone| {
-                format!("{gone}; {lost} unsynced bytes were lost{survived}")
+            effect.update_text(node.as_str(), |kill_proof| {
+                format!("{kill_proof}; {lost} unsynced bytes were lost{survived}")
             });
             operations.extend(lost_operations(&disk, node.as_str()).await?);
         }
@@ -137,7 +137,7 @@ impl Nemesis for PowerLoss {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        for node in std::mem::take(&mut self.held) {
+        for node in std::mem::take(&mut self.without_power) {
             if !ctx.impairments.disks.end_power_loss(&node) {
                 self.left_down.push(node);
             }
@@ -167,7 +167,7 @@ async fn lost_operations(disk: &Arc<dyn Disk>, owner: &str) -> Result<Vec<String
 impl PowerLoss {
     /// Kills the targets. A server whose disk is faulty may have exited already, or do so at any moment.
     async fn kill_servers(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
-        self.held.clone_from(&target.nodes);
+        self.without_power.clone_from(&target.nodes);
         let (mut on_faulty_disks, mut others) = (Vec::new(), target.clone());
         for node in &target.nodes {
             if let Some(server) = ctx.impairments.disks.begin_power_loss(node) {
@@ -175,17 +175,17 @@ impl PowerLoss {
                 others.nodes.retain(|other| other != node);
             }
         }
-        let ends = on_faulty_disks.iter().map(|server| async {
+        let kills = on_faulty_disks.iter().map(|server| async {
             match kill::ensure_dead(ctx, server).await {
                 Err(Error::Testbed(testbed::Error::Gone(_))) => {
                     kill::ensure_dead(ctx, server).await
                 }
-                ended => ended,
+                kill_result => kill_result,
             }
         });
-        let (effect, ended) = join(self.kill.inject(ctx, &others), try_join_all(ends)).await;
+        let (effect, kill_result) = join(self.kill.inject(ctx, &others), try_join_all(kills)).await;
         self.kill.killed.extend(on_faulty_disks.iter().cloned());
-        let mut effect = ended.and(effect)?;
+        let mut effect = kill_result.and(effect)?;
         for server in on_faulty_disks {
             let text = format!("process {} is gone", server.pid);
             effect.proof.insert(server.node.to_string(), text.into());

@@ -188,7 +188,7 @@ async fn verify_quality(
         let after = network.counters(&link.from, &link.to).await?;
         let lost = arrived.iter().filter(|arrived| !**arrived).count();
         let doubled = after.doubled.saturating_sub(before.doubled);
-        let (count, seen) = if quality.loss > 0.0 {
+        let (count, observation) = if quality.loss > 0.0 {
             (lost as u64, format!("{lost} of {PROBES} probes were lost"))
         } else {
             (doubled, format!("{doubled} packets were duplicated"))
@@ -198,7 +198,7 @@ async fn verify_quality(
                 "of {PROBES} probes on {link}, {lost} were lost and {doubled} were duplicated"
             )));
         }
-        seen
+        observation
     };
     Ok((link.to_string(), json!(text)))
 }

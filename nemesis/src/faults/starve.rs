@@ -59,7 +59,7 @@ pub struct Starve {
     /// The tasks that send the signals. They are aborted when the fault is dropped.
     cycles: JoinSet<()>,
     /// Set to end the tasks after their current cycle.
-    over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
 }
 
 /// Total time for which a server has been allowed to run, in nanoseconds.
@@ -81,7 +81,7 @@ impl Nemesis for Starve {
                 node.clone(),
                 server.clone(),
                 granted.clone(),
-                self.over.clone(),
+                self.should_stop.clone(),
             );
             self.cycles.spawn(cycles);
             watched.push(verify_cpu_time(node, server.clone(), granted));
@@ -93,28 +93,28 @@ impl Nemesis for Starve {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         // Wait for the tasks to finish, so that no SIGSTOP is in flight when the server is resumed.
-        self.over.store(true, Relaxed);
+        self.should_stop.store(true, Relaxed);
         while self.cycles.join_next().await.is_some() {}
         self.starved.resume(ctx).await
     }
 }
 
-/// Suspends and resumes a server until `over` is set or the process has exited.
-async fn cycles(node: Arc<dyn Node>, server: Process, granted: Granted, over: Arc<AtomicBool>) {
-    let mut ran = RUN_TIME;
-    while !over.load(Relaxed) {
+/// Suspends and resumes a server until `should_stop` is set or the process has exited.
+async fn cycles(node: Arc<dyn Node>, server: Process, granted: Granted, should_stop: Arc<AtomicBool>) {
+    let mut run_time = RUN_TIME;
+    while !should_stop.load(Relaxed) {
         if node.signal(&server, Signal::Stop).await.is_err() {
             return;
         }
         // A busy machine wakes this task late, so the suspension is scaled to the actual running time.
-        sleep(ran * SUSPEND_FACTOR).await;
+        sleep(run_time * SUSPEND_FACTOR).await;
         let began = Instant::now();
         if node.signal(&server, Signal::Continue).await.is_err() {
             return;
         }
         sleep(RUN_TIME).await;
-        ran = began.elapsed();
-        granted.fetch_add(ran.as_nanos() as u64, Relaxed);
+        run_time = began.elapsed();
+        granted.fetch_add(run_time.as_nanos() as u64, Relaxed);
     }
 }
 
@@ -126,13 +126,13 @@ async fn verify_cpu_time(
     granted: Granted,
 ) -> Result<(String, serde_json::Value)> {
     let (start, before) = (Instant::now(), node.processor_time(&server).await?);
-    let already = granted.load(Relaxed);
+    let granted_before = granted.load(Relaxed);
     let threads = std::thread::available_parallelism().map_or(1, usize::from) as u32;
     loop {
         sleep(VERIFY_INTERVAL).await;
         let used = node.processor_time(&server).await?.saturating_sub(before);
         let watched = start.elapsed();
-        let allowed = Duration::from_nanos(granted.load(Relaxed) - already);
+        let allowed = Duration::from_nanos(granted.load(Relaxed) - granted_before);
         let text = format!(
             "ran for {} of {} ms and received {} ms of CPU time",
             allowed.as_millis(),

@@ -62,8 +62,8 @@ impl Nemesis for Transfer {
             .into_iter()
             .filter(|node| !nodes.contains(node))
             .collect();
-        let named = stream.coin();
-        let mut successor = stream.pick(&others).filter(|_| named).cloned();
+        let names_successor = stream.coin();
+        let mut successor = stream.pick(&others).filter(|_| names_successor).cloned();
         if let Some(peers) = &fault.details.peers {
             let peers = peers.resolve(view, stream)?;
             successor = others
@@ -101,7 +101,7 @@ impl Nemesis for Transfer {
                 Some(_) => tokio::time::sleep(REFUSAL_PAUSE).await,
             }
         };
-        let handed_over = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
+        let transferred = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
             let Some(leader) = view.leader().filter(|leader| *leader != old) else {
                 return Err(Error::NoEffect(format!(
                     "no other server is the leader {WAIT_TIMEOUT:?} after the transfer from {old}: {}",
@@ -116,7 +116,7 @@ impl Nemesis for Transfer {
                 ("seen_after_ms", json!(waited)),
             ]))
         });
-        let proof = handed_over.await?;
+        let proof = transferred.await?;
         Ok(Effect { at, proof })
     }
 
@@ -124,15 +124,15 @@ impl Nemesis for Transfer {
         if !self.requested {
             return Ok(Effect::nothing(ctx));
         }
-        let whole = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
+        let healthy = View::until(ctx, WAIT_TIMEOUT, POLL_INTERVAL, |view| {
             match view.why_unhealthy() {
                 None => Ok(view.leader().map(NodeId::to_string)),
-                Some(why_not_whole) => Err(Error::Failed(format!(
-                    "the cluster is not healthy {WAIT_TIMEOUT:?} after a leadership transfer: {why_not_whole}"
+                Some(reason) => Err(Error::Failed(format!(
+                    "the cluster is not healthy {WAIT_TIMEOUT:?} after a leadership transfer: {reason}"
                 ))),
             }
         });
-        let leader = whole.await?;
+        let leader = healthy.await?;
         self.requested = false;
         Ok(Effect::now(
             ctx,

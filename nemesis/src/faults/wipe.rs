@@ -78,7 +78,7 @@ impl Nemesis for Wipe {
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let id = &target.nodes[0];
         // With another server down or empty, this could destroy the last copy of a write.
-        let is_whole = |view: &View| {
+        let check_healthy = |view: &View| {
             view.why_unhealthy().map_or(Ok(()), |why| {
                 Err(Error::NoEffect(format!(
                     "the cluster is already degraded: {why}"
@@ -89,7 +89,7 @@ impl Nemesis for Wipe {
             ctx,
             catch_up::timeout(ctx, FAILOVER_TIMEOUT),
             POLL_INTERVAL,
-            is_whole,
+            check_healthy,
         )
         .await?;
         let mut effect = self.kill.inject(ctx, target).await?;
@@ -124,12 +124,12 @@ impl Nemesis for Wipe {
             return self.kill.heal(ctx).await;
         };
         let (mut effect, ..) = absent.start_and_catch_up(ctx).await?;
-        let way = if absent.is_removed() {
+        let rejoin_method = if absent.is_removed() {
             "removal and addition"
         } else {
             "restart"
         };
-        effect.proof.insert("returned_by".into(), way.into());
+        effect.proof.insert("returned_by".into(), rejoin_method.into());
         self.absent = None;
         self.kill.killed.clear();
         Ok(effect)

@@ -81,10 +81,10 @@ impl Run<'_> {
         };
         let mut deadline = None;
         loop {
-            let (mut named, ordered) = self.name_targets(group, fault_index, &view, None);
-            let mut candidates = self.candidates(&named, &ordered)?;
+            let (mut resolved, ordered) = self.name_targets(group, fault_index, &view, None);
+            let mut candidates = self.candidates(&resolved, &ordered)?;
             trap.arm_only(&candidates, point).await?;
-            group.note_armed(fault_index);
+            group.mark_armed(fault_index);
             self.until(|| group.may_begin(fault_index)).await;
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + within);
             if self.wait(Instant::now(), Some(group)).await? == Flow::Stop {
@@ -111,18 +111,18 @@ impl Run<'_> {
                     }
                 },
             };
-            named.target = victims(&named, &candidates, &node);
-            match self.draw(group, fault_index, &named, &ordered) {
+            resolved.target = victims(&resolved, &candidates, &node);
+            match self.draw(group, fault_index, &resolved, &ordered) {
                 Ok(mut target) => {
                     trap.close(&mut target, &node, point).await?;
-                    let seen = format!("{node} reached `{point}`");
+                    let observation = format!("{node} reached `{point}`");
                     self.begin(
                         group,
                         fault_index,
                         Instant::now(),
                         &view,
                         &mut target,
-                        Some(seen),
+                        Some(observation),
                     );
                     return Ok(Some(target));
                 }

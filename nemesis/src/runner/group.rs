@@ -108,7 +108,7 @@ impl<'a> Group<'a> {
             .all(FaultState::has_hit)
     }
 
-    pub fn note_armed(&self, fault_index: usize) {
+    pub fn mark_armed(&self, fault_index: usize) {
         self.states.lock()[fault_index].is_unarmed = false;
     }
 
@@ -131,17 +131,17 @@ impl<'a> Group<'a> {
         self.states
             .lock()
             .iter()
-            .any(|life| (Stage::Injecting..Stage::Over).contains(&life.stage))
+            .any(|state| (Stage::Injecting..Stage::Over).contains(&state.stage))
     }
 
     pub fn has(&self, node: &NodeId) -> bool {
-        self.states.lock().iter().any(|life| life.has(node))
+        self.states.lock().iter().any(|state| state.has(node))
     }
 
     /// Returns whether a fault may be the cause of an exit of this node's server.
     pub fn may_end(&self, node: &NodeId) -> bool {
-        self.states.lock().iter().any(|life| {
-            life.has(node) && (life.stage != Stage::InForce || life.fault.traits().ends_servers)
+        self.states.lock().iter().any(|state| {
+            state.has(node) && (state.stage != Stage::InForce || state.fault.traits().ends_servers)
         })
     }
 
@@ -150,9 +150,9 @@ impl<'a> Group<'a> {
         let states = self.states.lock();
         let silencing = states
             .iter()
-            .filter(|life| life.is_in_force() && life.fault.kind.stops_servers());
+            .filter(|state| state.is_in_force() && state.fault.kind.stops_servers());
         silencing
-            .flat_map(|life| life.target.nodes.clone())
+            .flat_map(|state| state.target.nodes.clone())
             .collect()
     }
 
@@ -184,8 +184,8 @@ impl<'a> Group<'a> {
             let states = self.states.lock();
             let cuts = states
                 .iter()
-                .filter(|life| life.is_in_force())
-                .flat_map(|life| life.target.cuts.clone());
+                .filter(|state| state.is_in_force())
+                .flat_map(|state| state.target.cuts.clone());
             impact::compute(
                 &self.before.nodes(),
                 leader.as_ref(),
@@ -193,7 +193,7 @@ impl<'a> Group<'a> {
                 &Vec::from_iter(cuts),
             )
         };
-        let without = impact();
+        let impact_before = impact();
         self.states.lock()[fault_index] = FaultState {
             fault: &self.faults[fault_index],
             stage: Stage::Injecting,
@@ -201,9 +201,9 @@ impl<'a> Group<'a> {
             target: target.clone(),
             is_unarmed: false,
         };
-        let with = impact();
-        target.hit_leader |= with.leader && !without.leader;
-        target.hit_majority |= with.majority
+        let impact_after = impact();
+        target.hit_leader |= impact_after.leader && !impact_before.leader;
+        target.hit_majority |= impact_after.majority
             && (self.faults[fault_index].kind.stops_servers() || !target.cuts.is_empty());
     }
 }

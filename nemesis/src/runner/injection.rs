@@ -34,18 +34,18 @@ impl Run<'_> {
             return Ok(None);
         };
         let in_force = || group.reach(fault_index, Stage::InForce);
-        let Some((begun, end)) = self.start(fault, target, in_force).await? else {
+        let Some((active, end)) = self.start(fault, target, in_force).await? else {
             return Ok(None);
         };
-        self.write_filler(&begun).await;
+        self.write_filler(&active).await;
         // The stop signal cuts the wait short, but the fault is still healed.
         if fault.kind.definition().lasts == Lifetime::AsDrawn {
             self.wait(end, Some(group)).await?;
         }
         self.until(|| group.may_heal(fault_index)).await;
-        self.announce_healing(&begun).await?;
+        self.announce_healing(&active).await?;
         group.reach(fault_index, Stage::Healing);
-        self.heal(begun, None).await
+        self.heal(active, None).await
     }
 
     /// Injects a fault, and calls `in_force` as soon as it has taken effect. Returns it with the end of its planned duration,
@@ -57,41 +57,41 @@ impl Run<'_> {
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
         let intention = Effect::now(self.ctx, target.shape.clone());
-        let mut begun = Injection {
+        let mut active = Injection {
             nemesis: crate::create(fault),
             fault: fault.clone(),
             target,
         };
-        self.note(&begun.record(Step::Intend, intention)).await?;
+        self.record_step(&active.record(Step::Intend, intention)).await?;
 
-        let injected = self.inject(begun.nemesis.as_mut(), &begun.target).await;
-        let resumed = self.resume_disks(fault, &begun.target).await;
+        let injected = self.inject(active.nemesis.as_mut(), &active.target).await;
+        let resumed = self.resume_disks(fault, &active.target).await;
         let mut effect = match injected.and_then(|effect| resumed.map(|()| effect)) {
             Ok(effect) => effect,
             Err(error) => {
-                let (mut error, target) = (error.to_string(), begun.target.clone());
+                let (mut error, target) = (error.to_string(), active.target.clone());
                 // Undo a partial injection first, because the `failed` record implies that nothing remains of it.
-                if let Err(unhealed) = self.undo(begun.nemesis.as_mut(), None).await {
+                if let Err(unhealed) = self.undo(active.nemesis.as_mut(), None).await {
                     error = format!("{error}; and {NOT_UNDONE}: {unhealed}");
-                    self.unhealed.lock().push(begun);
+                    self.unhealed.lock().push(active);
                 }
                 return self.fail(fault, &target, error).await.map(|()| None);
             }
         };
         self.summary.lock().effective += 1;
         in_force();
-        if let Some(seen) = begun.target.shape.get(targeting::WHEN) {
-            effect.proof.insert(targeting::WHEN.into(), seen.clone());
+        if let Some(observation) = active.target.shape.get(targeting::WHEN) {
+            effect.proof.insert(targeting::WHEN.into(), observation.clone());
         }
         let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
-        self.note(&begun.record(Step::Effective, effect)).await?;
-        Ok(Some((begun, end)))
+        self.record_step(&active.record(Step::Effective, effect)).await?;
+        Ok(Some((active, end)))
     }
 
     /// Writes the `filler` of an active fault, if it has any. The stop signal cancels this.
-    pub(super) async fn write_filler(&self, begun: &Injection) {
+    pub(super) async fn write_filler(&self, active: &Injection) {
         if let (Some(amount), [absent, ..]) =
-            (begun.fault.details.filler(), &begun.target.nodes[..])
+            (active.fault.details.filler(), &active.target.nodes[..])
         {
             tokio::select! {
                 () = stopped(self.stop.clone()) => {}
@@ -101,9 +101,9 @@ impl Run<'_> {
     }
 
     /// Records that a fault is about to be healed, and applies its settings to the servers.
-    pub(super) async fn announce_healing(&self, begun: &Injection) -> Result<()> {
-        let (ctx, fault) = (self.ctx, &begun.fault);
-        self.note(&begun.record(Step::Heal, Effect::nothing(ctx)))
+    pub(super) async fn announce_healing(&self, active: &Injection) -> Result<()> {
+        let (ctx, fault) = (self.ctx, &active.fault);
+        self.record_step(&active.record(Step::Heal, Effect::nothing(ctx)))
             .await?;
         if !fault.settings.is_empty()
             && let Some(servers) = ctx.system.servers()
@@ -116,25 +116,25 @@ impl Run<'_> {
     }
 
     /// Records that a fault could not be healed, and keeps it for another attempt.
-    pub(super) async fn leave_unhealed(&self, left: Injection, error: &Error) -> Result<()> {
-        self.fail(&left.fault, &left.target, format!("not healed: {error}"))
+    pub(super) async fn leave_unhealed(&self, unhealed_fault: Injection, error: &Error) -> Result<()> {
+        self.fail(&unhealed_fault.fault, &unhealed_fault.target, format!("not healed: {error}"))
             .await?;
-        self.unhealed.lock().push(left);
+        self.unhealed.lock().push(unhealed_fault);
         Ok(())
     }
 
     /// Heals a fault, and returns it if that fails. Returns an error only if the journal cannot be written.
     pub(super) async fn heal(
         &self,
-        mut begun: Injection,
+        mut active: Injection,
         limit: Option<Duration>,
     ) -> Result<Option<(Injection, Error)>> {
-        let effect = match self.undo(begun.nemesis.as_mut(), limit).await {
+        let effect = match self.undo(active.nemesis.as_mut(), limit).await {
             Ok(effect) => effect,
-            Err(error) => return Ok(Some((begun, error))),
+            Err(error) => return Ok(Some((active, error))),
         };
         self.summary.lock().healed += 1;
-        self.note(&begun.record(Step::Healed, effect)).await?;
+        self.record_step(&active.record(Step::Healed, effect)).await?;
         Ok(None)
     }
 
@@ -156,9 +156,9 @@ impl Run<'_> {
         let servers = self.ctx.system.servers();
         let startup_timeout =
             servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.answers_within());
-        let own = nemesis.limit()
+        let default_limit = nemesis.limit()
             + startup_timeout.saturating_sub(DEFAULT_STARTUP_TIMEOUT) * nemesis.waits();
-        let limit = limit.map_or(own, |limit| limit.min(own));
+        let limit = limit.map_or(default_limit, |limit| limit.min(default_limit));
         timeout(limit, nemesis.heal(self.ctx))
             .await
             .unwrap_or_else(|_| Err(Error::Failed(format!("not healed within {limit:?}"))))
@@ -179,7 +179,7 @@ impl Run<'_> {
             error: Some(error),
             ..record(fault, target, Step::Failed, Effect::nothing(self.ctx))
         };
-        self.note(&record).await
+        self.record_step(&record).await
     }
 }
 

@@ -24,8 +24,8 @@ use tokio::time::Instant;
 use unsynced::CaughtUp;
 use window::Window;
 
-/// How long the steady phase is observed before the first injection of a search. `IDLE_TIME` is the same for
-/// [`Scenario::Idle`].
+/// How long the steady phase is observed before the first injection of a search. `IDLE_TIME` is how long it is observed
+/// in [`Scenario::Idle`].
 const FIRST_OBSERVATION: Duration = Duration::from_millis(1_500);
 const IDLE_TIME: Duration = Duration::from_secs(4);
 const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -51,7 +51,7 @@ pub(super) struct Round<'r, 'a> {
     episode: Mutex<Episode>,
     /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
-    /// The last uninterrupted catch-up of this episode. `lost_after` is the one that a power loss has followed.
+    /// The last uninterrupted catch-up of this episode. `lost_after` is the catch-up that preceded a power loss.
     caught_up: Mutex<Option<CaughtUp>>,
     lost_after: Mutex<Option<CaughtUp>>,
 }
@@ -140,7 +140,7 @@ impl<'r, 'a> Round<'r, 'a> {
     fn next_scenario(&self) -> Scenario {
         let (state, ctx) = (self.explorer.state(), self.run.ctx);
         let mut possible = vec![Scenario::Steady];
-        // The other phases are defined by their differences from the start and steady phases, so these come first.
+        // Observe the start and steady phases first, because they are the baseline for the other phases.
         if state.sites.has_seen(Phase::Steady) && state.injections > 0 {
             possible.extend((ctx.env.nodes().len() >= 3).then_some(Scenario::CatchUp));
             possible
@@ -237,7 +237,7 @@ impl<'r, 'a> Round<'r, 'a> {
             return self.verify().await;
         };
         if victim.swallowed_error {
-            // The crash may undo damage in memory, and the next snapshot damage on the disk, so both orders are tried.
+            // A crash can hide damage in memory, and the next snapshot can hide damage on disk, so try both orders.
             let checks_first = self.run.ctx.env.nodes().len() > 1 && self.stream.lock().coin();
             if checks_first && !self.verify().await? {
                 return Ok(false);
@@ -265,7 +265,7 @@ impl<'r, 'a> Round<'r, 'a> {
         Ok(true)
     }
 
-    /// Runs a fault for which `same` means the victim.
+    /// Runs a fault whose `Target::Same` resolves to the victim.
     async fn follow_up(&self, fault: PlannedFault, victim: &Victim, view: View) -> Result<()> {
         *self.run.last_hit.lock() = vec![victim.node.clone()];
         self.run
@@ -278,7 +278,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let (run, began) = (self.run, Instant::now());
         // Nothing is verified while a member is missing.
         if (run.unhealed.lock().iter())
-            .any(|left| matches!(left.fault.kind, Kind::Members | Kind::Wipe))
+            .any(|pending| matches!(pending.fault.kind, Kind::Members | Kind::Wipe))
         {
             return Ok(false);
         }
@@ -294,7 +294,7 @@ impl<'r, 'a> Round<'r, 'a> {
             let is_over = run.wait(until, None).await? == Flow::Stop || began.elapsed() >= timeout;
             if is_verified || is_over {
                 if let Some(last) = self.episode.lock().faults.last_mut() {
-                    // The time that it took to prove a failure is no guide for a replay that passes.
+                    // Cap the pause: detecting a failure can take much longer than a passing replay needs.
                     let pause = if is_over {
                         began.elapsed().min(MAX_PAUSE_AFTER_FAILURE)
                     } else {
@@ -342,14 +342,14 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.replay.extend(episode.faults.iter().cloned());
         let mut state = self.explorer.state();
         let kinds = Vec::from_iter(episode.faults.iter().map(|fault| fault.kind));
-        state.masking.note_episode(&kinds, !is_verified);
+        state.masking.record_episode(&kinds, !is_verified);
         if is_verified {
             let is_lagging = scenario
                 .own_phase()
                 .is_some_and(|phase| state.sites.is_lagging(phase));
-            state.scenarios.note(scenario, took, is_lagging);
+            state.scenarios.charge(scenario, took, is_lagging);
         } else if let Some(first) = episode.hits.first() {
-            state.sites.note_violation(first.action);
+            state.sites.record_violation(first.action);
         }
         if !episode.faults.is_empty() {
             state.log.episodes.push(episode);

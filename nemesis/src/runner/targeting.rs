@@ -61,12 +61,12 @@ impl Run<'_> {
             _ => query().await,
         };
 
-        let (mut matched, mut seen) = (None, None);
+        let (mut matched, mut observation) = (None, None);
         if let Some((when, mut watch)) = watch {
             let end = began + when.within();
-            while seen.is_none() {
+            while observation.is_none() {
                 match watch.poll(self.ctx, when, &view).await {
-                    Ok((node, description)) => (matched, seen) = (Some(node), Some(description)),
+                    Ok((node, description)) => (matched, observation) = (Some(node), Some(description)),
                     Err(missing) if Instant::now() >= end => {
                         let why = format!(
                             "its `when` condition was not met within {:?}: {missing}",
@@ -75,7 +75,7 @@ impl Run<'_> {
                         if !when.optional {
                             return fail(why).await;
                         }
-                        seen = Some(why);
+                        observation = Some(why);
                     }
                     Err(_) if pause(POLL_INTERVAL).await? == Flow::Stop => return Ok(None),
                     Err(_) => (began, view) = (Instant::now(), query().await),
@@ -84,14 +84,14 @@ impl Run<'_> {
         }
 
         // The first fault of a group has already waited for a leader.
-        let is_settled = fault_index == 0 && seen.is_none();
+        let is_settled = fault_index == 0 && observation.is_none();
         let mut end = began + LEADER_TIMEOUT;
         let mut target = loop {
             if group.is_busy() {
                 end = Instant::now() + LEADER_TIMEOUT;
             }
-            let (named, ordered) = self.name_targets(group, fault_index, &view, matched.as_ref());
-            match self.draw(group, fault_index, &named, &ordered) {
+            let (resolved, ordered) = self.name_targets(group, fault_index, &view, matched.as_ref());
+            match self.draw(group, fault_index, &resolved, &ordered) {
                 Ok(target) => break target,
                 Err(error) if is_settled || Instant::now() >= end => {
                     return fail(error.to_string()).await;
@@ -100,12 +100,12 @@ impl Run<'_> {
                 Err(_) => (began, view) = (Instant::now(), query().await),
             }
         };
-        self.begin(group, fault_index, began, &view, &mut target, seen);
+        self.begin(group, fault_index, began, &view, &mut target, observation);
         Ok(Some(target))
     }
 
-    /// Assigns the fault its nodes, and records the state of the cluster. `seen` describes the condition that it waited
-    /// for.
+    /// Assigns the fault its nodes, and records the state of the cluster. `observation` describes the condition that it
+    /// waited for.
     pub(super) fn begin(
         &self,
         group: &Group<'_>,
@@ -113,19 +113,20 @@ impl Run<'_> {
         began: Instant,
         view: &View,
         target: &mut FaultTarget,
-        seen: Option<String>,
+        observation: Option<String>,
     ) {
-        self.note_state(&group.faults[fault_index], view, group.is_busy());
+        self.record_cluster_state(&group.faults[fault_index], view, group.is_busy());
         let cluster = view.why_unhealthy().unwrap_or_else(|| "whole".into());
         target.shape.insert("cluster".into(), json!(cluster));
         target
             .shape
-            .extend(seen.map(|seen| (WHEN.into(), json!(seen))));
+            .extend(observation.map(|observation| (WHEN.into(), json!(observation))));
         self.last_hit.lock().clone_from(&target.nodes);
         group.begin(fault_index, began, target);
     }
 
-    /// Returns the fault with real nodes in place of names and relative targets, and the view in the order of the names.
+    /// Resolves the plan's node names and relative targets to real nodes. Returns the resolved fault, and the view
+    /// reordered to match those names.
     pub(super) fn name_targets(
         &self,
         group: &Group<'_>,
@@ -193,35 +194,35 @@ impl Run<'_> {
     /// that the names n1, n2, ... refer to.
     fn rename(&self, group: &Group<'_>, fault: &PlannedFault, view: &View) -> Vec<NodeId> {
         let mut names = self.names.lock();
-        let wanted = view
+        let expected_index = view
             .nodes()
             .iter()
             .position(|name| Some(name) == fault.details.led_by.as_ref());
-        let leading = names.iter().position(|node| Some(node) == view.leader());
-        if let (Some(wanted), Some(leading)) = (wanted, leading)
-            && !group.has(&names[wanted])
-            && !group.has(&names[leading])
+        let leader_index = names.iter().position(|node| Some(node) == view.leader());
+        if let (Some(expected_index), Some(leader_index)) = (expected_index, leader_index)
+            && !group.has(&names[expected_index])
+            && !group.has(&names[leader_index])
         {
-            names.swap(wanted, leading);
+            names.swap(expected_index, leader_index);
         }
         names.clone()
     }
 
     /// Records the cluster state at the time of a fault's injection in the replay.
-    fn note_state(&self, fault: &PlannedFault, view: &View, disturbed: bool) {
-        let leading = self
+    fn record_cluster_state(&self, fault: &PlannedFault, view: &View, disturbed: bool) {
+        let leader_index = self
             .names
             .lock()
             .iter()
             .position(|node| Some(node) == view.leader());
         let mut summary = self.summary.lock();
-        if let Some(noted) = summary
+        if let Some(replayed) = summary
             .replay
             .iter_mut()
-            .find(|noted| noted.number == fault.number)
+            .find(|replayed| replayed.number == fault.number)
         {
-            noted.details.led_by = leading.map(|fault_index| view.nodes().swap_remove(fault_index));
-            noted.details.when = fault
+            replayed.details.led_by = leader_index.map(|index| view.nodes().swap_remove(index));
+            replayed.details.when = fault
                 .details
                 .when
                 .clone()

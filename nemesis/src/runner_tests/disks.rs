@@ -1,6 +1,6 @@
 //! Power losses during disk faults, and the proof that a power loss has hit the store's data.
 
-use super::schedules::{run_successfully, written};
+use super::schedules::{run_successfully, plan_from_rows};
 use super::*;
 use serde_json::json;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 async fn the_fault_that_is_healed_last_restarts_the_server() {
     for kind in ["disk-error", "disk-full"] {
         for (power_loss_ms, last) in [(200, 1), (2000, 2)] {
-            let plan = written(json!([
+            let plan = plan_from_rows(json!([
                 [kind, "n2", 100, 1000],
                 ["power-loss", "all", 500, power_loss_ms]
             ]));
@@ -33,7 +33,7 @@ async fn the_fault_that_is_healed_last_restarts_the_server() {
 
 #[test]
 fn a_power_loss_during_a_hanging_disk_is_refused() {
-    let plan = written(json!([
+    let plan = plan_from_rows(json!([
         ["disk-hang", "n2", 100, 1000],
         ["power-loss", "all", 500, 100]
     ]));
@@ -64,7 +64,7 @@ async fn a_power_loss_needs_data_on_a_target_and_writes_under_load_on_some_disk(
         ("n1", Setup, Load, true),
         ("n1", Load, Never, true),
     ] {
-        let plan = written(json!([["power-loss", target, 100, 100]]));
+        let plan = plan_from_rows(json!([["power-loss", target, 100, 100]]));
         let trial = trial(&plan, &[Fault::DiskUse(n1, others)], None).await;
         let script = trial.script();
         assert_eq!(trial.summary.effective == 1, is_effective, "{script}");

@@ -29,10 +29,10 @@ async fn a_kill_is_journaled_injected_verified_and_healed() {
     assert_eq!(trial.script.records[2].time - effective, 1_000_000_000);
     assert!(trial.cluster.is_whole());
     let processes = trial.dir.path().join(crate::journal::PROCESSES_FILE);
-    let noted = std::fs::read_to_string(processes).unwrap();
+    let journal_text = std::fs::read_to_string(processes).unwrap();
     assert!(
-        noted.contains(r#"{"node":"n1","pid":201,"started":2010}"#),
-        "{noted}"
+        journal_text.contains(r#"{"node":"n1","pid":201,"started":2010}"#),
+        "{journal_text}"
     );
 }
 
@@ -272,7 +272,7 @@ async fn a_clock_is_skewed_and_restored() {
                  1 clock {jump} of n1: healed"
             )
         );
-        let (first, wrong) = match jump {
+        let (first, skew_count) = match jump {
             Jump::MinuteAhead => ("+60000", 1),
             Jump::MinuteBehind => ("-60000", 1),
             Jump::HalfSecondAhead => ("+500", 1),
@@ -283,7 +283,7 @@ async fn a_clock_is_skewed_and_restored() {
         let done = trial.cluster.done();
         assert_eq!(
             done.matches(&format!("clock n1 {first}")).count(),
-            wrong,
+            skew_count,
             "{done}"
         );
         assert!(done.ends_with("clock n1 +0"), "{done}");
@@ -513,10 +513,10 @@ async fn servers_that_lost_everything_are_restored_before_they_start() {
         lost.contains(r#""n1":"process 101 is gone; 0 bytes of data were deleted""#),
         "{lost}"
     );
-    let back = trial.proof(Step::Healed);
+    let after_healing = trial.proof(Step::Healed);
     assert!(
-        back.contains("restored index 9; process 201 replaced 101"),
-        "{back}"
+        after_healing.contains("restored index 9; process 201 replaced 101"),
+        "{after_healing}"
     );
 }
 
@@ -538,9 +538,9 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
         let leader_hit = outcome.script.records[1].hit_leader;
         assert_eq!(leader_hit, kind != Kind::DiskSlow, "{kind}");
 
-        let without = trial(&plan, &[Fault::GoodDisks], None).await;
-        assert_eq!(without.summary.effective, 0, "{kind}");
-        let why = &without.summary.failed[0].1;
+        let ineffective = trial(&plan, &[Fault::GoodDisks], None).await;
+        assert_eq!(ineffective.summary.effective, 0, "{kind}");
+        let why = &ineffective.summary.failed[0].1;
         assert!(why.contains("no effect: n1"), "{kind}: {why}");
     }
 }
@@ -570,8 +570,8 @@ async fn an_archive_fault_affects_no_server() {
             outcome.proof(Step::Healed),
             r#"{"archive":"server requests affected: 7; the archive now lags by 500 ms"}"#
         );
-        let without = trial(&plan, &[Fault::GoodDisks], None).await;
-        let why = &without.summary.failed[0].1;
+        let ineffective = trial(&plan, &[Fault::GoodDisks], None).await;
+        let why = &ineffective.summary.failed[0].1;
         assert!(why.contains("no effect: the archive"), "{variant}: {why}");
         let stale = trial(&plan, &[Fault::StaleArchive], None).await;
         let why = &stale.summary.failed[0].1;
@@ -591,9 +591,9 @@ async fn data_lost_during_an_archive_fault_is_restored() {
     ] {
         let trial = trial(&plan(vec![archive(variant)]), &[], None).await;
         let done = trial.cluster.done();
-        let (lost, back) = done.split_once("[journal: 1 heal]\n").unwrap();
+        let (lost, after_healing) = done.split_once("[journal: 1 heal]\n").unwrap();
         assert!(lost.contains("archive\nKill n1 101\n"), "{lost}");
-        assert!(back.starts_with(first), "{variant}: {back}");
+        assert!(after_healing.starts_with(first), "{variant}: {after_healing}");
         assert!(trial.script.records[1].hit_leader && trial.cluster.is_whole());
         // The data is lost two seconds after the archive fault.
         let hit = trial.script.records[1].time - trial.script.records[0].time;

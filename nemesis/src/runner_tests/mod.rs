@@ -120,10 +120,10 @@ fn plan(faults: Vec<PlannedFault>) -> Plan {
 
 /// Runs the plan on five nodes led by n1; `stop_after` sends the stop signal.
 async fn trial(plan: &Plan, flaws: &[Fault], stop_after: Option<Duration>) -> Trial {
-    observed(plan, flaws, stop_after, Script::default()).await
+    trial_with_observer(plan, flaws, stop_after, Script::default()).await
 }
 
-async fn observed(
+async fn trial_with_observer(
     plan: &Plan,
     flaws: &[Fault],
     stop_after: Option<Duration>,

@@ -4,7 +4,7 @@ use super::*;
 use serde_json::json;
 
 /// Builds a plan from rows of kind, target, start, duration and further fields.
-pub(super) fn written(faults: Value) -> Plan {
+pub(super) fn plan_from_rows(faults: Value) -> Plan {
     let faults = faults.as_array().unwrap().iter().map(|row| {
         let mut fault = row.get(4).cloned().unwrap_or(json!({}));
         for (at, field) in ["kind", "target", "start_ms", "duration_ms"]
@@ -43,7 +43,7 @@ impl Trial {
     }
 
     /// Returns the actions on the cluster as one line.
-    fn acts(&self) -> String {
+    fn actions(&self) -> String {
         Vec::from_iter(
             self.cluster
                 .done()
@@ -56,14 +56,14 @@ impl Trial {
 
 #[tokio::test(start_paused = true)]
 async fn overlapping_faults_keep_their_order_and_take_a_majority_together() {
-    let plan = written(json!([
+    let plan = plan_from_rows(json!([
         ["pause", ["n4", "n5"], 100, 1002],
         ["power-loss", "n3", 1100, 3],
         ["pause", ["n1", "n2"], 1101, 1000],
     ]));
     let trial = run_successfully(&plan).await;
     assert_eq!(
-        trial.acts(),
+        trial.actions(),
         "Stop n4 104, Stop n5 105, Kill n3 103, lose power n3, Stop n1 101, Stop n2 102, \
          Continue n4 104, Continue n5 105, start n3, Continue n1 101, Continue n2 102"
     );
@@ -75,7 +75,7 @@ async fn overlapping_faults_keep_their_order_and_take_a_majority_together() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_heals_all_active_faults_and_starts_no_other() {
-    let plan = written(json!([
+    let plan = plan_from_rows(json!([
         ["pause", "n1", 100, 9000],
         ["kill", "n2", 200, 9000],
         ["hold", "n3", 300, 9000],
@@ -93,7 +93,7 @@ async fn a_link_of_two_faults_is_open_when_both_are_healed() {
         ("hold", "release"),
         ("slow-link", "smooth"),
     ] {
-        let trial = run_successfully(&written(json!([
+        let trial = run_successfully(&plan_from_rows(json!([
             [kind, "n1", 100, 1000],
             [kind, "n2", 500, 2000]
         ])))
@@ -111,7 +111,7 @@ async fn a_link_of_two_faults_is_open_when_both_are_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn targets_refer_to_the_fault_before_and_to_the_name_of_the_leader() {
-    let plan = written(json!([
+    let plan = plan_from_rows(json!([
         ["pause", ["n1", "n2"], 100, 1000, {"led_by": "n5"}],
         ["kill", "same", 200, 100],
         ["pause", "others", 400, 100],
@@ -134,12 +134,12 @@ async fn generated_overlaps_can_be_executed_and_replayed() {
             Kind::Corrupt,
             Kind::Clock,
         ]);
-        let apart = Schedule::new(5, Duration::from_secs(50), &kinds)
+        let sequential = Schedule::new(5, Duration::from_secs(50), &kinds)
             .plan(seed)
             .unwrap();
-        let mut plan = apart.clone();
+        let mut plan = sequential.clone();
         plan.overlap(1);
-        assert_eq!(plan, apart);
+        assert_eq!(plan, sequential);
         plan.overlap(3);
         let first = run_successfully(&plan).await;
         let in_force = first.script.records.iter().scan(0, |count, record| {
@@ -156,29 +156,29 @@ async fn generated_overlaps_can_be_executed_and_replayed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_waits_for_its_state_and_fails_without_it() {
-    let plan = written(json!([
+    let plan = plan_from_rows(json!([
         ["pause", "n4", 100, 200],
         ["kill", "matched", 200, 500, {"when": {"behind": 500}}],
     ]));
     let outcome = run_successfully(&plan).await;
-    assert!(outcome.acts().starts_with("Stop n4 104, Kill n4 104"));
+    assert!(outcome.actions().starts_with("Stop n4 104, Kill n4 104"));
     let seen = outcome.record(2, Step::Effective).proof["when"]
         .as_str()
         .unwrap();
     assert!(seen.starts_with("n4 has 50"), "{seen}");
 
-    let never = |optional| {
-        written(
+    let unmet_condition = |optional| {
+        plan_from_rows(
             json!([["kill", "n1", 0, 1, {"when": {"log": "x", "within_ms": 50, "optional": optional}}]]),
         )
     };
-    let failed = trial(&never(false), &[], None).await;
+    let failed = trial(&unmet_condition(false), &[], None).await;
     assert_eq!(
         failed.summary.failed[0].1,
         "its `when` condition was not met within 50ms: no server has logged `x`"
     );
-    assert_eq!(failed.acts(), "");
-    run_successfully(&never(true)).await;
+    assert_eq!(failed.actions(), "");
+    run_successfully(&unmet_condition(true)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -190,11 +190,11 @@ async fn details_set_the_parameters_of_a_fault() {
         ["disk-slow", {"delay_ms": 20}, "disk None n1", "after 20 ms"],
     ]);
     for row in rows.as_array().unwrap() {
-        let trial = run_successfully(&written(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
+        let trial = run_successfully(&plan_from_rows(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
         assert!(
-            trial.acts().ends_with(row[2].as_str().unwrap()),
+            trial.actions().ends_with(row[2].as_str().unwrap()),
             "{}",
-            trial.acts()
+            trial.actions()
         );
         assert!(
             trial
@@ -203,7 +203,7 @@ async fn details_set_the_parameters_of_a_fault() {
             "{row}"
         );
     }
-    let idle = written(json!([
+    let idle = plan_from_rows(json!([
         ["hold", "n1", 0, 1],
         ["disk-hang", "n1", 1, 1],
         ["corrupt", "n1", 2, 1, {"files": "og"}],
@@ -224,12 +224,12 @@ async fn details_set_the_parameters_of_a_fault() {
 #[tokio::test(start_paused = true)]
 async fn maintenance_is_tried_again_while_another_fault_hinders_it() {
     let during = |kill_ms| {
-        written(
+        plan_from_rows(
             json!([["kill", "n1", 0, kill_ms], ["maintenance", "all", 10, 10, {"task": "backup"}]]),
         )
     };
     assert_eq!(
-        run_successfully(&during(2_000)).await.acts(),
+        run_successfully(&during(2_000)).await.actions(),
         "Kill n1 101, start n1, backup"
     );
     let failed = trial(&during(40_000), &[], None).await.summary.failed;
@@ -251,12 +251,12 @@ fn wrong_details_are_refused_by_name() {
         ["lag", ["n1", "n2"], {}, "cannot target"],
     ]);
     for row in rows.as_array().unwrap() {
-        let refusal = written(json!([[row[0], row[1], 0, 1, row[2]]]))
+        let refusal = plan_from_rows(json!([[row[0], row[1], 0, 1, row[2]]]))
             .check()
             .unwrap_err()
             .to_string();
         assert!(refusal.contains(row[3].as_str().unwrap()), "{refusal}");
     }
-    let notes = written(json!([["kill", "n1", 0, 1, {"wehn": 1}]])).normalize();
+    let notes = plan_from_rows(json!([["kill", "n1", 0, 1, {"wehn": 1}]])).normalize();
     assert_eq!(notes, ["fault 1 (kill) has no field `wehn`: it is ignored"]);
 }

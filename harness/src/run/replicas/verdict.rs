@@ -57,12 +57,12 @@ pub fn final_finding(directory: &results::RunDir) -> Option<Finding> {
             .held
             .keys()
             .into_group_map_by(|node| &difference.held[*node]);
-        let alone = holders
+        let singleton_group = holders
             .values()
             .filter(|nodes| nodes.len() == 1)
             .exactly_one()
             .ok()?;
-        Some((alone[0], difference))
+        Some((singleton_group[0], difference))
     });
     let by_node = outliers.into_group_map();
     let (node, differences) = by_node
@@ -168,9 +168,9 @@ impl Copies {
     }
 
     fn has_diverged(&self, difference: &Difference, ahead: &BTreeSet<(&String, &String)>) -> bool {
-        difference.pairs().any(|((a, of_a), (b, of_b))| {
+        difference.pairs().any(|((a, copy_a), (b, copy_b))| {
             let both_ahead = ahead.contains(&(a, b)) && ahead.contains(&(b, a));
-            let forks = match (of_a, of_b) {
+            let forks = match (copy_a, copy_b) {
                 (Held::List(a), Held::List(b)) => {
                     store::object_type(&difference.key) != ObjectType::Set
                         && !a.starts_with(b)
@@ -179,15 +179,15 @@ impl Copies {
                 _ => false,
             };
             difference.stable
-                && of_a != of_b
+                && copy_a != copy_b
                 && (forks || both_ahead || self.has_reached(a, b) && self.has_reached(b, a))
         })
     }
 
-    /// Returns whether `one` had applied, at the second sample, everything that `other` had at the first. If this holds
-    /// in both directions, both servers were at the same index at some time between the two readings.
-    fn has_reached(&self, one: &str, other: &str) -> bool {
-        let samples = self.servers.get(one).zip(self.servers.get(other));
+    /// Returns whether `node` had applied, at the second sample, everything that `other` had at the first. If this
+    /// holds in both directions, both servers were at the same index at some time between the two readings.
+    fn has_reached(&self, node: &str, other: &str) -> bool {
+        let samples = self.servers.get(node).zip(self.servers.get(other));
         samples.is_some_and(|([_, second], [first, _])| {
             !first.is_empty()
                 && first.len() == second.len()
@@ -256,12 +256,12 @@ impl std::fmt::Display for Difference {
                     format!("\"{}\"", text::shown::abbreviate(text, SHOWN_BYTES))
                 }
                 Held::List(list) => {
-                    let lacks = Vec::from_iter(
+                    let missing_elements = Vec::from_iter(
                         all.difference(&BTreeSet::from_iter(list))
                             .map(ToString::to_string),
                     );
                     let first = groups[0].0.elements();
-                    let remark = match lacks.len() {
+                    let remark = match missing_elements.len() {
                         0 if list != first
                             && list.len() == first.len()
                             && BTreeSet::from_iter(first) == all =>
@@ -269,10 +269,10 @@ impl std::fmt::Display for Difference {
                             " in another order".into()
                         }
                         0 => String::new(),
-                        1..=MAX_SHOWN => format!(", without {}", lacks.join(", ")),
+                        1..=MAX_SHOWN => format!(", without {}", missing_elements.join(", ")),
                         many => format!(
                             ", without {} and {} more",
-                            lacks[..MAX_SHOWN].join(", "),
+                            missing_elements[..MAX_SHOWN].join(", "),
                             many - MAX_SHOWN
                         ),
                     };

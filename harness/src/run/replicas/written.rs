@@ -41,7 +41,7 @@ impl Object {
 pub(super) struct Writes {
     /// When the last write was invoked.
     pub last: u64,
-    /// When all copies were last known to be right: at the last comparison, or else before the first write.
+    /// When all replicas were last known to agree: at the last comparison, or else before the first write.
     pub agreed_at: u64,
 }
 
@@ -63,10 +63,10 @@ impl Written {
         self.acknowledged.lock().iter().rev().cloned().collect()
     }
 
-    fn note_acknowledged(&self, key: &Key, element: i64) {
+    fn record_acknowledged(&self, key: &Key, element: i64) {
         let mut lists = self.acknowledged.lock();
-        let known = lists.iter().position(|(other, _)| other == key);
-        let mut list = known.map_or_else(|| (key.clone(), BTreeSet::new()), |at| lists.remove(at));
+        let position_in_cache = lists.iter().position(|(other, _)| other == key);
+        let mut list = position_in_cache.map_or_else(|| (key.clone(), BTreeSet::new()), |at| lists.remove(at));
         list.1.insert(element);
         lists.push(list);
         if lists.len() > MAX_ACKNOWLEDGED_LISTS {
@@ -75,7 +75,7 @@ impl Written {
     }
 }
 
-/// A generator that records what the generator inside it writes.
+/// A generator wrapper that records the objects that the inner generator writes.
 pub struct WriteTracker<G> {
     pub generator: G,
     pub written: Written,
@@ -108,28 +108,28 @@ impl<G: Generator> Generator for WriteTracker<G> {
         ) = (&event.op, &event.phase)
             && number / store::BLOCK == LEDGER / store::BLOCK
         {
-            self.written.note_acknowledged(key, *value);
+            self.written.record_acknowledged(key, *value);
         }
         self.generator.observe(event);
     }
 }
 
-fn for_each_written(op: &Op, mut note: impl FnMut(Object)) {
+fn for_each_written(op: &Op, mut visit: impl FnMut(Object)) {
     let list = |key: &Key| Object::List(key.clone());
     let register = |key: &Key| Object::Register(key.clone());
     match op {
-        Op::Add { key, .. } if store::object_type(key) == ObjectType::Set => note(list(key)),
-        Op::Append { key, .. } => note(list(key)),
+        Op::Add { key, .. } if store::object_type(key) == ObjectType::Set => visit(list(key)),
+        Op::Append { key, .. } => visit(list(key)),
         Op::Write { key, .. }
         | Op::Cas { key, .. }
         | Op::Concat { key, .. }
-        | Op::Add { key, .. } => note(register(key)),
-        Op::Transfer { from, to, .. } => [register(from), register(to)].into_iter().for_each(note),
+        | Op::Add { key, .. } => visit(register(key)),
+        Op::Transfer { from, to, .. } => [register(from), register(to)].into_iter().for_each(visit),
         Op::Txn { ops } => {
             for step in ops.iter() {
                 match step {
-                    Mop::Write { key, .. } => note(register(key)),
-                    Mop::Append { key, .. } => note(list(key)),
+                    Mop::Write { key, .. } => visit(register(key)),
+                    Mop::Append { key, .. } => visit(list(key)),
                     _ => {}
                 }
             }

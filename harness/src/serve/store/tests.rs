@@ -113,7 +113,7 @@ fn a_link_within_the_store_is_followed() {
 
 #[test]
 fn only_regular_files_are_opened() {
-    let (_place, store) = store();
+    let (_tmp, store) = store();
     let run = store.directory(&id()).unwrap();
     fs::create_dir(run.join("report.html")).unwrap();
     nix::unistd::mkfifo(&run.join("shakedown.log"), nix::sys::stat::Mode::S_IRWXU).unwrap();

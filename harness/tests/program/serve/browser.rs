@@ -108,8 +108,8 @@ fn no_page_is_wider_than_a_phone() {
         "/nowhere".into(),
     ] {
         browser.open(&site.url(&path));
-        let wide = browser.value("document.documentElement.scrollWidth");
-        assert!(wide.as_f64().unwrap() <= 390.0, "{path}: {wide}");
+        let scroll_width = browser.value("document.documentElement.scrollWidth");
+        assert!(scroll_width.as_f64().unwrap() <= 390.0, "{path}: {scroll_width}");
     }
 }
 

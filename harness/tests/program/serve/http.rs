@@ -71,8 +71,8 @@ fn runs_are_listed_shown_and_compared() {
         "{}",
         without_other.body
     );
-    let stranger = site.get(&format!("/compare?base={a}&new=..%2F..%2Fetc"));
-    assert_eq!(stranger.status, 404);
+    let traversal = site.get(&format!("/compare?base={a}&new=..%2F..%2Fetc"));
+    assert_eq!(traversal.status, 404);
 
     let trend = site.get("/trend?name=quick&metric=throughput.ok");
     assert!(trend.body.contains("<svg"), "{}", trend.body);
@@ -207,10 +207,10 @@ fn sweeps_and_suites_are_listed_with_their_reports() {
             .body
             .contains("no report yet")
     );
-    let one = site.get("/collection/suites/nightly/20261123T000000Z").body;
+    let suite_page = site.get("/collection/suites/nightly/20261123T000000Z").body;
     assert!(
-        one.contains("/files/suites/nightly/20261123T000000Z/report.html"),
-        "{one}"
+        suite_page.contains("/files/suites/nightly/20261123T000000Z/report.html"),
+        "{suite_page}"
     );
     let report = site.get("/files/suites/nightly/20261123T000000Z/report.html");
     assert!(report.body.contains("The night") && report.head.contains("sandbox"));
@@ -229,13 +229,13 @@ fn two_thousand_runs_are_listed_from_the_cache() {
         }
     }
     assert!(site.get("/").body.contains("2,001 runs"));
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     assert!(site.get("/?page=3").body.contains("page 3 of 21"));
     // The limit is generous, to allow for a busy machine and a debug build.
     assert!(
-        begun.elapsed() < std::time::Duration::from_secs(5),
+        started.elapsed() < std::time::Duration::from_secs(5),
         "{:?}",
-        begun.elapsed()
+        started.elapsed()
     );
 }
 
@@ -276,8 +276,8 @@ fn runs_of_an_earlier_version_are_shown_and_compared() {
     );
     let collections = site.get("/collections").body;
     for directory in [SUITE_RUN, SWEEP] {
-        let tick = format!("name=\"base\" value=\"{directory}\"");
-        assert!(collections.contains(&tick), "{collections}");
+        let checkbox = format!("name=\"base\" value=\"{directory}\"");
+        assert!(collections.contains(&checkbox), "{collections}");
         assert_eq!(site.get(&format!("/collection/{directory}")).status, 200);
     }
     for (base, new) in [(RUN, OTHER_RUN), (SUITE, SUITE_RUN), (SWEEP, SWEEP)] {

@@ -1,7 +1,7 @@
 //! Tests machines that are slow or unreachable from the controller, and compares ssh with local namespaces.
 
 use super::lab::{self, in_lab, lab};
-use super::{SHAKEDOWN, await_fault, newest_report, output_text, shakedown, shakedown_of, short};
+use super::{SHAKEDOWN, await_fault, newest_report, output_text, shakedown, shakedown_with_program, short};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ fn agent_times_out() {
 {nodes: 3, time: 50s, min_ops: 100, rate: 100, clients: 8, schedule: [
   {kind: partition, variant: one, target: follower, start_ms: 500, duration_ms: 500, pause_ms: 500}]}";
     std::fs::write(&spec, text).unwrap();
-    let mut run = shakedown_of(SHAKEDOWN.as_ref(), &["test"])
+    let mut run = shakedown_with_program(SHAKEDOWN.as_ref(), &["test"])
         .arg(spec)
         .args(["--env", "ssh", "--seed", "3"])
         .stdout(Stdio::piped())
@@ -122,22 +122,22 @@ fn runs_over_ssh_are_compared_with_runs_in_namespaces() {
 #[ignore = "runs inside a lab"]
 fn compared() {
     let runs = lab().join("runs");
-    let same = "--nodes 3 --time 6s --nemesis kill --seed 8";
-    let here = Command::new(SHAKEDOWN)
+    let shared_flags = "--nodes 3 --time 6s --nemesis kill --seed 8";
+    let local_run = Command::new(SHAKEDOWN)
         .args(["test", "--name", "here"])
-        .args(same.split(' '))
+        .args(shared_flags.split(' '))
         .arg(short())
         .env("SHAKEDOWN_RUNS", &runs)
         .output()
         .unwrap();
     // On a busy machine the verdict may be unknown, but the runs can still be compared.
-    let ended = |output: &Output| matches!(output.status.code(), Some(0 | 2));
-    assert!(ended(&here), "{}", output_text(&here));
-    let there = shakedown(&["test", "--name", "there", "--env", "ssh"])
-        .args(same.split(' '))
+    let is_valid_or_unknown = |output: &Output| matches!(output.status.code(), Some(0 | 2));
+    assert!(is_valid_or_unknown(&local_run), "{}", output_text(&local_run));
+    let ssh_run = shakedown(&["test", "--name", "there", "--env", "ssh"])
+        .args(shared_flags.split(' '))
         .output()
         .unwrap();
-    assert!(ended(&there), "{}", output_text(&there));
+    assert!(is_valid_or_unknown(&ssh_run), "{}", output_text(&ssh_run));
     let compared = Command::new(SHAKEDOWN)
         .arg("compare")
         .args([runs.join("here"), runs.join("there")])

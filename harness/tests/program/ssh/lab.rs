@@ -8,43 +8,43 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-/// Runs the ignored test `part` in a lab with this many machines, or reports why it is skipped.
-pub fn in_lab(machines: usize, part: &str) {
+/// Runs the ignored test `inner_test` in a lab with this many machines, or reports why it is skipped.
+pub fn in_lab(machines: usize, inner_test: &str) {
     let _permit = cluster_permit();
-    run_or_skip(machines, part);
+    run_or_skip(machines, inner_test);
 }
 
 /// Like [`in_lab`], while no other cluster runs, for tests that depend on timing.
-pub fn in_exclusive_lab(machines: usize, part: &str) {
+pub fn in_exclusive_lab(machines: usize, inner_test: &str) {
     let _alone = exclusive_permit();
-    run_or_skip(machines, part);
+    run_or_skip(machines, inner_test);
 }
 
-fn run_or_skip(machines: usize, part: &str) {
+fn run_or_skip(machines: usize, inner_test: &str) {
     match why_unavailable() {
         Some(reason) => skip(&reason),
-        None => run_in_lab(machines, part, None),
+        None => run_in_lab(machines, inner_test, None),
     }
 }
 
 /// Like [`in_lab`], with virtual machines that have their own kernels and clocks.
-pub fn in_virtual_machines(machines: usize, part: &str) {
+pub fn in_virtual_machines(machines: usize, inner_test: &str) {
     let _alone = exclusive_permit();
     match why_unavailable().or_else(no_virtual_machines) {
         Some(reason) => skip(&reason),
-        None => run_in_lab(machines, part, Some(&image())),
+        None => run_in_lab(machines, inner_test, Some(&image())),
     }
 }
 
-fn run_in_lab(machines: usize, part: &str, image: Option<&Path>) {
+fn run_in_lab(machines: usize, inner_test: &str, image: Option<&Path>) {
     let status = Command::new(repository().join("testbed/agent/tests/lab.sh"))
         .envs(image.map(|image| ("LAB_IMAGE", image)))
         .arg(machines.to_string())
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", part, "--ignored", "--nocapture"])
+        .args(["--exact", inner_test, "--ignored", "--nocapture"])
         .status()
         .unwrap();
-    assert!(status.success(), "{part}: {status}");
+    assert!(status.success(), "{inner_test}: {status}");
 }
 
 fn repository() -> &'static Path {

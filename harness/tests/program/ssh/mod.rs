@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
 
 fn shakedown(args: &[&str]) -> Command {
-    let mut command = shakedown_of(SHAKEDOWN.as_ref(), args);
+    let mut command = shakedown_with_program(SHAKEDOWN.as_ref(), args);
     if args[0] == "test" {
         command.arg(short());
     }
@@ -30,7 +30,7 @@ fn short() -> PathBuf {
     spec
 }
 
-fn shakedown_of(program: &Path, args: &[&str]) -> Command {
+fn shakedown_with_program(program: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(program);
     let (inventory, runs) = (lab().join("hosts.yaml"), lab().join("runs"));
     command.args(args).arg("--inventory").arg(inventory);
@@ -100,15 +100,15 @@ fn whole_test() {
         "{text}"
     );
     // With `keep-program`, the uploaded programs stay until `heal` removes them.
-    let keeping = lab().join("keeping.yaml");
+    let keep_program_inventory = lab().join("keeping.yaml");
     let hosts = std::fs::read_to_string(lab().join("hosts.yaml")).unwrap();
     std::fs::write(
-        &keeping,
+        &keep_program_inventory,
         hosts.replace("defaults: {", "defaults: {keep-program: true, "),
     )
     .unwrap();
     let began = Instant::now();
-    let again = Command::new(SHAKEDOWN)
+    let second_run = Command::new(SHAKEDOWN)
         .args([
             "test",
             "--env",
@@ -121,17 +121,17 @@ fn whole_test() {
             "none",
             "--hosts",
         ])
-        .arg(keeping)
+        .arg(keep_program_inventory)
         .env("SHAKEDOWN_RUNS", lab().join("runs"))
         .env_remove("SSH_AUTH_SOCK")
         .output()
         .unwrap();
     println!("a second run with 2 s of load took {:?}", began.elapsed());
-    let code = again.status.code();
+    let code = second_run.status.code();
     assert!(
         code.is_some_and(|code| code == 0 || code == 2),
         "{}",
-        output_text(&again)
+        output_text(&second_run)
     );
     let first = &lab::machines(5)[0];
     assert!(first.has("/var/lib/shakedown/bin"));
@@ -198,7 +198,7 @@ schedule:
   - {kind: reboot, target: follower, start_ms: 8000, duration_ms: 1000, pause_ms: 1000}
 ";
     std::fs::write(&spec, text).unwrap();
-    let output = shakedown_of(&lab::release_build(), &["test"])
+    let output = shakedown_with_program(&lab::release_build(), &["test"])
         .arg(&spec)
         .args(["--env", "ssh", "--seed", "5"])
         .output()
@@ -295,7 +295,7 @@ fn killed_controller() {
         crate::faults::three_at_once(["partition", "pause", "partition"]),
     )
     .unwrap();
-    let mut run = shakedown_of(SHAKEDOWN.as_ref(), &["test", "--env", "ssh", "--quiet"])
+    let mut run = shakedown_with_program(SHAKEDOWN.as_ref(), &["test", "--env", "ssh", "--quiet"])
         .arg(spec)
         .stdout(Stdio::null())
         .stderr(Stdio::null())
@@ -426,17 +426,17 @@ fn lacking() {
             "authorized_keys",
         ],
     );
-    let strange = lab().join("strange");
+    let wrong_known_hosts = lab().join("strange");
     let known = std::fs::read_to_string(lab().join("known_hosts")).unwrap();
     let keys: Vec<&str> = known.lines().collect();
     let n1_key = keys[0].split_once(' ').unwrap().1;
-    std::fs::write(&strange, format!("10.77.0.12 {n1_key}\n")).unwrap();
-    let changed = format!("{{host: 10.77.0.12, known_hosts: {}}}", strange.display());
+    std::fs::write(&wrong_known_hosts, format!("10.77.0.12 {n1_key}\n")).unwrap();
+    let changed = format!("{{host: 10.77.0.12, known_hosts: {}}}", wrong_known_hosts.display());
     assert_error(
         &changed,
         &["n2 (", "its host key is not the one in", "ssh-keygen -f"],
     );
-    std::fs::write(&strange, "").unwrap();
+    std::fs::write(&wrong_known_hosts, "").unwrap();
     assert_error(&changed, &["n2 (", "its host key is not in", "accept-new"]);
     assert_error(
         "{host: 10.77.0.77}",

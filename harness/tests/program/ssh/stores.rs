@@ -1,7 +1,7 @@
 //! Described stores on other machines.
 
 use super::lab::{self, in_lab, lab};
-use super::{SHAKEDOWN, output_text, shakedown, shakedown_of};
+use super::{SHAKEDOWN, output_text, shakedown, shakedown_with_program};
 use crate::container_images;
 use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
@@ -46,9 +46,9 @@ fn crash_points_are_hit_on_machines() {
 #[ignore = "runs inside a lab"]
 fn crash_point_verdicts() {
     let kill = at("kill", "matched", 1500, BEFORE_RENAME);
-    let again = at("kill", "same", 1700, IN_RECOVERY);
+    let kill_in_recovery = at("kill", "same", 1700, IN_RECOVERY);
     let error = at("disk-error", "matched", 2500, BEFORE_RENAME);
-    let correct = disk::spec("", &[&kill, &again, &error]);
+    let correct = disk::spec("", &[&kill, &kill_in_recovery, &error]);
     assert_verdict("rewrite", &correct, 0);
     assert_verdict("rewrite", &disk::spec("mistake: unlink-first", &[&kill]), 1);
 }
@@ -108,7 +108,7 @@ fn assert_exit_code(args: &[&str], toy: &str, spec: &str, exit_code: i32) {
         std::fs::copy(store(file), lab().join(file)).unwrap();
     }
     std::fs::write(lab().join("spec.yaml"), spec).unwrap();
-    let mut command = shakedown_of(SHAKEDOWN.as_ref(), args);
+    let mut command = shakedown_with_program(SHAKEDOWN.as_ref(), args);
     command.args(["--env", "ssh"]).arg(lab().join("spec.yaml"));
     let output = command
         .arg("--system")
@@ -127,7 +127,7 @@ fn assert_exit_code(args: &[&str], toy: &str, spec: &str, exit_code: i32) {
 #[ignore = "runs inside a lab"]
 fn described_stores() {
     let machines = lab::machines(3);
-    let is_clean = || {
+    let assert_clean = || {
         for machine in &machines {
             // The agent exits shortly after its last response.
             machine.run("for i in $(seq 100); do pgrep -f '[s]hakedown-agent' > /dev/null || break; sleep 0.1; done");
@@ -148,10 +148,10 @@ fn described_stores() {
     }
     let refusal = output_text(&test("etcd"));
     for address in [12, 13] {
-        let lack =
+        let missing_etcd =
             format!("{address}:22): it has no etcd; as root there: apt-get install etcd-server");
         assert!(
-            refusal.contains(&lack) && !refusal.contains(": uploaded "),
+            refusal.contains(&missing_etcd) && !refusal.contains(": uploaded "),
             "{refusal}"
         );
     }
@@ -162,7 +162,7 @@ fn described_stores() {
     }
     let output = test(lab().join("kv.yaml").to_str().unwrap());
     assert!(output.status.success(), "{}", output_text(&output));
-    is_clean();
+    assert_clean();
 
     let Some(sandbox) = container_images::with_etcd() else {
         return;
@@ -172,5 +172,5 @@ fn described_stores() {
         &sandbox,
         &["--env", "ssh", "--hosts", hosts.to_str().unwrap()],
     );
-    is_clean();
+    assert_clean();
 }

@@ -9,13 +9,13 @@ use crate::explore::{Action, Phase, Role, Site};
 use testbed::disk::Point;
 
 /// Cost of one try of an ordinary site. The preferences among equally tried sites add up to less.
-pub(super) const TRY: u32 = 8;
+pub(super) const TRY_COST: u32 = 8;
 /// How often the most promising sites are tried again before the least promising are tried at all.
 const EARLY_REPEATS: u32 = 2;
-/// The same for a power loss before the sync of the log.
+/// Like `EARLY_REPEATS`, for a power loss before the sync of the log.
 const APPEND_REPEATS: u32 = 6;
 /// Cost of a site that another machine tries first.
-const FOREIGN: u32 = 4 * TRY;
+const FOREIGN_SITE_COST: u32 = 4 * TRY_COST;
 
 impl Sites {
     /// Returns the cost of an action at a site. Cheaper sites are tried first.
@@ -37,7 +37,8 @@ impl Sites {
                         .is_some_and(|known| known.tries(other) > tries(site))
             });
         let point = &site.point;
-        // These actions are for a few sites: unsynced appends on all nodes, and the files of the transfer itself.
+        // These actions are only promising at a few sites: log syncs for a power loss of all nodes, and the files of a
+        // snapshot transfer for the others.
         let is_unpromising = match action {
             Action::PowerLossAll => !self.is_frequent_sync(site),
             _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
@@ -47,20 +48,20 @@ impl Sites {
             Action::PowerLoss => site.phase == Phase::Steady && site.role == Role::Server,
             _ => action.kind() == Kind::PowerLoss,
         };
-        let of_tries = match rank(point, action) {
+        let tries_cost = match rank(point, action) {
             _ if loses_appends && self.is_frequent_sync(site) => {
-                (tries(site) / 2).max(TRY * tries(site).saturating_sub(APPEND_REPEATS))
+                (tries(site) / 2).max(TRY_COST * tries(site).saturating_sub(APPEND_REPEATS))
             }
             // Whether a crash does damage, and whether that is seen, also depends on the state and the settings.
             0 if action.is_crash() => {
-                (2 * tries(site)).max(TRY * tries(site).saturating_sub(EARLY_REPEATS))
+                (2 * tries(site)).max(TRY_COST * tries(site).saturating_sub(EARLY_REPEATS))
             }
-            rank => TRY * tries(site) + rank,
+            rank => TRY_COST * tries(site) + rank,
         };
-        of_tries
-            + TRY * u32::from(is_unpromising)
+        tries_cost
+            + TRY_COST * u32::from(is_unpromising)
             + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
-            + FOREIGN * u32::from(!(self.is_own)(site))
+            + FOREIGN_SITE_COST * u32::from(!(self.is_own)(site))
     }
 
     /// Returns whether a site lies before one of the most frequent syncs of its phase, which are those of the log.

@@ -26,11 +26,11 @@ fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
         .iter()
         .find(|name| !unarmed.contains(&name.parse().unwrap()))
     else {
-        sites.note_miss(&choice);
+        sites.record_miss(&choice);
         return None;
     };
     sites.observe(Phase::Steady, Role::Server, &passes(&[hit]));
-    sites.note_try(
+    sites.record_try(
         &sites.site(Phase::Steady, Role::Server, &hit.parse().unwrap()),
         Action::Kill,
     );
@@ -49,8 +49,8 @@ fn renames_come_first_and_then_every_site_is_tried_equally_often() {
 #[test]
 fn an_unreached_site_blocks_no_other_and_is_hit_once_it_is_reached() {
     let mut sites = observed();
-    let usual = &SEQUENCE[..3];
-    let misses = (0..16).filter(|_| kill(&mut sites, usual).is_none());
+    let frequent = &SEQUENCE[..3];
+    let misses = (0..16).filter(|_| kill(&mut sites, frequent).is_none());
     assert_eq!(misses.count(), 4);
     assert_eq!(kill(&mut sites, &SEQUENCE[3..]), Some(SEQUENCE[3]));
 }
@@ -145,7 +145,7 @@ fn a_point_that_a_catch_up_passes_several_times_is_hit_at_its_start_middle_and_e
     sites.observe(phase, role, &passed);
     let skips = [(); 3].map(|()| {
         let choice = sites.choose(phase, &[role], &[Action::Kill], stream);
-        sites.note_try(&sites.site(phase, role, &passed[0].0), Action::Kill);
+        sites.record_try(&sites.site(phase, role, &passed[0].0), Action::Kill);
         choice.skips
     });
     assert_eq!(skips, [0, 2, 4]);

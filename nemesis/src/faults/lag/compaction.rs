@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time after which filler is written although the store reports its indexes, because the load alone is too slow.
-const HELP_AFTER: Duration = Duration::from_secs(8);
+const FILLER_DELAY: Duration = Duration::from_secs(8);
 /// Minimum interval between two snapshot commands.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,26 +29,26 @@ pub(super) async fn by_indexes(
         .system
         .monitor()
         .is_some_and(|monitor| monitor.entries_kept().is_some());
-    let is_helped = keeps_entries && filler::is_supported(ctx.system.as_ref());
-    let timeout = if is_helped { 2 * TIMEOUT } else { TIMEOUT };
+    let uses_filler = keeps_entries && filler::is_supported(ctx.system.as_ref());
+    let timeout = if uses_filler { 2 * TIMEOUT } else { TIMEOUT };
     let passed = View::until(ctx, timeout, POLL_INTERVAL, |view| {
         let leader = view.leader().filter(|leader| *leader != follower);
-        let ahead = leader.and_then(|leader| view.status(leader));
-        let held = view.status(follower);
-        if let (Some(ahead), Some(held)) = (ahead, held)
+        let leader_status = leader.and_then(|leader| view.status(leader));
+        let follower_status = view.status(follower);
+        if let (Some(leader_status), Some(follower_status)) = (leader_status, follower_status)
             && began.elapsed() >= hold
-            && has_passed(ahead, held)
+            && has_passed(leader_status, follower_status)
             // Check all servers, since any of them may be the leader when the follower returns.
-            && view.responses().all(|(node, peer)| node == follower || has_passed(peer, held))
+            && view.responses().all(|(node, peer)| node == follower || has_passed(peer, follower_status))
         {
-            return Ok((held.clone(), ahead.first_index));
+            return Ok((follower_status.clone(), leader_status.first_index));
         }
-        let silent = view
+        let unresponsive = view
             .nodes()
             .into_iter()
             .find(|node| view.status(node).is_none());
-        let advice = match (silent, ahead) {
-            (Some(node), _) if held.is_none() || ahead.is_none() => {
+        let advice = match (unresponsive, leader_status) {
+            (Some(node), _) if follower_status.is_none() || leader_status.is_none() => {
                 format!("{node} does not respond; see its log")
             }
             (_, None) => format!("no other server is the leader ({})", view.summary()),
@@ -58,8 +58,8 @@ pub(super) async fn by_indexes(
             |index: Option<u64>| index.map_or("unknown".into(), |index| index.to_string());
         Err(Error::NoEffect(format!(
             "in {timeout:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
-            or_unknown(ahead.and_then(|status| status.first_index)),
-            or_unknown(held.and_then(|status| status.last_index)),
+            or_unknown(leader_status.and_then(|status| status.first_index)),
+            or_unknown(follower_status.and_then(|status| status.last_index)),
         )))
     });
     let snapshots = async {
@@ -69,8 +69,8 @@ pub(super) async fn by_indexes(
         }
     };
     let writes = async {
-        if is_helped {
-            sleep(HELP_AFTER).await;
+        if uses_filler {
+            sleep(FILLER_DELAY).await;
             Filler::new(0).fill(ctx, follower, u64::MAX).await;
         }
         std::future::pending().await
@@ -125,11 +125,11 @@ async fn take_snapshots(ctx: &Context, follower: &NodeId) {
         return;
     };
     let nodes = ctx.node_ids();
-    let taking = nodes
+    let requests = nodes
         .iter()
         .filter(|node| *node != follower)
         .map(|node| snapshots.take(node));
-    for error in join_all(taking)
+    for error in join_all(requests)
         .await
         .into_iter()
         .filter_map(systems::Result::err)
@@ -138,8 +138,8 @@ async fn take_snapshots(ctx: &Context, follower: &NodeId) {
     }
 }
 
-/// Returns whether the log of `ahead` no longer holds the next entry that `held` needs.
-fn has_passed(ahead: &ServerStatus, held: &ServerStatus) -> bool {
-    let indices = ahead.first_index.zip(held.last_index);
+/// Returns whether the log of `peer` no longer holds the next entry that `follower` needs.
+fn has_passed(peer: &ServerStatus, follower: &ServerStatus) -> bool {
+    let indices = peer.first_index.zip(follower.last_index);
     indices.is_some_and(|(first, last)| first > last + 1)
 }

@@ -1,4 +1,4 @@
-//! Observes a returning follower without its status: through the lines that it logs, and the bytes that the switch
+//! Observes a rejoining follower without querying its status, using its log lines and the bytes that the switch
 //! forwards to it.
 
 use crate::{Context, Result};
@@ -14,24 +14,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct Witness<'a> {
     ctx: &'a Context,
     follower: &'a NodeId,
-    /// The follower's logs, with their lengths before its return.
+    /// The follower's logs, with their lengths before it rejoined.
     logs: Vec<(PathBuf, u64)>,
     bytes_before: Option<u64>,
 }
 
 impl<'a> Witness<'a> {
-    /// Starts observing. Must be called just before the follower returns.
+    /// Starts observing. Must be called just before the follower rejoins.
     pub async fn new(ctx: &'a Context, follower: &'a NodeId) -> Result<Self> {
         let mut logs = Vec::new();
         if let Some(snapshots) = ctx.system.snapshots() {
             let node = ctx.node(follower)?;
-            let named = snapshots.rules().log_file.map(|file| node.dir().join(file));
+            let snapshot_log = snapshots.rules().log_file.map(|file| node.dir().join(file));
             for log in ctx
                 .servers()?
                 .processes()
                 .logs(follower)
                 .into_iter()
-                .chain(named)
+                .chain(snapshot_log)
             {
                 let length = node.bytes(&log).await.unwrap_or(0);
                 logs.push((log, length));

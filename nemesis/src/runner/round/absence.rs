@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 /// Entries that a follower may have received beyond what was committed when it left.
 const ENTRIES_IN_FLIGHT: u64 = 10;
-/// Time after which the rate of new entries is known.
+/// Minimum time over which the log's growth rate is measured.
 const RATE_SAMPLE: Duration = Duration::from_secs(3);
 
 impl Round<'_, '_> {
@@ -56,11 +56,11 @@ impl Round<'_, '_> {
     /// with the snapshot. A follower that can still send repeats the requests that it has forwarded, so that the
     /// snapshot holds one copy and the log another.
     fn draw_absence(&self) -> PlannedFault {
-        let can = |action| self.actions.contains(&action);
+        let is_enabled = |action| self.actions.contains(&action);
         let (kind, variant) = match self.stream.lock().below(8) {
-            0 if can(Action::CutLink) => (Kind::Partition, Some(Shape::One.into())),
-            1 if can(Action::HoldLink) => (Kind::Hold, Some(Packets::BothWays.into())),
-            2 | 3 if can(Action::HoldLink) => (Kind::Hold, Some(Packets::Incoming.into())),
+            0 if is_enabled(Action::CutLink) => (Kind::Partition, Some(Shape::One.into())),
+            1 if is_enabled(Action::HoldLink) => (Kind::Hold, Some(Packets::BothWays.into())),
+            2 | 3 if is_enabled(Action::HoldLink) => (Kind::Hold, Some(Packets::Incoming.into())),
             _ => (Kind::Kill, None),
         };
         let mut absence = fault(kind, Target::Follower, 0);
@@ -92,13 +92,13 @@ impl Round<'_, '_> {
                 }
                 (None, _) => elapsed >= absence,
             };
-            // At this rate it would take too long. The follower then catches up from the log.
-            let share =
+            // Give up if compaction would take too long at this rate. The follower then catches up from the log.
+            let compaction_progress =
                 (index.saturating_sub(needed) as f64) / retained_entries.unwrap_or(0).max(1) as f64;
             let should_give_up = retained_entries.is_some()
                 && index > 0
                 && elapsed >= RATE_SAMPLE
-                && MAX_ABSENCE.mul_f64(share) < elapsed;
+                && MAX_ABSENCE.mul_f64(compaction_progress) < elapsed;
             if is_compacted
                 || should_give_up
                 || elapsed >= MAX_ABSENCE
@@ -117,16 +117,16 @@ impl Round<'_, '_> {
     /// proves nothing.
     async fn count_snapshots(&self, node: &NodeId, before: &View, was_hit: bool) {
         let status = self.run.ctx.status(node, Duration::from_secs(1)).await.ok();
-        let counts = status.as_ref().is_some_and(|status| {
+        let reports_snapshots = status.as_ref().is_some_and(|status| {
             status
                 .snapshots_installed
                 .or(status.snapshots_installed_total)
                 .is_some()
         });
         let Some((mut before, status)) =
-            before.status(node).cloned().zip(status).filter(|_| counts)
+            before.status(node).cloned().zip(status).filter(|_| reports_snapshots)
         else {
-            return self.explorer.state().scenarios.note_catch_up(None);
+            return self.explorer.state().scenarios.record_catch_up(None);
         };
         if self
             .episode
@@ -141,7 +141,7 @@ impl Round<'_, '_> {
         let mut state = self.explorer.state();
         *state.log.snapshots_installed.get_or_insert(0) += installed;
         if installed > 0 || !was_hit {
-            state.scenarios.note_catch_up(Some(installed > 0));
+            state.scenarios.record_catch_up(Some(installed > 0));
         }
     }
 }

@@ -41,7 +41,8 @@ impl Round<'_, '_> {
                 run.ctx.process(&reached.node),
             ));
             in_force = Some(injection);
-            // The old leader would send its snapshot again, and so repair whatever the crash has damaged.
+            // Sometimes replace the leader, because it would resend the same snapshot and so repair the damage of the
+            // crash.
             let is_receiver_down = window.phase == Phase::CatchUp
                 && reached.action.is_crash()
                 && reached.action != Action::PowerLossAll;
@@ -70,8 +71,8 @@ impl Round<'_, '_> {
         }
         // The newest fault restarts the server. The earlier ones then find it running.
         for injection in interrupted.into_iter().rev() {
-            if let Some((left, error)) = run.heal(injection, None).await? {
-                run.leave_unhealed(left, &error).await?;
+            if let Some((unhealed, error)) = run.heal(injection, None).await? {
+                run.leave_unhealed(unhealed, &error).await?;
             }
         }
         run.unwatched.lock().clear();
@@ -81,7 +82,8 @@ impl Round<'_, '_> {
         }))
     }
 
-    /// Decides whether the server is watched further, and whether all of its sites are armed.
+    /// Returns the window that follows a crash, and decides whether it arms only rare sites. Other actions end the
+    /// chain.
     fn next_window(&self, window: &Window, reached: Reached, injections: usize) -> Option<Window> {
         if !reached.action.is_crash() {
             return None;
@@ -115,7 +117,7 @@ impl Round<'_, '_> {
         let heal = async {
             if let Some(injection) = in_force {
                 run.announce_healing(&injection).await?;
-                interrupted.extend(run.heal(injection, None).await?.map(|(left, _)| left));
+                interrupted.extend(run.heal(injection, None).await?.map(|(unhealed, _)| unhealed));
             }
             healed.send_replace(true);
             Ok(())
@@ -187,11 +189,11 @@ impl Round<'_, '_> {
         if reached.action.hits_transfer() {
             view = View::without(self.run.ctx, std::slice::from_ref(node)).await;
         }
-        let mut named = fault.clone();
-        if named.target == Target::Matched {
-            named.target = Target::Node(node.clone());
+        let mut resolved = fault.clone();
+        if resolved.target == Target::Matched {
+            resolved.target = Target::Node(node.clone());
         }
-        let mut target = crate::create(&named).aim(&named, &view, &mut self.stream.lock())?;
+        let mut target = crate::create(&resolved).aim(&resolved, &view, &mut self.stream.lock())?;
         trap.close(&mut target, node, point).await?;
         target
             .shape
@@ -217,7 +219,7 @@ impl Round<'_, '_> {
         let started = self.run.start(fault, target, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
-        state.sites.note_try(&reached.site, reached.action);
+        state.sites.record_try(&reached.site, reached.action);
         let Some((injection, end)) = started else {
             return Ok(None);
         };
@@ -242,16 +244,16 @@ impl Round<'_, '_> {
             Target::Leader,
             0,
         );
-        let mut named = change.clone();
+        let mut resolved = change.clone();
         if self.can_transfer {
             let others = view
                 .nodes()
                 .into_iter()
                 .filter(|node| *node != reached.node);
-            (change.details.peers, named.details.peers) =
+            (change.details.peers, resolved.details.peers) =
                 (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        let target = crate::create(&named).aim(&named, &view, &mut self.stream.lock());
+        let target = crate::create(&resolved).aim(&resolved, &view, &mut self.stream.lock());
         let Some(target) = target
             .ok()
             .filter(|target| !target.nodes.contains(&reached.node))

@@ -11,8 +11,8 @@ use std::time::Duration;
 use systems::RemovedMember;
 use tokio::time::Instant;
 
-/// Time from the removal to the injection, in which snapshots are written, and from the recovery to the member's return, in
-/// which the restarted server reports its members.
+/// Delay from the removal to the injection, so that snapshots get written. `AFTER_RECOVERY` is the delay from the
+/// recovery to the member's return, so that the restarted server reports its membership.
 const BEFORE_INJECTION: Duration = Duration::from_millis(1_500);
 const AFTER_RECOVERY: Duration = Duration::from_millis(700);
 
@@ -43,8 +43,8 @@ impl Round<'_, '_> {
         run.announce_healing(&injection).await?;
         // If the crashed server has not returned, there is no majority that could add the member.
         let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
-        if let Some((left, error)) = run.heal(injection, limit).await? {
-            run.leave_unhealed(left, &error).await?;
+        if let Some((still_unhealed, error)) = run.heal(injection, limit).await? {
+            run.leave_unhealed(still_unhealed, &error).await?;
         }
         Ok(victim)
     }

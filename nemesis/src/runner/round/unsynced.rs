@@ -11,13 +11,13 @@ use crate::{Kind, Result, Target, View, disks};
 use std::time::Duration;
 use testbed::NodeId;
 
-/// How long a replay waits for that point.
+/// How long a replay waits for the crash point.
 const REPLAY_WAIT: Duration = Duration::from_secs(15);
 
 /// A catch-up that has completed.
 pub(super) struct CaughtUp {
     pub node: NodeId,
-    /// The last of its sites that the steady phase does not pass.
+    /// The last site of the catch-up that the steady phase does not also pass.
     pub site: Site,
     /// The number of faults in the episode until then.
     pub faults: usize,

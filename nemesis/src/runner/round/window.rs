@@ -204,7 +204,7 @@ impl Round<'_, '_> {
             biased;
             () = stopped(self.run.stop.clone()) => None,
             node = trap.await_freeze() => Some(node?),
-            // A slow machine may not have responded to the other query yet.
+            // Poll once more, because a slow machine may not have reported its freeze yet.
             () = self.await_end(window, choice, is_healed) => trap.first_frozen().await?,
         };
         let disk = frozen
@@ -225,7 +225,7 @@ impl Round<'_, '_> {
         }
         let sites = &mut self.explorer.state().sites;
         if window.phase == Phase::Steady {
-            sites.note_steady_time(began.elapsed());
+            sites.record_steady_time(began.elapsed());
         }
         let node = window
             .nodes
@@ -234,7 +234,7 @@ impl Round<'_, '_> {
         let Some(((node, role), freeze)) = node.zip(freeze) else {
             // A task without file operations of its own gives no information about the sites of the other tasks.
             if window.phase != Phase::Maintenance || sites.passes(window.phase) > passes_before {
-                sites.note_miss(choice);
+                sites.record_miss(choice);
             }
             return Ok(None);
         };
