@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(counter.observe(&status(9_050, 1)), 0);
         // The new process has reached the same count.
         assert_eq!(counter.observe(&status(300, 1)), 1);
-        // The next process is older than the last one was, but started after it was seen.
+        // The next process has a longer uptime than the previous one had, but it started after the previous status.
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(counter.observe(&status(400, 1)), 2);
         assert_eq!(counter.observe(&status(100, 0)), 2);

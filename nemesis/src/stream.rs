@@ -21,16 +21,16 @@ impl Stream {
     pub fn below(&mut self, n: u64) -> u64 {
         assert!(n > 0, "the range must not be empty");
         // Multiply and shift, rejecting the few draws that would favour small numbers (Lemire 2019).
-        let unfair = n.wrapping_neg() % n;
+        let rejection_threshold = n.wrapping_neg() % n;
         loop {
             let product = u128::from(self.0.next_u64()) * u128::from(n);
-            if product as u64 >= unfair {
+            if product as u64 >= rejection_threshold {
                 return (product >> 64) as u64;
             }
         }
     }
 
-    /// Returns a uniformly distributed number in `min..=max`.
+    /// Returns a uniformly distributed number in `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
@@ -72,16 +72,16 @@ fn splitmix64(state: &mut u64) -> u64 {
 mod tests {
     use super::*;
 
-    fn first(seed: u64, name: &str) -> Vec<u64> {
+    fn first_draws(seed: u64, name: &str) -> Vec<u64> {
         let mut stream = Stream::derive(seed, name);
         (0..6).map(|_| stream.below(100)).collect()
     }
 
     #[test]
-    fn a_stream_is_fixed_by_seed_and_name_for_all_time() {
-        assert_eq!(first(42, "nemesis"), first(42, "nemesis"));
-        assert_ne!(first(42, "nemesis"), first(43, "nemesis"));
-        assert_ne!(first(42, "nemesis"), first(42, "workload"));
+    fn a_stream_is_determined_by_its_seed_and_name() {
+        assert_eq!(first_draws(42, "nemesis"), first_draws(42, "nemesis"));
+        assert_ne!(first_draws(42, "nemesis"), first_draws(43, "nemesis"));
+        assert_ne!(first_draws(42, "nemesis"), first_draws(42, "workload"));
     }
 
     #[test]

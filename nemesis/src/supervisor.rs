@@ -41,7 +41,7 @@ pub struct CrashLoop {
     pub exits: Vec<u64>,
     /// The first exit's error, with the end of the server's log.
     pub first_error: String,
-    /// Whether the server went down with its machine at some point, which is not its fault.
+    /// Whether any of the exits was caused by the loss of the host, and not by the server itself.
     pub host_lost: bool,
 }
 
@@ -54,13 +54,14 @@ struct Supervised {
     restart_at: u64,
     /// Longest uptime of the failed starts in this loop.
     longest_uptime: u64,
-    /// Whether the loop is in the journal. A fault resets this, because faults excuse some exits and not others.
+    /// Whether the loop is in the journal. A fault on the node resets this, because it may explain some exits but not
+    /// others.
     journaled: bool,
 }
 
 impl Supervised {
     /// Records an exit and schedules the restart. An exit within `start_timeout` of the last restart continues the loop.
-    fn note_exit(&mut self, process: Process, exit: &UnexpectedExit, start_timeout: Duration) {
+    fn record_exit(&mut self, process: Process, exit: &UnexpectedExit, start_timeout: Duration) {
         let uptime = exit.time.saturating_sub(self.restart_at);
         if self.exited.is_none() || uptime > nanos(start_timeout) {
             *self = Self::default();
@@ -70,7 +71,7 @@ impl Supervised {
         }
         let backoff = match self.crash_loop.exits.len() as u32 {
             0 => Duration::ZERO,
-            earlier => MAX_BACKOFF.min(FIRST_BACKOFF * 2u32.pow(earlier.min(8) - 1)),
+            earlier_exits => MAX_BACKOFF.min(FIRST_BACKOFF * 2u32.pow(earlier_exits.min(8) - 1)),
         };
         self.crash_loop.exits.push(exit.time);
         self.crash_loop.host_lost |= exit.with_host;
@@ -79,13 +80,14 @@ impl Supervised {
     }
 
     fn is_stable(&self, now: u64) -> bool {
-        let needed = nanos(MIN_STABLE_UPTIME).max(2 * self.longest_uptime);
-        self.crash_loop.exits.len() < 2 || now >= self.restart_at + needed
+        let required_uptime = nanos(MIN_STABLE_UPTIME).max(2 * self.longest_uptime);
+        self.crash_loop.exits.len() < 2 || now >= self.restart_at + required_uptime
     }
 }
 
 impl Supervisor {
-    /// Returns the crash loop that a server is in: it has exited repeatedly, and has not clearly outlived those starts.
+    /// Returns the crash loop of a server that has exited repeatedly and has not yet stayed up long enough to count as
+    /// stable.
     pub fn crash_loop(&self, node: &NodeId, now: u64) -> Option<CrashLoop> {
         let servers = self.servers.lock();
         let server = servers.get(node).filter(|server| !server.is_stable(now))?;
@@ -117,7 +119,7 @@ impl Supervisor {
     pub(crate) fn note_fault(&self, record: &FaultRecord) {
         let mut servers = self.servers.lock();
         for (node, server) in servers.iter_mut() {
-            server.journaled &= !record.targets.iter().any(|hit| hit == node.as_str());
+            server.journaled &= !record.targets.iter().any(|target| target == node.as_str());
         }
     }
 
@@ -150,7 +152,7 @@ impl Supervisor {
                 continue;
             }
             if !self.has_seen_exit(&process)
-                && let Some(exit) = self.note_exit(ctx, process).await
+                && let Some(exit) = self.record_exit(ctx, process).await
             {
                 let record = FaultRecord::from_exit(
                     self.next_fault_number(),
@@ -170,8 +172,8 @@ impl Supervisor {
         Ok(journaled)
     }
 
-    /// Returns the exit if it must be journaled.
-    async fn note_exit(&self, ctx: &Context, process: Process) -> Option<UnexpectedExit> {
+    /// Records the exit of a process, and returns it if it must be journaled.
+    async fn record_exit(&self, ctx: &Context, process: Process) -> Option<UnexpectedExit> {
         let exit = describe_exit(ctx, &process).await;
         let start_timeout = ctx
             .servers()
@@ -180,7 +182,7 @@ impl Supervisor {
             });
         let mut servers = self.servers.lock();
         let server = servers.entry(exit.node.clone()).or_default();
-        server.note_exit(process, &exit, start_timeout);
+        server.record_exit(process, &exit, start_timeout);
         (!std::mem::replace(&mut server.journaled, true)).then_some(exit)
     }
 

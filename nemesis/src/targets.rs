@@ -144,7 +144,7 @@ impl Target {
             view.leader()
                 .ok_or_else(|| Error::Failed(format!("no leader is known: {}", view.summary())))
         };
-        let some = |count: usize, stream: &mut Stream| {
+        let random_nodes = |count: usize, stream: &mut Stream| {
             let mut drawn = nodes.clone();
             stream.shuffle(&mut drawn);
             drawn.truncate(count);
@@ -152,19 +152,19 @@ impl Target {
         };
         let mut chosen = match self {
             // The system does not report roles, so any node will do.
-            Target::Leader | Target::Follower if !view.reports_roles() => some(1, stream),
-            Target::One => some(1, stream),
+            Target::Leader | Target::Follower if !view.reports_roles() => random_nodes(1, stream),
+            Target::One => random_nodes(1, stream),
             Target::Leader => vec![leader()?.clone()],
             Target::Follower => {
                 let leader = leader()?;
                 let followers: Vec<_> = nodes.iter().filter(|node| *node != leader).collect();
-                let one = stream.pick(&followers).copied();
-                vec![one.cloned().ok_or_else(|| {
+                let follower = stream.pick(&followers).copied();
+                vec![follower.cloned().ok_or_else(|| {
                     Error::Failed(format!("{leader} is the only node: there is no follower"))
                 })?]
             }
-            Target::Minority => some((nodes.len() - 1) / 2, stream),
-            Target::Majority => some(nodes.len() / 2 + 1, stream),
+            Target::Minority => random_nodes((nodes.len() - 1) / 2, stream),
+            Target::Majority => random_nodes(nodes.len() / 2 + 1, stream),
             Target::All => nodes.clone(),
             Target::Helper(nodes, _) => return nodes.resolve(view, stream),
             Target::Node(_) | Target::Nodes(_) => {

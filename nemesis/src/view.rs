@@ -75,10 +75,10 @@ impl View {
 
     /// Returns the server that reports itself as the leader. If several do, the one with the highest term wins.
     pub fn leader(&self) -> Option<&NodeId> {
-        let leading = self
+        let leaders = self
             .responses()
             .filter(|(_, status)| status.role == "leader");
-        Some(leading.max_by_key(|(_, status)| status.term)?.0)
+        Some(leaders.max_by_key(|(_, status)| status.term)?.0)
     }
 
     /// Returns the leader's commit index, or 0 if it is unknown.
@@ -97,11 +97,11 @@ impl View {
     pub fn why_unhealthy(&self) -> Option<String> {
         for (node, response) in &self.servers {
             if let Err(error) = response {
-                let first = error.lines().next().unwrap_or_default();
-                return Some(if first.starts_with(node.as_str()) {
-                    first.to_owned()
+                let first_line = error.lines().next().unwrap_or_default();
+                return Some(if first_line.starts_with(node.as_str()) {
+                    first_line.to_owned()
                 } else {
-                    format!("{node}: {first}")
+                    format!("{node}: {first_line}")
                 });
             }
         }
@@ -173,8 +173,8 @@ pub(crate) mod tests {
             *response = Ok(ServerStatus::default());
         }
         assert_eq!(view.why_unhealthy(), None);
-        let hit = Target::Leader.resolve(&view, &mut Stream::derive(1, "hit"));
-        assert_eq!(hit.unwrap().len(), 1);
+        let targets = Target::Leader.resolve(&view, &mut Stream::derive(1, "hit"));
+        assert_eq!(targets.unwrap().len(), 1);
     }
 
     #[test]
@@ -184,12 +184,12 @@ pub(crate) mod tests {
             led_by(2, None).why_unhealthy().unwrap(),
             "no server is the leader: n1 follower, n2 follower"
         );
-        let mut silent = led_by(3, Some(2));
-        silent.servers[2].1 = Err("connection refused".into());
-        assert_eq!(silent.why_unhealthy().unwrap(), "n3: connection refused");
-        let mut stray = led_by(3, Some(2));
-        stray.servers[0].1.as_mut().unwrap().leader = None;
-        assert_eq!(stray.why_unhealthy().unwrap(), "n1 knows no leader");
+        let mut unresponsive = led_by(3, Some(2));
+        unresponsive.servers[2].1 = Err("connection refused".into());
+        assert_eq!(unresponsive.why_unhealthy().unwrap(), "n3: connection refused");
+        let mut leaderless = led_by(3, Some(2));
+        leaderless.servers[0].1.as_mut().unwrap().leader = None;
+        assert_eq!(leaderless.why_unhealthy().unwrap(), "n1 knows no leader");
     }
 
     #[test]

@@ -14,7 +14,7 @@ const DEFAULT_TIMEOUT_MS: u64 = 30_000;
 /// Maximum time that a replay waits for each cluster state of the original run.
 const REPLAY_TIMEOUT_MS: u64 = 2_000;
 /// Minimum lag in entries that a replay waits for. A follower with less is merely busy.
-const NOTABLY_BEHIND: u64 = 100;
+const MIN_REPLAY_LAG: u64 = 100;
 /// Maximum number of bytes read from one log per poll.
 const MAX_LOG_BYTES: u64 = 1 << 20;
 
@@ -46,7 +46,8 @@ pub struct When {
     pub optional: bool,
 }
 
-/// The node that satisfies a condition with a description of the observation, or else what is missing.
+/// The node that satisfies a condition and a description of what was observed, or the reason why the condition does not
+/// hold.
 pub(crate) type Observation = Result<(NodeId, String), String>;
 
 impl When {
@@ -76,16 +77,16 @@ impl When {
         outside("when.within_ms", self.within_ms, 1, 3_600_000)
     }
 
-    /// Returns the condition under which a replay finds the cluster in its current state. `disturbed` is whether other
+    /// Returns a condition that makes a replay wait for the cluster state in `view`. `disturbed` is whether other
     /// faults are active.
     pub(crate) fn like(view: &View, disturbed: bool) -> Option<Self> {
-        let mut watch = ConditionWatcher::default();
-        watch.note(view);
-        let behind = watch.max_lag().map(|(entries, _)| entries);
+        let mut watcher = ConditionWatcher::default();
+        watcher.record_statuses(view);
+        let behind = watcher.max_lag().map(|(entries, _)| entries);
         let when = Self {
-            committed: watch.committed().map(|(index, _)| index),
-            election: disturbed && view.leader().is_none() && watch.election(view).is_ok(),
-            behind: behind.filter(|entries| disturbed && *entries >= NOTABLY_BEHIND),
+            committed: watcher.committed().map(|(index, _)| index),
+            election: disturbed && view.leader().is_none() && watcher.election(view).is_ok(),
+            behind: behind.filter(|entries| disturbed && *entries >= MIN_REPLAY_LAG),
             within_ms: Some(REPLAY_TIMEOUT_MS),
             optional: true,
             ..Self::default()
@@ -98,11 +99,11 @@ impl When {
 #[derive(Default)]
 pub(crate) struct ConditionWatcher {
     /// The last status of each server. It is kept because a server that is down also falls behind.
-    known: BTreeMap<NodeId, ServerStatus>,
+    last_statuses: BTreeMap<NodeId, ServerStatus>,
     /// The highest term at the first poll.
     term: Option<u64>,
     /// Snapshot bytes that each server had received before its current transfer.
-    received: BTreeMap<NodeId, u64>,
+    received_before_transfer: BTreeMap<NodeId, u64>,
     /// The offset up to which each log has been searched.
     logs: Vec<(NodeId, PathBuf, u64)>,
     logged: Option<(NodeId, String)>,
@@ -111,17 +112,17 @@ pub(crate) struct ConditionWatcher {
 impl ConditionWatcher {
     /// Starts watching. Lines that are already in the logs are ignored.
     pub async fn begin(ctx: &Context, when: &When, before: &View) -> Self {
-        let mut watch = Self::default();
-        watch.note(before);
+        let mut watcher = Self::default();
+        watcher.record_statuses(before);
         if let (Some(_), Some(servers)) = (&when.log, ctx.system.servers()) {
             for node in ctx.env.nodes() {
                 for log in servers.processes().logs(node.id()) {
                     let length = node.bytes(&log).await.unwrap_or(0);
-                    watch.logs.push((node.id().clone(), log, length));
+                    watcher.logs.push((node.id().clone(), log, length));
                 }
             }
         }
-        watch
+        watcher
     }
 
     pub async fn poll(&mut self, ctx: &Context, when: &When, view: &View) -> Observation {
@@ -132,7 +133,7 @@ impl ConditionWatcher {
     }
 
     fn evaluate(&mut self, when: &When, view: &View) -> Observation {
-        self.note(view);
+        self.record_statuses(view);
         self.term = self
             .term
             .or(view.responses().map(|(_, status)| status.term).max());
@@ -162,33 +163,33 @@ impl ConditionWatcher {
             when.committed
                 .map(|threshold| at_least(threshold, self.committed(), "committed entries")),
         ];
-        let both = |first: Observation, second: Observation| {
-            let (node, seen) = first?;
-            Ok((node, format!("{seen}; {}", second?.1)))
+        let combine = |first: Observation, second: Observation| {
+            let (node, description) = first?;
+            Ok((node, format!("{description}; {}", second?.1)))
         };
         observations
             .into_iter()
             .flatten()
-            .reduce(both)
+            .reduce(combine)
             .unwrap_or_else(|| Err("no condition is given".into()))
     }
 
-    fn note(&mut self, view: &View) {
-        for (node, now) in view.responses() {
-            let bytes = now.snapshot_bytes_received;
-            let earlier = match self.known.insert(node.clone(), now.clone()) {
-                Some(was) if installed(&was) != installed(now) => bytes,
+    fn record_statuses(&mut self, view: &View) {
+        for (node, current) in view.responses() {
+            let bytes = current.snapshot_bytes_received;
+            let bytes_before = match self.last_statuses.insert(node.clone(), current.clone()) {
+                Some(previous) if installed(&previous) != installed(current) => bytes,
                 // The server has restarted, which reset its counter.
-                Some(was) if bytes < was.snapshot_bytes_received => 0,
+                Some(previous) if bytes < previous.snapshot_bytes_received => 0,
                 Some(_) => continue,
                 None => bytes,
             };
-            self.received.insert(node.clone(), earlier);
+            self.received_before_transfer.insert(node.clone(), bytes_before);
         }
     }
 
     fn committed(&self) -> Option<(u64, &NodeId)> {
-        self.known
+        self.last_statuses
             .iter()
             .filter_map(|(node, status)| Some((status.commit?, node)))
             .max()
@@ -196,7 +197,7 @@ impl ConditionWatcher {
 
     fn max_lag(&self) -> Option<(u64, &NodeId)> {
         let (commit, _) = self.committed()?;
-        self.known
+        self.last_statuses
             .iter()
             .filter_map(|(node, status)| {
                 Some((
@@ -208,14 +209,14 @@ impl ConditionWatcher {
     }
 
     fn snapshot_percent<'v>(&self, view: &'v View) -> Option<(u64, &'v NodeId)> {
-        let whole = view.status(view.leader()?)?.checkpoint_chain_bytes;
-        let parts = view.responses().filter_map(|(node, status)| {
+        let snapshot_bytes = view.status(view.leader()?)?.checkpoint_chain_bytes;
+        let percentages = view.responses().filter_map(|(node, status)| {
             let bytes = status
                 .snapshot_bytes_received
-                .saturating_sub(*self.received.get(node)?);
-            Some(((bytes * 100).checked_div(whole)?, node))
+                .saturating_sub(*self.received_before_transfer.get(node)?);
+            Some(((bytes * 100).checked_div(snapshot_bytes)?, node))
         });
-        parts.max()
+        percentages.max()
     }
 
     /// Looks for an election. One that completes between two polls is detected by its term.
@@ -240,11 +241,11 @@ impl ConditionWatcher {
     }
 
     async fn search(&mut self, ctx: &Context, text: &str) -> Option<(NodeId, String)> {
-        for (node, log, searched) in &mut self.logs {
+        for (node, log, offset) in &mut self.logs {
             let Ok(new) = ctx
                 .node(node)
                 .ok()?
-                .read(log, Some(*searched), MAX_LOG_BYTES)
+                .read(log, Some(*offset), MAX_LOG_BYTES)
                 .await
             else {
                 continue;
@@ -259,7 +260,7 @@ impl ConditionWatcher {
                 ));
             }
             // Search the tail again, because the text may be only partly written.
-            *searched += new.len().saturating_sub(text.len()) as u64;
+            *offset += new.len().saturating_sub(text.len()) as u64;
         }
         None
     }
@@ -276,7 +277,7 @@ mod tests {
             image_percent: Some(50),
             ..When::default()
         };
-        let (mut watch, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
+        let (mut watcher, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
         view.status_mut(1).checkpoint_chain_bytes = 1_000;
         for (installed_count, bytes, holds) in [
             (1, 900, false),
@@ -287,7 +288,7 @@ mod tests {
         ] {
             view.status_mut(3).snapshots_installed_total = Some(installed_count);
             view.status_mut(3).snapshot_bytes_received = bytes;
-            assert_eq!(watch.evaluate(&when, &view).is_ok(), holds, "{bytes}");
+            assert_eq!(watcher.evaluate(&when, &view).is_ok(), holds, "{bytes}");
         }
     }
 
@@ -298,21 +299,21 @@ mod tests {
             committed: Some(11),
             ..When::default()
         };
-        let (mut watch, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
+        let (mut watcher, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));
         assert!(
-            watch
+            watcher
                 .evaluate(&when, &view)
                 .unwrap_err()
                 .starts_with("no election")
         );
         view.status_mut(2).role = "candidate".into();
         assert!(
-            watch
+            watcher
                 .evaluate(&when, &view)
                 .unwrap_err()
                 .ends_with("not 11")
         );
         view.status_mut(1).commit = Some(11);
-        assert_eq!(watch.evaluate(&when, &view).unwrap().0.as_str(), "n2");
+        assert_eq!(watcher.evaluate(&when, &view).unwrap().0.as_str(), "n2");
     }
 }

@@ -99,7 +99,7 @@ pub fn assigned(settings: &BTreeMap<String, String>, between: &str) -> String {
 /// Joins names as in `a, b and c`. Returns `None` if there are none.
 pub(crate) fn listed(names: &[String]) -> Option<String> {
     Some(match names.split_last()? {
-        (one, []) => one.clone(),
+        (only, []) => only.clone(),
         (last, rest) => format!("{} and {last}", rest.join(", ")),
     })
 }

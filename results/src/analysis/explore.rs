@@ -21,10 +21,11 @@ pub struct Summary {
     pub exploration: Exploration,
     /// The time that rounds and reductions have taken.
     pub seconds: f64,
-    /// The injections of this exploration. `sites` also has those of the one that it continues.
+    /// Number of injections in this exploration. `sites` also counts those of the earlier exploration that it
+    /// continues.
     pub injections: usize,
     pub undecided: usize,
-    /// In the order of the store's operations.
+    /// The coverage of each site, in the order of the store's file operations.
     pub sites: Vec<SiteCoverage>,
     /// The phases that the store allows, but in which no file operation was seen.
     pub phases_not_seen: Vec<String>,
@@ -73,7 +74,7 @@ impl Summary {
                 Entry::Other => {}
             }
         }
-        let is_seen = |phase: &String| sites.iter().any(|known| known.site.phase == *phase);
+        let was_observed = |phase: &String| sites.iter().any(|known| known.site.phase == *phase);
         let mut summary = Self {
             valid: Validity::Unknown,
             reason: String::new(),
@@ -87,7 +88,7 @@ impl Summary {
             phases_not_seen: exploration
                 .phases
                 .iter()
-                .filter(|phase| !is_seen(phase))
+                .filter(|phase| !was_observed(phase))
                 .cloned()
                 .collect(),
             sites,
@@ -198,7 +199,8 @@ impl Summary {
     }
 }
 
-/// Adds sites in order. Sites of the first start that were since seen in another phase are absent from later lists.
+/// Merges the latest list of sites into `sites`, in order. A site without actions is removed if the list no longer has
+/// it, which happens when a site of the first start is later seen in another phase.
 fn add_sites(sites: &mut Vec<SiteCoverage>, known: &[(Site, Vec<String>)]) {
     sites.retain(|site| {
         !site.actions.is_empty() || known.iter().any(|(other, _)| *other == site.site)

@@ -217,9 +217,9 @@ fn load_seconds(results: &Results) -> Option<f64> {
 }
 
 /// Returns a statistic of the service's outages, or `None` if there were no probes.
-fn outage(results: &Results, of: fn(&Lane) -> f64) -> Option<Reading> {
+fn outage(results: &Results, statistic: fn(&Lane) -> f64) -> Option<Reading> {
     let service = &results.availability.service;
-    let ms = of(service);
+    let ms = statistic(service);
     (service.probes > 0).then_some(Reading::new(ms, service.outages.is_ongoing()))
 }
 
@@ -229,10 +229,10 @@ fn after_leader_kills(results: &Results) -> Option<Reading> {
     let kills = results.faults.iter().filter(|fault| {
         fault.kind == "kill" && fault.targets.len() == 1 && fault.role.starts_with("leader")
     });
-    let own = kills
+    let recoveries = kills
         .filter_map(|fault| fault.rto.as_ref())
         .filter(|rto| !rto.carried_over);
-    let readings = own.filter_map(|rto| {
+    let readings = recoveries.filter_map(|rto| {
         let served = rto
             .first_success_ms
             .map(|ms| ms.max(results.rto.resolution_ms));
@@ -242,10 +242,10 @@ fn after_leader_kills(results: &Results) -> Option<Reading> {
 }
 
 /// Returns a statistic of the durability ledgers, which is a lower bound if the final reads missed some lists.
-fn lost(results: &Results, of: fn(&Rpo) -> f64) -> Option<Reading> {
+fn lost(results: &Results, statistic: fn(&Rpo) -> f64) -> Option<Reading> {
     let rpo = &results.rpo;
     rpo.measured
-        .then_some(Reading::new(of(rpo), rpo.unread_lists > 0))
+        .then_some(Reading::new(statistic(rpo), rpo.unread_lists > 0))
 }
 
 fn checkpoints(results: &Results) -> Option<&CheckpointMetrics> {

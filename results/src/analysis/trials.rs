@@ -82,18 +82,18 @@ impl Effect {
         }
         let mut pairs = pairs.to_vec();
         pairs.sort_by(|a, b| (a.1 - a.0).total_cmp(&(b.1 - b.0)));
-        let (baselines, steps): (Vec<f64>, Vec<f64>) =
+        let (baselines, differences): (Vec<f64>, Vec<f64>) =
             pairs.iter().map(|(from, to)| (from, to - from)).unzip();
         let trimmed = if n < SUFFICIENT_PAIRS { 0 } else { n / 5 };
-        let retained = &steps[trimmed..n - trimmed];
+        let retained = &differences[trimmed..n - trimmed];
         let winsorised = Vec::from_iter(
-            steps
+            differences
                 .iter()
-                .map(|step| step.clamp(retained[0], retained[retained.len() - 1])),
+                .map(|delta| delta.clamp(retained[0], retained[retained.len() - 1])),
         );
-        let (difference, left) = (mean(retained)?, retained.len() as f64);
-        let error = (variance(&winsorised)? * (n - 1) as f64 / (left * (left - 1.0))).sqrt();
-        let half_width = error * student::quantile(0.5 + CONFIDENCE / 2.0, left - 1.0);
+        let (difference, retained_count) = (mean(retained)?, retained.len() as f64);
+        let error = (variance(&winsorised)? * (n - 1) as f64 / (retained_count * (retained_count - 1.0))).sqrt();
+        let half_width = error * student::quantile(0.5 + CONFIDENCE / 2.0, retained_count - 1.0);
         let before = mean(&baselines[trimmed..n - trimmed])?;
         let margin = (NEGLIGIBLE * before.abs()).max(resolution);
         Some(Self {
@@ -145,12 +145,12 @@ mod tests {
     use super::*;
 
     /// Simulates trials on a machine that gets slower over time and stalls occasionally.
-    fn effect(random: &mut Random, pairs: usize, more: f64) -> Effect {
-        let mut take = |round: usize| {
+    fn effect(random: &mut Random, pairs: usize, true_effect: f64) -> Effect {
+        let mut run_trial = |round: usize| {
             let stall = if random.below(20) == 0 { 900.0 } else { 0.0 };
             500.0 + 30.0 * round as f64 + 60.0 * random.normal() + stall
         };
-        let pairs = Vec::from_iter((0..pairs).map(|round| (take(round), take(round) + more)));
+        let pairs = Vec::from_iter((0..pairs).map(|round| (run_trial(round), run_trial(round) + true_effect)));
         Effect::estimate(["a", "1", "2"], "recovery_ms", &pairs, 1.0).unwrap()
     }
 
@@ -159,23 +159,23 @@ mod tests {
         let mut random = Random::new(1);
         for pairs in [3, 8, 30] {
             let effects = (0..2_000).map(|_| effect(&mut random, pairs, 200.0));
-            let held = effects
-                .filter(|one| (one.low..=one.high).contains(&200.0))
+            let covered = effects
+                .filter(|estimated| (estimated.low..=estimated.high).contains(&200.0))
                 .count();
-            assert!(held >= 1_960, "{held} of 2,000 with {pairs} pairs");
+            assert!(covered >= 1_960, "{covered} of 2,000 with {pairs} pairs");
         }
     }
 
     #[test]
     fn drift_and_stalls_neither_make_an_effect_nor_hide_one() {
         let mut random = Random::new(2);
-        let mut found = |more| {
+        let mut detections = |true_effect| {
             (0..1_000)
-                .filter(|_| effect(&mut random, 20, more).differs())
+                .filter(|_| effect(&mut random, 20, true_effect).differs())
                 .count()
         };
-        let (idle, real) = (found(0.0), found(200.0));
-        assert!(idle <= 20 && real >= 980, "{idle} and {real} of 1,000");
+        let (false_positives, true_positives) = (detections(0.0), detections(200.0));
+        assert!(false_positives <= 20 && true_positives >= 980, "{false_positives} and {true_positives} of 1,000");
     }
 
     #[test]

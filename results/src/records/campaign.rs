@@ -71,8 +71,8 @@ impl<H: Header> Campaign<H> {
     }
 
     /// Writes the header, either initially or after the target or the time has changed.
-    pub fn write_header(&self, settled: &H) -> Result<()> {
-        write_document(&header(&self.path, H::NAME), settled)
+    pub fn write_header(&self, contents: &H) -> Result<()> {
+        write_document(&header(&self.path, H::NAME), contents)
     }
 
     pub fn header(&self) -> Result<H> {

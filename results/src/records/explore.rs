@@ -177,7 +177,7 @@ pub struct Injection {
 #[non_exhaustive]
 pub enum Outcome {
     Survived,
-    /// It was part of the episode that a violation is attributed to.
+    /// The injection belongs to the sequence of faults (the episode) that a violation is attributed to.
     Failed,
     #[default]
     #[serde(other)]
@@ -196,14 +196,16 @@ pub struct Finding {
     pub symptom: String,
     /// The verdict's reason in `run`.
     pub reason: String,
-    /// The last injection that is needed, or before a reduction the first of its episode. Absent if it had none.
+    /// The site of the last injection that is needed to reproduce the violation. Before a reduction, it is that of the
+    /// first injection in the episode. `None` if there was no injection.
     pub site: Option<Site>,
     pub action: Option<String>,
     /// The faults that lead to it, one per line.
     pub steps: Vec<String>,
     /// Whether these faults failed again on a fresh cluster. If they did not, `spec` repeats the whole round.
     pub is_reproduced: bool,
-    /// False if the same faults fail at any moment; absent if that was not tried.
+    /// Whether the violation depends on the crash point. It is false if the same faults cause it at any moment, and
+    /// `None` if that was not tested.
     pub needs_point: Option<bool>,
     /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
     /// `io-error`, or the kind of another fault.
@@ -214,7 +216,8 @@ pub struct Finding {
     /// The last file operations before the injection, oldest first, and the one at which it hit.
     pub last_operations: Vec<String>,
     pub operation: Option<String>,
-    /// The name operations that the power loss undid, and the files that had unsynced data.
+    /// The directory operations (such as create and rename) that the power loss undid, and the files that had unsynced
+    /// data.
     pub lost_operations: Vec<String>,
     pub unsynced_files: Vec<String>,
     /// A sentence about the sync that is missing, if the attempts point to one.
@@ -228,16 +231,17 @@ pub struct Finding {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Attempt {
-    /// How it differs from the last one that failed.
+    /// How this attempt differs from the last one that failed.
     pub change: String,
-    /// How often the faults were injected before it failed or ended.
+    /// Number of times that the faults were injected before the run failed or ended.
     pub repetitions: u32,
     pub failed: bool,
     pub run: String,
 }
 
 impl Finding {
-    /// Returns whether both have the same symptom at the same point. One that needs no point matches any.
+    /// Returns whether both findings have the same symptom at the same crash point. A finding that does not depend on
+    /// its point matches any point.
     pub fn is_like(&self, other: &Self) -> bool {
         let point = |finding: &Self| finding.site.as_ref().map(|site| site.point.clone());
         let is_anywhere = [self, other]

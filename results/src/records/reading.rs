@@ -62,15 +62,15 @@ impl Reading {
 
     /// Orders censored values after all exact ones, because they may be arbitrarily large.
     pub(crate) fn order(self, other: Self) -> std::cmp::Ordering {
-        let ended_first = other.is_exact().cmp(&self.is_exact());
-        ended_first.then(self.known().total_cmp(&other.known()))
+        let exact_first = other.is_exact().cmp(&self.is_exact());
+        exact_first.then(self.known().total_cmp(&other.known()))
     }
 
     /// Applies a function, such as a unit conversion, to the value or the bound.
-    pub fn map(self, of: impl FnOnce(f64) -> f64) -> Self {
+    pub fn map(self, convert: impl FnOnce(f64) -> f64) -> Self {
         match self {
-            Reading::Exactly(value) => Reading::Exactly(of(value)),
-            Reading::AtLeast(value) => Reading::AtLeast(of(value)),
+            Reading::Exactly(value) => Reading::Exactly(convert(value)),
+            Reading::AtLeast(value) => Reading::AtLeast(convert(value)),
         }
     }
 }

@@ -248,12 +248,12 @@ impl Recorded {
         if marks.end > 0 {
             return;
         }
-        let known = Marks::infer(&self.history, &self.faults);
+        let inferred = Marks::infer(&self.history, &self.faults);
         let probes = self.probes.iter().map(|probe| probe.done);
         let samples = self.samples.iter().map(|sample| sample.time);
-        let last = probes.chain(samples).fold(known.end, u64::max);
+        let last = probes.chain(samples).fold(inferred.end, u64::max);
         if marks.load_start == 0 {
-            marks.load_start = known.load_start;
+            marks.load_start = inferred.load_start;
         }
         for mark in [
             &mut marks.load_end,

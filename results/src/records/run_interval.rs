@@ -24,7 +24,7 @@ pub struct RunInterval {
 }
 
 impl RunInterval {
-    fn has(&self, fault: u32) -> bool {
+    fn contains_fault(&self, fault: u32) -> bool {
         self.faults
             .is_some_and(|(first, last)| (first..=last).contains(&fault))
     }
@@ -32,7 +32,7 @@ impl RunInterval {
     /// Extracts the records of this interval. The verdicts and ledgers remain those of the whole run.
     pub fn extract(&self, whole: &Recorded) -> Recorded {
         let (from, to) = (self.from, self.to);
-        let records = whole.faults.iter().filter(|record| self.has(record.fault));
+        let records = whole.faults.iter().filter(|record| self.contains_fault(record.fault));
         let probes = whole.probes.iter();
         let probes = probes.filter(|probe| (from..to).contains(&probe.intended));
         let samples = whole.samples.iter().filter(|sample| sample.time < to);
@@ -60,15 +60,15 @@ impl RunInterval {
     /// Returns the operations that were invoked in this interval, and the final reads.
     fn history(&self, whole: &Recorded) -> History {
         let final_reads = whole.marks.finale_start;
-        let mut open = HashSet::new();
+        let mut pending = HashSet::new();
         let events = whole.history.events.iter().filter(|event| {
-            let begins = event.phase == Phase::Invoke;
-            if !begins {
-                return open.remove(&event.process);
+            let is_invocation = event.phase == Phase::Invoke;
+            if !is_invocation {
+                return pending.remove(&event.process);
             }
             let belongs = (self.from..self.to).contains(&event.time)
                 || (final_reads > 0 && event.time >= final_reads);
-            belongs && open.insert(event.process)
+            belongs && pending.insert(event.process)
         });
         History {
             events: events.cloned().collect(),

@@ -40,9 +40,9 @@ pub(super) fn finding(effect: &Effect) -> String {
 /// Adds the columns of an effect to a table.
 pub(super) fn columns<T>(rows: Rows<T>, effect: impl Fn(&T) -> &Effect) -> Rows<T> {
     rows.stacked()
-        .text("setting", |one| code(&effect(one).of))
-        .number("from", |one| value(&effect(one).from))
-        .number("to", |one| value(&effect(one).to))
-        .text("recovery", |one| finding(effect(one)))
-        .number("pairs", |one| effect(one).pairs)
+        .text("setting", |row| code(&effect(row).of))
+        .number("from", |row| value(&effect(row).from))
+        .number("to", |row| value(&effect(row).to))
+        .text("recovery", |row| finding(effect(row)))
+        .number("pairs", |row| effect(row).pairs)
 }

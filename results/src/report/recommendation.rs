@@ -18,7 +18,7 @@ pub(super) fn sentences<T: Candidate>(
     targets: &str,
     wording: &impl Wording<T>,
 ) -> Vec<String> {
-    let explain = |one| (wording.name(one), wording.misses(one));
+    let explain = |candidate| (wording.name(candidate), wording.misses(candidate));
     let Some(recommended) = ranking.recommended() else {
         let fastest = ranking.fastest().map(explain);
         let fastest = fastest.map(|(name, misses)| format!("The fastest is {name}: {misses}."));

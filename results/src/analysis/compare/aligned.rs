@@ -45,24 +45,24 @@ pub struct Band {
 
 /// Returns the throughput around each effective fault of a run.
 pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
-    let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
+    let success_times: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     let marks = &recorded.marks;
-    let lives = lifecycles(recorded);
-    let faults = lives.iter().filter_map(|life| {
-        let t0 = life.effective?;
+    let fault_lifecycles = lifecycles(recorded);
+    let faults = fault_lifecycles.iter().filter_map(|lifecycle| {
+        let t0 = lifecycle.effective?;
         // Stop at the next fault, because later effects are attributed to it.
-        let until = life.window_end.min(marks.load_end);
+        let until = lifecycle.window_end.min(marks.load_end);
         let rate = |bin: usize| {
             let from = (t0 + bin as u64 * BIN_MS * 1_000_000).checked_sub(BEFORE_MS * 1_000_000)?;
             let to = from + BIN_MS * 1_000_000;
             if from < marks.load_start || to > until {
                 return None;
             }
-            let count = done.partition_point(|at| *at < to) - done.partition_point(|at| *at < from);
+            let count = success_times.partition_point(|at| *at < to) - success_times.partition_point(|at| *at < from);
             Some(count as f64 * 1e3 / BIN_MS as f64)
         };
         Some(Aligned {
-            kind: life.kind.clone(),
+            kind: lifecycle.kind.clone(),
             rate: (0..BINS).map(rate).collect(),
         })
     });
@@ -71,14 +71,14 @@ pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
 
 /// Returns an overlay for each kind of fault that occurred on both sides.
 pub(super) fn overlays(base: &[&Entry], new: &[&Entry]) -> Vec<Overlay> {
-    let theirs = by_kind(new);
+    let new_by_kind = by_kind(new);
     let both = by_kind(base).into_iter().filter_map(|(kind, base)| {
         Some(Overlay {
             kind: kind.to_owned(),
             from_ms: -(BEFORE_MS as i64),
             bin_ms: BIN_MS,
             base: band(&base),
-            new: band(theirs.get(kind)?),
+            new: band(new_by_kind.get(kind)?),
         })
     });
     both.collect()
@@ -86,7 +86,7 @@ pub(super) fn overlays(base: &[&Entry], new: &[&Entry]) -> Vec<Overlay> {
 
 fn by_kind<'a>(side: &[&'a Entry]) -> BTreeMap<&'a str, Vec<&'a Aligned>> {
     let all = side.iter().flat_map(|entry| &entry.recoveries);
-    BTreeMap::from_iter(all.into_group_map_by(|one| one.kind.as_str()))
+    BTreeMap::from_iter(all.into_group_map_by(|recovery| recovery.kind.as_str()))
 }
 
 fn band(faults: &[&Aligned]) -> Band {

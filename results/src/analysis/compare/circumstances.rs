@@ -76,23 +76,23 @@ pub fn subject(base: &[&Entry], new: &[&Entry], intended: bool) -> Vec<Differenc
 fn differences(
     base: &[&Entry],
     new: &[&Entry],
-    of: impl Fn(&Entry) -> &BTreeMap<String, String>,
+    properties: impl Fn(&Entry) -> &BTreeMap<String, String>,
 ) -> Vec<Difference> {
     let names: BTreeSet<&String> = base
         .iter()
         .chain(new)
-        .flat_map(|entry| of(entry).keys())
+        .flat_map(|entry| properties(entry).keys())
         .filter(|name| *name != BOOTS)
         .collect();
     let values = |side: &[&Entry], name: &String| {
-        let value = |entry: &&Entry| of(entry).get(name).cloned().unwrap_or("default".into());
+        let value = |entry: &&Entry| properties(entry).get(name).cloned().unwrap_or("default".into());
         BTreeSet::from_iter(side.iter().map(value))
     };
-    let both = names
+    let values_by_name = names
         .into_iter()
         .map(|name| (name, values(base, name), values(new, name)));
     // Different values within one side also count as a difference.
-    both.filter(|(_, base, new)| base != new || base.len() > 1)
+    values_by_name.filter(|(_, base, new)| base != new || base.len() > 1)
         .map(|(name, base, new)| Difference {
             name: name.clone(),
             base: base.iter().join(" or "),

@@ -25,29 +25,29 @@ pub(super) enum Found {
     /// Both sides used the same environment, or one side used several.
     None,
     /// Only the environments differ.
-    Alone(Environments),
+    OnlyDifference(Environments),
     /// These properties differ as well, so an effect cannot be attributed to the environment.
-    Among(Vec<String>),
+    Confounded(Vec<String>),
 }
 
 impl Found {
     /// Returns a suffix for the refusal that explains how to make the environments comparable.
     pub fn hint(&self) -> String {
         match self {
-            Found::Among(others) => format!(
+            Found::Confounded(others) => format!(
                 "; environments can be compared only if everything else is equal, but these differ as well: {}",
                 others.join(", ")
             ),
-            Found::None | Found::Alone(_) => String::new(),
+            Found::None | Found::OnlyDifference(_) => String::new(),
         }
     }
 }
 
 pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
-    let (Some(ours), Some(theirs)) = (environment(base), environment(new)) else {
+    let (Some(base_environment), Some(new_environment)) = (environment(base), environment(new)) else {
         return Found::None;
     };
-    if ours == theirs {
+    if base_environment == new_environment {
         return Found::None;
     }
     let seeds = |side: &[&Entry]| -> BTreeSet<u64> {
@@ -62,11 +62,11 @@ pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
         others.push("seeds".into());
     }
     if !others.is_empty() {
-        return Found::Among(others);
+        return Found::Confounded(others);
     }
-    Found::Alone(Environments {
-        base: ours.to_owned(),
-        new: theirs.to_owned(),
+    Found::OnlyDifference(Environments {
+        base: base_environment.to_owned(),
+        new: new_environment.to_owned(),
         one_machine: is_one_machine(base.iter().chain(new)),
     })
 }
@@ -75,15 +75,15 @@ pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
 fn is_one_machine<'a>(runs: impl Iterator<Item = &'a &'a Entry>) -> bool {
     let mut boots = runs.map(|entry| entry.circumstances.get(BOOTS));
     // The boot IDs of several machines are separated by spaces.
-    matches!(boots.all_equal_value(), Ok(Some(one)) if !one.is_empty() && !one.contains(' '))
+    matches!(boots.all_equal_value(), Ok(Some(boot_ids)) if !boot_ids.is_empty() && !boot_ids.contains(' '))
 }
 
 /// Returns the environment that all runs of a side share, if any.
 fn environment<'a>(side: &[&'a Entry]) -> Option<&'a str> {
-    let mut named = side
+    let mut environments = side
         .iter()
         .map(|entry| entry.circumstances.get(ENVIRONMENT));
-    Some(named.all_equal_value().ok()??)
+    Some(environments.all_equal_value().ok()??)
 }
 
 impl Environments {
@@ -103,16 +103,16 @@ impl Environments {
         for mut difference in circumstances::machine(base, new) {
             let name = std::mem::take(&mut difference.name);
             let sides = [(base, &mut difference.base), (new, &mut difference.new)];
-            let mut both = true;
+            let mut both_recorded = true;
             for (side, value) in sides {
                 if !is_recorded(side, &name) {
                     // A node without its own machine runs on the controller's.
                     *value = "the controller's machine".into();
-                    both = false;
+                    both_recorded = false;
                 }
             }
             // If there is only one machine, omit the facts that only one side has recorded about it.
-            if name != ENVIRONMENT && (both || !self.one_machine) {
+            if name != ENVIRONMENT && (both_recorded || !self.one_machine) {
                 difference.name = name.trim_start_matches(MACHINE).to_owned();
                 found.push(difference);
             }

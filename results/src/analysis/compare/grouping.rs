@@ -26,51 +26,51 @@ pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> (Vec<Pair<'a>>
         };
         return (vec![pair], Vec::new());
     }
-    let (ours, mut theirs) = (groups(base, &varied), groups(new, &varied));
+    let (base_groups, mut new_groups) = (groups(base, &varied), groups(new, &varied));
     let mut pairs = Vec::new();
     let mut left_out = Vec::new();
-    for (name, base) in ours {
-        match theirs.remove(&name) {
+    for (name, base) in base_groups {
+        match new_groups.remove(&name) {
             Some(new) => pairs.push(Pair { name, base, new }),
             None => left_out.push(format!("{name}: only in the base")),
         }
     }
     left_out.extend(
-        theirs
+        new_groups
             .keys()
             .map(|name| format!("{name}: only in the new runs")),
     );
     (pairs, left_out)
 }
 
-fn marks(entry: &Entry) -> BTreeMap<String, String> {
+fn properties(entry: &Entry) -> BTreeMap<String, String> {
     let load = entry.circumstances.iter();
-    let mut marks: BTreeMap<String, String> = load
+    let mut properties: BTreeMap<String, String> = load
         .filter(|(name, _)| !name.starts_with(MACHINE))
         .chain(&entry.subject)
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
-    marks.insert("name".into(), entry.results.run.name.clone());
-    marks
+    properties.insert("name".into(), entry.results.run.name.clone());
+    properties
 }
 
 /// Returns the names of the properties that vary among the runs of a side.
 fn varied(runs: &[Entry]) -> BTreeSet<String> {
-    let all: Vec<BTreeMap<String, String>> = runs.iter().map(marks).collect();
+    let all: Vec<BTreeMap<String, String>> = runs.iter().map(properties).collect();
     let names = all.iter().flat_map(BTreeMap::keys).unique();
-    let differs = |name: &&String| !all.iter().map(|marks| marks.get(*name)).all_equal();
+    let differs = |name: &&String| !all.iter().map(|properties| properties.get(*name)).all_equal();
     names.filter(differs).cloned().collect()
 }
 
 fn groups<'a>(runs: &'a [Entry], varied: &BTreeSet<String>) -> BTreeMap<String, Vec<&'a Entry>> {
     let mut groups: BTreeMap<String, Vec<&Entry>> = BTreeMap::new();
     for run in runs {
-        let marks = marks(run);
-        let mut named = varied.iter().map(|name| {
-            let value = marks.get(name).map_or("default", String::as_str);
+        let properties = properties(run);
+        let mut labels = varied.iter().map(|name| {
+            let value = properties.get(name).map_or("default", String::as_str);
             format!("{name} {value}")
         });
-        let name = named.join(", ");
+        let name = labels.join(", ");
         groups.entry(name).or_default().push(run);
     }
     groups

@@ -17,7 +17,7 @@ pub struct Headline {
     /// Name of the corresponding [`Effect`].
     on: &'static str,
     pub title: &'static str,
-    /// A predicate that describes the better side.
+    /// A verb phrase that describes the better side, such as "has less downtime".
     advantage: &'static str,
 }
 
@@ -85,13 +85,13 @@ impl Headline {
 
 /// Returns the name and both values of the one property that distinguishes the sides, if there is one.
 fn varied(group: &Group) -> Option<[&str; 3]> {
-    let system = group.subject.iter().find(|one| one.name == "system");
+    let system = group.subject.iter().find(|property| property.name == "system");
     let only = group
         .subject
         .first()
-        .filter(|one| group.subject.len() == 1 && one.name != "program");
-    let one = system.or(only).filter(|one| one.base != one.new)?;
-    Some([&one.name, &one.base, &one.new])
+        .filter(|property| group.subject.len() == 1 && property.name != "program");
+    let property = system.or(only).filter(|property| property.base != property.new)?;
+    Some([&property.name, &property.base, &property.new])
 }
 
 /// Returns short names for the base side and the new side.
@@ -123,14 +123,14 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
     let what = varied(group).unwrap_or(["variant", &comparison.base, &comparison.new]);
     let effects = shared_by(group).into_iter().filter_map(|(headline, row)| {
         let metric = Metric::by_name(headline.metric)?;
-        let pair = |ours: &Entry| {
-            let theirs = new
+        let pair = |base_run: &Entry| {
+            let new_run = new
                 .runs
                 .iter()
-                .find(|run| run.results.seed == ours.results.seed)?;
+                .find(|run| run.results.seed == base_run.results.seed)?;
             metric
-                .exact_value(&ours.results)
-                .zip(metric.exact_value(&theirs.results))
+                .exact_value(&base_run.results)
+                .zip(metric.exact_value(&new_run.results))
         };
         let mut effect = Effect::estimate(
             what,
@@ -190,14 +190,14 @@ pub(super) fn sentence(comparison: &Comparison) -> String {
                 None => headline.advantage.to_owned(),
             }
         }));
-        let in_all = group
+        let better_count = group
             .rows
             .iter()
             .filter(|row| better(row) == Some(side))
             .count();
-        if advantages.is_empty() && in_all > 0 {
+        if advantages.is_empty() && better_count > 0 {
             advantages.push(format!(
-                "is better in {in_all} of the {} detailed metrics",
+                "is better in {better_count} of the {} detailed metrics",
                 group.rows.len()
             ));
         }

@@ -129,8 +129,8 @@ impl std::fmt::Display for Tally {
             (self.not_judged, "inconclusive"),
             (self.not_comparable, "not comparable"),
         ];
-        let seen = counts.iter().filter(|(count, _)| *count > 0);
-        let summary = seen.map(|(n, word)| format!("{n} {word}")).join(", ");
+        let nonzero = counts.iter().filter(|(count, _)| *count > 0);
+        let summary = nonzero.map(|(n, word)| format!("{n} {word}")).join(", ");
         f.write_str(&crate::amounts::or_else(summary, "no metric in common"))
     }
 }
@@ -191,33 +191,33 @@ pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> 
 }
 
 fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {
-    let (design, ours, theirs) = arranged(&pair.base, &pair.new, alpha);
-    let (ours, theirs) = (ours.as_slice(), theirs.as_slice());
-    let (environments, refusal) = match environments::find(ours, theirs) {
-        Found::Alone(environments) => (Some(environments), None),
+    let (design, base_runs, new_runs) = choose_design(&pair.base, &pair.new, alpha);
+    let (base_runs, new_runs) = (base_runs.as_slice(), new_runs.as_slice());
+    let (environments, refusal) = match environments::find(base_runs, new_runs) {
+        Found::OnlyDifference(environments) => (Some(environments), None),
         found => {
-            let refusal = circumstances::refusal(ours, theirs, intended);
+            let refusal = circumstances::refusal(base_runs, new_runs, intended);
             (None, refusal.map(|why| why + &found.hint()))
         }
     };
-    let not_comparable = refusal.or_else(|| row::too_few(ours.len(), theirs.len(), design, alpha));
-    let mut rows = row::rows(ours, theirs, design, alpha, not_comparable.as_deref());
+    let not_comparable = refusal.or_else(|| row::too_few(base_runs.len(), new_runs.len(), design, alpha));
+    let mut rows = row::rows(base_runs, new_runs, design, alpha, not_comparable.as_deref());
     let subject = match &environments {
         Some(environments) => {
             rows.iter_mut().for_each(Row::mark_inconclusive);
-            environments.subject(ours, theirs)
+            environments.subject(base_runs, new_runs)
         }
-        None => circumstances::subject(ours, theirs, intended),
+        None => circumstances::subject(base_runs, new_runs, intended),
     };
     Group {
         name: pair.name.clone(),
-        base: runs(ours),
-        new: runs(theirs),
+        base: runs(base_runs),
+        new: runs(new_runs),
         design,
         subject,
         environments,
         rows,
-        overlays: aligned::overlays(ours, theirs),
+        overlays: aligned::overlays(base_runs, new_runs),
         not_comparable,
     }
 }
@@ -225,7 +225,7 @@ fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {
 /// Sorts both sides by seed and chooses the design of the test. Runs with the same seed had the same faults and
 /// operations, so they are paired if there are enough of them. A paired test needs a few more runs to reach
 /// significance.
-fn arranged<'a>(
+fn choose_design<'a>(
     base: &[&'a Entry],
     new: &[&'a Entry],
     alpha: f64,
@@ -237,10 +237,10 @@ fn arranged<'a>(
     };
     let (base, new) = (by_seed(base), by_seed(new));
     let seeds = |side: &[&Entry]| -> Vec<u64> { side.iter().map(|e| e.results.seed).collect() };
-    let (ours, theirs) = (seeds(&base), seeds(&new));
-    let each_once = ours.windows(2).all(|two| two[0] != two[1]);
-    let enough = family::min_p_value(ours.len(), theirs.len(), Design::Paired) <= alpha;
-    let design = if ours == theirs && each_once && enough {
+    let (base_seeds, new_seeds) = (seeds(&base), seeds(&new));
+    let seeds_are_unique = base_seeds.windows(2).all(|adjacent| adjacent[0] != adjacent[1]);
+    let has_enough_pairs = family::min_p_value(base_seeds.len(), new_seeds.len(), Design::Paired) <= alpha;
+    let design = if base_seeds == new_seeds && seeds_are_unique && has_enough_pairs {
         Design::Paired
     } else {
         Design::Free
@@ -250,8 +250,8 @@ fn arranged<'a>(
 
 fn runs(entries: &[&Entry]) -> Runs {
     let count = |valid: Validity| {
-        let these = entries.iter().filter(|entry| entry.results.valid == valid);
-        these.count()
+        let matching = entries.iter().filter(|entry| entry.results.valid == valid);
+        matching.count()
     };
     Runs {
         paths: entries.iter().map(|entry| entry.path.clone()).collect(),

@@ -139,39 +139,39 @@ pub(super) fn rows(
         let readings = side.iter().map(|entry| metric.reading(&entry.results));
         readings.collect()
     };
-    let all = metrics::ALL.iter().map(|metric| Compared {
+    let all = metrics::ALL.iter().map(|metric| MetricSamples {
         metric,
         design,
         base: values(base, metric),
         new: values(new, metric),
     });
-    let all: Vec<Compared> = all.filter(Compared::is_measured).collect();
+    let all: Vec<MetricSamples> = all.filter(MetricSamples::is_measured).collect();
     // Metrics that cannot be tested are excluded from the multiple-testing correction.
     let refusals: Vec<Option<String>> = all
         .iter()
-        .map(|compared| {
+        .map(|samples| {
             refused
                 .map(str::to_owned)
-                .or_else(|| compared.refusal(alpha))
+                .or_else(|| samples.refusal(alpha))
         })
         .collect();
     let comparable: Vec<Measure> = all
         .iter()
         .zip(&refusals)
         .filter(|(_, refusal)| refusal.is_none())
-        .map(|(compared, _)| compared.measure())
+        .map(|(samples, _)| samples.measure())
         .collect();
     let mut p = family::corrected(&comparable, (base.len(), new.len()), design, SEED).into_iter();
     all.iter()
         .zip(refusals)
-        .map(|(compared, refusal)| match refusal {
-            Some(reason) => compared.row(None, reason, alpha),
-            None => compared.row(p.next(), String::new(), alpha),
+        .map(|(samples, refusal)| match refusal {
+            Some(reason) => samples.row(None, reason, alpha),
+            None => samples.row(p.next(), String::new(), alpha),
         })
         .collect()
 }
 
-struct Compared<'a> {
+struct MetricSamples<'a> {
     metric: &'a Metric,
     /// In a paired design, the runs of a pair have the same index.
     design: Design,
@@ -179,7 +179,7 @@ struct Compared<'a> {
     new: Vec<Option<Reading>>,
 }
 
-impl Compared<'_> {
+impl MetricSamples<'_> {
     fn is_measured(&self) -> bool {
         self.base.iter().chain(&self.new).any(Option::is_some)
     }
@@ -194,7 +194,7 @@ impl Compared<'_> {
     fn scaled(&self) -> (Vec<Option<f64>>, Vec<Option<f64>>) {
         let all = [&self.base[..], &self.new].concat();
         let mut base = if self.is_exact() {
-            all.iter().map(|one| one.map(Reading::known)).collect()
+            all.iter().map(|reading| reading.map(Reading::known)).collect()
         } else {
             censored::scores(&all)
         };
@@ -209,14 +209,14 @@ impl Compared<'_> {
 
     fn refusal(&self, alpha: f64) -> Option<String> {
         let (base, new) = (present(&self.base).len(), present(&self.new).len());
-        let (ours, theirs) = self.sides();
-        let (ours, theirs) = (ours.len(), theirs.len());
+        let (base_values, new_values) = self.sides();
+        let (base_count, new_count) = (base_values.len(), new_values.len());
         match (base, new) {
             (0, _) => Some("not measured in the base runs".into()),
             (_, 0) => Some("not measured in the new runs".into()),
-            _ => too_few(ours, theirs, self.design, alpha).map(|_| match self.design {
+            _ => too_few(base_count, new_count, self.design, alpha).map(|_| match self.design {
                 Design::Free => format!("measured in too few runs: {base} and {new}"),
-                Design::Paired => format!("measured in too few pairs: {ours}"),
+                Design::Paired => format!("measured in too few pairs: {base_count}"),
             }),
         }
     }
@@ -331,8 +331,8 @@ fn change(base: &[f64], new: &[f64], design: Design) -> Option<Change> {
     let interval = match design {
         Design::Free => student::difference(&a, &b, CONFIDENCE),
         Design::Paired => {
-            let steps: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
-            student::mean_interval(&steps, CONFIDENCE)
+            let differences: Vec<f64> = a.iter().zip(&b).map(|(a, b)| b - a).collect();
+            student::mean_interval(&differences, CONFIDENCE)
         }
     };
     Some(if positive {

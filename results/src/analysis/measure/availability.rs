@@ -80,11 +80,11 @@ pub(crate) fn served(probe: &Probe, method: &Method) -> bool {
 /// Returns the fraction of the probes before the first fault that went to servers which accept writes. A server is
 /// considered to reject writes if none succeeded and most of its responses were timely.
 fn taking_writes(recorded: &Recorded) -> f64 {
-    let broken = recorded.faults.iter().map(|record| record.time).min();
-    let broken = broken.unwrap_or(u64::MAX);
+    let first_fault_at = recorded.faults.iter().map(|record| record.time).min();
+    let first_fault_at = first_fault_at.unwrap_or(u64::MAX);
     let method = &recorded.method;
     let mut nodes: BTreeMap<&str, Writes> = BTreeMap::new();
-    for probe in in_load(recorded).filter(|probe| probe.done < broken) {
+    for probe in in_load(recorded).filter(|probe| probe.done < first_fault_at) {
         let node = nodes.entry(&probe.node).or_default();
         node.probes += 1;
         if probe.write {
@@ -95,10 +95,10 @@ fn taking_writes(recorded: &Recorded) -> f64 {
         }
     }
     let all: u64 = nodes.values().map(|node| node.probes).sum();
-    let taking = nodes.values().filter(|node| !node.rejects_writes());
-    let taking: u64 = taking.map(|node| node.probes).sum();
+    let writable = nodes.values().filter(|node| !node.rejects_writes());
+    let writable: u64 = writable.map(|node| node.probes).sum();
     if nodes.values().any(|node| node.served > 0) {
-        taking as f64 / all as f64
+        writable as f64 / all as f64
     } else {
         1.0
     }
@@ -140,13 +140,13 @@ pub(crate) fn service_method(recorded: &Recorded) -> Method {
 pub(super) fn availability(recorded: &Recorded) -> Availability {
     let method = &recorded.method;
     let service = service_method(recorded);
-    let one_node = Method {
+    let per_node = Method {
         window: service.window,
         ..*method
     };
     let all: Vec<&Probe> = recorded.probes.iter().collect();
     let group = |name: fn(&Probe) -> String, method: &Method| {
-        let groups = recorded.probes.iter().into_group_map_by(|one| name(one));
+        let groups = recorded.probes.iter().into_group_map_by(|probe| name(probe));
         groups
             .into_iter()
             .map(|(name, probes)| (name, lane(&probes, recorded, method)))
@@ -159,7 +159,7 @@ pub(super) fn availability(recorded: &Recorded) -> Availability {
             |probe| connection_name(probe.connection).to_owned(),
             &service,
         ),
-        by_node: group(|probe| probe.node.clone(), &one_node),
+        by_node: group(|probe| probe.node.clone(), &per_node),
         resolution_ms: ms(method.probe_interval),
         window_ms: ms(service.window),
         threshold: method.threshold,
@@ -211,31 +211,31 @@ pub(crate) fn outages(probes: &[&Probe], method: &Method) -> Outages {
     let window = method.window.max(1);
     let mut intervals = Vec::new();
     // Scheduled times of the first and the last unserved probe of the current outage.
-    let mut open: Option<(u64, u64)> = None;
+    let mut current_outage: Option<(u64, u64)> = None;
     for chunk in sorted.chunk_by(|a, b| a.intended / window == b.intended / window) {
         let in_time = chunk.iter().filter(|probe| served(probe, method)).count();
-        let under = (in_time as f64) < method.threshold * chunk.len() as f64;
+        let is_below_threshold = (in_time as f64) < method.threshold * chunk.len() as f64;
         let mut missed = chunk.iter().filter(|probe| !served(probe, method));
         let first_missed = missed.next().map(|probe| probe.intended);
         let last_missed = missed
             .next_back()
             .map(|probe| probe.intended)
             .or(first_missed);
-        match (open, under) {
-            (None, true) => open = first_missed.zip(last_missed),
-            (Some((from, _)), true) => open = Some((from, last_missed.unwrap_or(from))),
+        match (current_outage, is_below_threshold) {
+            (None, true) => current_outage = first_missed.zip(last_missed),
+            (Some((from, _)), true) => current_outage = Some((from, last_missed.unwrap_or(from))),
             (Some((from, last)), false) => {
-                let back = sorted
+                let recovered_at = sorted
                     .iter()
                     .find(|probe| probe.intended > last && served(probe, method))
                     .map_or(last, |probe| probe.intended);
-                intervals.push((from, back, true));
-                open = None;
+                intervals.push((from, recovered_at, true));
+                current_outage = None;
             }
             (None, false) => {}
         }
     }
-    if let Some((from, last)) = open {
+    if let Some((from, last)) = current_outage {
         intervals.push((from, last + method.probe_interval, false));
     }
     Outages::from_intervals(
@@ -282,8 +282,8 @@ impl Outages {
             .filter(move |probe| ms(probe.intended) >= from_ms);
         let served_again = after.clone().filter(|probe| served(probe, method));
         let missed = after.map(|probe| probe.intended + method.probe_interval);
-        if let Some(back) = served_again.map(|probe| probe.intended).min() {
-            last.to_ms = ms(back);
+        if let Some(recovered_at) = served_again.map(|probe| probe.intended).min() {
+            last.to_ms = ms(recovered_at);
             last.ended = true;
         } else if let Some(end) = missed.max() {
             last.to_ms = ms(end);
@@ -312,7 +312,7 @@ mod tests {
         }
     }
 
-    fn outages_of(probes: &[Probe]) -> Outages {
+    fn find_outages(probes: &[Probe]) -> Outages {
         outages(&probes.iter().collect::<Vec<_>>(), &Method::default())
     }
 
@@ -321,7 +321,7 @@ mod tests {
         let probes: Vec<Probe> = (0..100)
             .map(|n| probe(n * 20, 1, !(20..45).contains(&n)))
             .collect();
-        let found = outages_of(&probes);
+        let found = find_outages(&probes);
         assert_eq!(found.count, 1);
         assert_eq!(found.longest_ms, 500.0);
         assert_eq!(found.intervals[0].from_ms, 400.0);
@@ -338,7 +338,7 @@ mod tests {
             })
             .collect();
         // Probes scheduled less than `late` before the end of the stall were served in time.
-        let found = outages_of(&probes);
+        let found = find_outages(&probes);
         assert_eq!(found.count, 1);
         assert_eq!(found.intervals[0].from_ms, 400.0);
         assert_eq!(found.intervals[0].to_ms, 660.0);
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn one_lost_probe_in_a_good_window_is_no_outage() {
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 20, 1, n != 50)).collect();
-        assert_eq!(outages_of(&probes).count, 0);
+        assert_eq!(find_outages(&probes).count, 0);
     }
 
     #[test]
@@ -416,7 +416,7 @@ mod tests {
     #[test]
     fn an_ongoing_outage_is_marked_as_not_ended() {
         let probes: Vec<Probe> = (0..100).map(|n| probe(n * 20, 1, n < 50)).collect();
-        let found = outages_of(&probes);
+        let found = find_outages(&probes);
         assert_eq!(found.longest_ms, 1_000.0);
         assert!(!found.intervals[0].ended);
     }

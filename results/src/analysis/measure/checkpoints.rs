@@ -54,7 +54,7 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
     Checkpoints {
         measured: by_node
             .values()
-            .any(|one| one.chain_longest > 0 || one.bytes_written > 0),
+            .any(|node_metrics| node_metrics.chain_longest > 0 || node_metrics.bytes_written > 0),
         all: CheckpointMetrics::sum(by_node.values()),
         by_node,
     }
@@ -63,35 +63,35 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
 impl CheckpointMetrics {
     /// Computes the metrics of one node. `before` is the sample that holds the initial values of the counters.
     fn from_samples(before: Option<&Sample>, samples: &[&Sample]) -> Self {
-        let grown = |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);
+        let increase = |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);
         let pauses = samples.iter().map(|s| s.checkpoint_longest_pause_us);
         let chains = || samples.iter().map(|sample| sample.checkpoint_chain);
         Self {
-            written: grown(|sample| sample.checkpoints_written.unwrap_or_default()),
-            bytes_written: grown(|sample| sample.checkpoint_bytes_written),
-            bytes_changed: grown(|sample| sample.checkpoint_bytes_changed),
+            written: increase(|sample| sample.checkpoints_written.unwrap_or_default()),
+            bytes_written: increase(|sample| sample.checkpoint_bytes_written),
+            bytes_changed: increase(|sample| sample.checkpoint_bytes_changed),
             write_amplification: None,
             chain_longest: chains().max().unwrap_or_default(),
             chain_last: chains().next_back().unwrap_or_default(),
             longest_pause_us: pauses.fold(0.0, f64::max),
         }
-        .amplified()
+        .with_write_amplification()
     }
 
-    fn sum<'a>(of: impl Iterator<Item = &'a Self>) -> Self {
-        of.fold(Self::default(), |all, one| Self {
-            written: all.written + one.written,
-            bytes_written: all.bytes_written + one.bytes_written,
-            bytes_changed: all.bytes_changed + one.bytes_changed,
+    fn sum<'a>(nodes_metrics: impl Iterator<Item = &'a Self>) -> Self {
+        nodes_metrics.fold(Self::default(), |all, node_metrics| Self {
+            written: all.written + node_metrics.written,
+            bytes_written: all.bytes_written + node_metrics.bytes_written,
+            bytes_changed: all.bytes_changed + node_metrics.bytes_changed,
             write_amplification: None,
-            chain_longest: all.chain_longest.max(one.chain_longest),
-            chain_last: all.chain_last.max(one.chain_last),
-            longest_pause_us: all.longest_pause_us.max(one.longest_pause_us),
+            chain_longest: all.chain_longest.max(node_metrics.chain_longest),
+            chain_last: all.chain_last.max(node_metrics.chain_last),
+            longest_pause_us: all.longest_pause_us.max(node_metrics.longest_pause_us),
         })
-        .amplified()
+        .with_write_amplification()
     }
 
-    fn amplified(mut self) -> Self {
+    fn with_write_amplification(mut self) -> Self {
         let changed = self.bytes_changed as f64;
         self.write_amplification = (self.bytes_changed > 0)
             .then(|| (self.bytes_written as f64 / changed * 1e3).round() / 1e3);

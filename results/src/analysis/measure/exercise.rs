@@ -1,5 +1,4 @@
-//! Lists what a run could have exercised but did not. A check that never met the case it exists for proves nothing
-//! about that case.
+//! Lists what a run could have exercised but did not. A check proves nothing about a case that never occurred.
 //!
 //! Each gap is one sentence that starts with its topic. Gaps do not change the verdict; mandatory coverage is enforced
 //! by [`super::gates`].
@@ -77,26 +76,26 @@ fn clients(recorded: &Recorded) -> Vec<String> {
 /// Returns whether a write was ever concurrent with another operation on the same key. An operation without a single
 /// key conflicts with all keys.
 fn has_conflict(recorded: &Recorded) -> bool {
-    let mut open: HashMap<_, (Option<&Key>, bool)> = HashMap::new();
+    let mut pending: HashMap<_, (Option<&Key>, bool)> = HashMap::new();
     for event in &recorded.history.events {
         match event.phase {
             Phase::Invoke => {
                 let (key, writes) = (event.op.key(), !event.op.is_read_only());
-                let meets = |other: &(Option<&Key>, bool)| {
-                    let is_same = match (key, other.0) {
-                        (Some(own), Some(others)) => own == others,
+                let conflicts = |other: &(Option<&Key>, bool)| {
+                    let is_same_key = match (key, other.0) {
+                        (Some(this_key), Some(other_key)) => this_key == other_key,
                         _ => true,
                     };
-                    is_same && (writes || other.1)
+                    is_same_key && (writes || other.1)
                 };
-                if open.values().any(meets) {
+                if pending.values().any(conflicts) {
                     return true;
                 }
-                open.insert(event.process, (key, writes));
+                pending.insert(event.process, (key, writes));
             }
             // An indeterminate operation may still take effect, but its client no longer waits for it.
             _ => {
-                open.remove(&event.process);
+                pending.remove(&event.process);
             }
         }
     }
@@ -239,8 +238,8 @@ mod tests {
             event(1, cas(), Phase::Invoke),
             event(1, cas(), Phase::Ok(Ret::Done)),
         ]));
-        let about: Vec<&str> = gaps.iter().filter_map(|s| s.split(':').next()).collect();
-        assert_eq!(about, ["Conditions", "Unknown outcomes", "Concurrency"]);
+        let topics: Vec<&str> = gaps.iter().filter_map(|s| s.split(':').next()).collect();
+        assert_eq!(topics, ["Conditions", "Unknown outcomes", "Concurrency"]);
     }
 
     #[test]
@@ -270,7 +269,7 @@ mod tests {
 
     #[test]
     fn a_single_leader_means_that_elections_were_not_exercised() {
-        let lead = |term| Sample {
+        let leader_sample = |term| Sample {
             up: true,
             node: "n1".into(),
             status: ServerStatus {
@@ -281,12 +280,12 @@ mod tests {
             ..Sample::default()
         };
         let mut recorded = recorded(Vec::new());
-        recorded.samples = vec![lead(1), lead(1)];
+        recorded.samples = vec![leader_sample(1), leader_sample(1)];
         let changed = |recorded: &Recorded| {
             !servers(recorded, &[]).contains(&"Elections: the leader never changed.".to_owned())
         };
         assert!(!changed(&recorded));
-        recorded.samples.push(lead(2));
+        recorded.samples.push(leader_sample(2));
         assert!(changed(&recorded));
     }
 }

@@ -100,7 +100,7 @@ impl FaultLifecycle {
             .is_some_and(|(from, time)| (from..end).contains(&time))
     }
 
-    fn begin(record: &FaultRecord) -> Self {
+    fn from_first_record(record: &FaultRecord) -> Self {
         Self {
             id: record.fault,
             kind: record.kind.clone(),
@@ -113,7 +113,7 @@ impl FaultLifecycle {
         }
     }
 
-    fn take(&mut self, record: &FaultRecord) {
+    fn apply_record(&mut self, record: &FaultRecord) {
         match record.step {
             Step::Intend => {}
             Step::Effective => {
@@ -161,69 +161,69 @@ fn title(kind: &str, variant: &str) -> String {
 
 /// Returns the faults in the order of their first journal entry, each with the window that is attributed to it.
 pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
-    let mut lives: Vec<FaultLifecycle> = Vec::new();
+    let mut fault_lifecycles: Vec<FaultLifecycle> = Vec::new();
     for record in recorded.faults.iter().filter(|record| !record.is_exit()) {
-        let at = match lives.iter().position(|life| life.id == record.fault) {
+        let at = match fault_lifecycles.iter().position(|lifecycle| lifecycle.id == record.fault) {
             Some(at) => at,
             None => {
-                lives.push(FaultLifecycle::begin(record));
-                lives.len() - 1
+                fault_lifecycles.push(FaultLifecycle::from_first_record(record));
+                fault_lifecycles.len() - 1
             }
         };
-        lives[at].take(record);
+        fault_lifecycles[at].apply_record(record);
     }
-    let all = lives.clone();
-    for life in &mut lives {
+    let all = fault_lifecycles.clone();
+    for lifecycle in &mut fault_lifecycles {
         for other in &all {
-            let was_first = other.is_in_force_at(life.effective);
-            if other.id != life.id && (was_first || life.is_in_force_at(other.effective)) {
-                life.together.push(other.id);
-                life.already_hit
-                    .extend(other.targets.iter().filter(|_| was_first).cloned());
+            let was_already_active = other.is_in_force_at(lifecycle.effective);
+            if other.id != lifecycle.id && (was_already_active || lifecycle.is_in_force_at(other.effective)) {
+                lifecycle.together.push(other.id);
+                lifecycle.already_hit
+                    .extend(other.targets.iter().filter(|_| was_already_active).cloned());
             }
         }
-        let from = life.effective.unwrap_or(life.intend);
+        let from = lifecycle.effective.unwrap_or(lifecycle.intend);
         let ends_window = |other: &&FaultLifecycle| {
             other.counts_toward_rto()
-                || !life.counts_toward_rto()
-                || !life.together.contains(&other.id)
+                || !lifecycle.counts_toward_rto()
+                || !lifecycle.together.contains(&other.id)
         };
         let starts = all
             .iter()
             .filter(ends_window)
             .filter_map(|other| Some((other.effective?, other.id)));
         let next = starts.filter(|(time, _)| *time > from).min();
-        life.next = next.map(|(_, id)| id);
-        life.window_end = next.map_or(recorded.marks.end, |(time, _)| time);
+        lifecycle.next = next.map(|(_, id)| id);
+        lifecycle.window_end = next.map_or(recorded.marks.end, |(time, _)| time);
     }
-    lives
+    fault_lifecycles
 }
 
-pub(super) fn summaries(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec<FaultSummary> {
-    let rtos = rto::measure_each(recorded, lives);
-    lives
+pub(super) fn summaries(recorded: &Recorded, fault_lifecycles: &[FaultLifecycle]) -> Vec<FaultSummary> {
+    let rtos = rto::measure_each(recorded, fault_lifecycles);
+    fault_lifecycles
         .iter()
         .zip(rtos)
-        .map(|(life, rto)| FaultSummary {
-            id: life.id,
-            kind: life.kind.clone(),
-            color: Some(life.traits.color),
-            variant: life.variant.clone(),
-            targets: life.targets.clone(),
-            leader: life.leader.clone(),
-            role: life.role().to_owned(),
-            effective: life.effective.is_some(),
-            healed: life.healed.is_some(),
-            error: life.error.clone(),
-            intend_ms: ms(life.intend),
-            effective_ms: life.effective.map(ms),
-            heal_ms: life.heal.map(ms),
-            healed_ms: life.healed.map(ms),
-            proof: life.proof.clone(),
-            healed_proof: life.healed_proof.clone(),
-            snapshots_installed: returns::snapshots(recorded, lives, life),
-            returns: returns::returns(recorded, lives, life),
-            together: life.together.clone(),
+        .map(|(lifecycle, rto)| FaultSummary {
+            id: lifecycle.id,
+            kind: lifecycle.kind.clone(),
+            color: Some(lifecycle.traits.color),
+            variant: lifecycle.variant.clone(),
+            targets: lifecycle.targets.clone(),
+            leader: lifecycle.leader.clone(),
+            role: lifecycle.role().to_owned(),
+            effective: lifecycle.effective.is_some(),
+            healed: lifecycle.healed.is_some(),
+            error: lifecycle.error.clone(),
+            intend_ms: ms(lifecycle.intend),
+            effective_ms: lifecycle.effective.map(ms),
+            heal_ms: lifecycle.heal.map(ms),
+            healed_ms: lifecycle.healed.map(ms),
+            proof: lifecycle.proof.clone(),
+            healed_proof: lifecycle.healed_proof.clone(),
+            snapshots_installed: returns::snapshots(recorded, fault_lifecycles, lifecycle),
+            returns: returns::returns(recorded, fault_lifecycles, lifecycle),
+            together: lifecycle.together.clone(),
             rto,
         })
         .collect()

@@ -32,10 +32,10 @@ pub fn overall<'a>(
     checks.unwrap_or(Validity::Unknown).max(gates)
 }
 
-/// Returns the check with the `wanted` verdict that best explains the others.
+/// Returns the check with the verdict `validity` that is most likely the root cause of the others.
 pub(crate) fn deciding_check(
     verdicts: &BTreeMap<String, Verdict>,
-    wanted: Validity,
+    validity: Validity,
 ) -> Option<(&String, &Verdict)> {
     // A bad backup or a server that does not recover explains the failures of most other checks, and any of them explains an outage.
     let rank = |name: &str| {
@@ -45,7 +45,7 @@ pub(crate) fn deciding_check(
             name == "availability",
         )
     };
-    let matching = verdicts.iter().filter(|(_, v)| v.valid == wanted);
+    let matching = verdicts.iter().filter(|(_, v)| v.valid == validity);
     matching.min_by_key(|(name, _)| rank(name))
 }
 
@@ -55,14 +55,14 @@ pub fn overall_reason(
     gates: &BTreeMap<String, Gate>,
     faults: &[FaultSummary],
 ) -> String {
-    for wanted in [Validity::Invalid, Validity::Unknown] {
-        if let Some((name, verdict)) = deciding_check(verdicts, wanted) {
+    for validity in [Validity::Invalid, Validity::Unknown] {
+        if let Some((name, verdict)) = deciding_check(verdicts, validity) {
             return match verdict.headline() {
                 Some(headline) => headline.to_owned(),
                 None => format!("{name}: {}", verdict.reason),
             };
         }
-        if wanted == Validity::Unknown
+        if validity == Validity::Unknown
             && let Some((name, gate)) = gates.iter().find(|(_, gate)| !gate.passed)
         {
             return format!("{name}: {}", gate.reason);
@@ -82,7 +82,7 @@ pub fn overall_reason(
 
 pub(super) fn gates(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     faults: &[FaultSummary],
     ops: &Ops,
 ) -> BTreeMap<String, Gate> {
@@ -91,22 +91,22 @@ pub(super) fn gates(
         ("enough-operations", enough_operations(recorded, ops)),
         ("checkers-ran", checkers_ran(recorded)),
         // Faults took effect, were healed, and achieved their purpose.
-        ("faults-injected", faults_injected(recorded, lives)),
-        ("every-fault-effective", every_fault_effective(lives)),
-        ("every-fault-healed", every_fault_healed(lives)),
+        ("faults-injected", faults_injected(recorded, lifecycles)),
+        ("every-fault-effective", every_fault_effective(lifecycles)),
+        ("every-fault-healed", every_fault_healed(lifecycles)),
         (
             "lag-installs-snapshot",
-            lag_installs_snapshot(recorded, lives),
+            lag_installs_snapshot(recorded, lifecycles),
         ),
     ];
     // These apply only if the system can be probed.
-    let watched = [
+    let probe_gates = [
         ("probes-recorded", probes_recorded(recorded)),
         ("recovery-observed", recovery_observed(faults)),
     ];
     gates
         .into_iter()
-        .chain(watched.into_iter().filter(|_| !recorded.run.unprobed))
+        .chain(probe_gates.into_iter().filter(|_| !recorded.run.unprobed))
         .map(|(name, gate)| (name.to_owned(), gate))
         .collect()
 }
@@ -132,14 +132,14 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
         };
     }
     let expected = recorded.run.expected_checks.iter();
-    let silent = expected.filter(|name| !verdicts.contains_key(*name));
-    let silent = silent.map(|name| format!("{name} did not run"));
-    Gate::unless(silent, "every checker gave its verdict")
+    let missing = expected.filter(|name| !verdicts.contains_key(*name));
+    let missing = missing.map(|name| format!("{name} did not run"));
+    Gate::from_problems(missing, "every checker gave its verdict")
 }
 
-fn faults_injected(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate {
+fn faults_injected(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
     let requested = recorded.run.faults_asked;
-    let effective = lives.iter().filter(|life| life.effective.is_some()).count();
+    let effective = lifecycles.iter().filter(|lifecycle| lifecycle.effective.is_some()).count();
     Gate {
         passed: requested == 0 || effective > 0,
         reason: match requested {
@@ -152,29 +152,29 @@ fn faults_injected(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate {
     }
 }
 
-fn every_fault_effective(lives: &[FaultLifecycle]) -> Gate {
-    let idle = lives
+fn every_fault_effective(lifecycles: &[FaultLifecycle]) -> Gate {
+    let ineffective = lifecycles
         .iter()
-        .filter(|life| life.effective.is_none() && life.error.as_deref() != Some(RUN_STOPPED));
-    let idle =
-        idle.map(|life| describe_fault(life, life.error.as_deref().unwrap_or("never confirmed")));
-    Gate::unless(idle, "every fault injected has its proof")
+        .filter(|lifecycle| lifecycle.effective.is_none() && lifecycle.error.as_deref() != Some(RUN_STOPPED));
+    let ineffective =
+        ineffective.map(|lifecycle| describe_fault(lifecycle, lifecycle.error.as_deref().unwrap_or("never confirmed")));
+    Gate::from_problems(ineffective, "every fault injected has its proof")
 }
 
-fn every_fault_healed(lives: &[FaultLifecycle]) -> Gate {
-    let broken = lives
+fn every_fault_healed(lifecycles: &[FaultLifecycle]) -> Gate {
+    let unhealed = lifecycles
         .iter()
-        .filter(|life| life.effective.is_some() && life.healed.is_none());
+        .filter(|lifecycle| lifecycle.effective.is_some() && lifecycle.healed.is_none());
     let no_reason = "no heal was recorded";
-    let broken =
-        broken.map(|life| describe_fault(life, life.error.as_deref().unwrap_or(no_reason)));
-    Gate::unless(broken, "every fault was healed")
+    let unhealed =
+        unhealed.map(|lifecycle| describe_fault(lifecycle, lifecycle.error.as_deref().unwrap_or(no_reason)));
+    Gate::from_problems(unhealed, "every fault was healed")
 }
 
-fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate {
-    let lags = lives
+fn lag_installs_snapshot(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
+    let lags = lifecycles
         .iter()
-        .filter(|life| life.traits.forces_image && life.effective.is_some());
+        .filter(|lifecycle| lifecycle.traits.forces_image && lifecycle.effective.is_some());
     let all_installed = match lags.clone().count() {
         0 => "no lag fault was injected".to_owned(),
         n => format!(
@@ -182,20 +182,20 @@ fn lag_installs_snapshot(recorded: &Recorded, lives: &[FaultLifecycle]) -> Gate 
             pluralize(n, "lag fault")
         ),
     };
-    let plain = lags.filter(|life| returns::snapshots(recorded, lives, life) == 0);
-    let plain = plain.map(|life| {
-        let what = if life.proof.contains_key("missed_bytes") {
+    let without_snapshot = lags.filter(|lifecycle| returns::snapshots(recorded, lifecycles, lifecycle) == 0);
+    let without_snapshot = without_snapshot.map(|lifecycle| {
+        let what = if lifecycle.proof.contains_key("missed_bytes") {
             "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or add the \
              section `snapshots` to its description (docs/membership.md)"
-        } else if life.healed_proof.contains_key("images_installed") {
+        } else if lifecycle.healed_proof.contains_key("images_installed") {
             "the server caught up but counted no InstallSnapshot; write more, so that appends queued for it cannot \
              close the gap"
         } else {
             "the server counted no InstallSnapshot"
         };
-        describe_fault(life, what)
+        describe_fault(lifecycle, what)
     });
-    Gate::unless(plain, &all_installed)
+    Gate::from_problems(without_snapshot, &all_installed)
 }
 
 fn probes_recorded(recorded: &Recorded) -> Gate {
@@ -207,26 +207,26 @@ fn probes_recorded(recorded: &Recorded) -> Gate {
 }
 
 fn recovery_observed(faults: &[FaultSummary]) -> Gate {
-    let unseen = faults.iter().filter(|fault| {
+    let unobserved = faults.iter().filter(|fault| {
         let rto = fault.rto.as_ref();
         rto.is_some_and(|rto| rto.due && rto.first_success_ms.is_none() && rto.censored.is_empty())
     });
-    let unseen = unseen.map(|fault| {
+    let unobserved = unobserved.map(|fault| {
         format!(
             "fault {} ({}): no probe was sent after it",
             fault.id,
             fault.title()
         )
     });
-    Gate::unless(
-        unseen,
+    Gate::from_problems(
+        unobserved,
         "every fault that took the leader or the majority away was watched by probes",
     )
 }
 
 impl Gate {
     /// Returns a gate that passes with the reason `otherwise` if there are no problems, and else lists the first few.
-    fn unless(problems: impl Iterator<Item = String>, otherwise: &str) -> Self {
+    fn from_problems(problems: impl Iterator<Item = String>, otherwise: &str) -> Self {
         const MAX_SHOWN: usize = 3;
         let problems: Vec<String> = problems.collect();
         Self {
@@ -244,11 +244,11 @@ impl Gate {
     }
 }
 
-fn describe_fault(life: &FaultLifecycle, what: &str) -> String {
+fn describe_fault(lifecycle: &FaultLifecycle, what: &str) -> String {
     format!(
         "fault {} ({} {}): {what}",
-        life.id,
-        life.title(),
-        life.targets.join(" ")
+        lifecycle.id,
+        lifecycle.title(),
+        lifecycle.targets.join(" ")
     )
 }

@@ -10,12 +10,12 @@ pub(crate) fn growth<'a>(
     counter: impl Fn(&Sample) -> u64,
 ) -> u64 {
     let mut last = before;
-    let mut grown = 0;
+    let mut total = 0;
     for sample in samples.filter(|sample| sample.up) {
-        grown += increase(last, sample, &counter);
+        total += increase(last, sample, &counter);
         last = Some(sample);
     }
-    grown
+    total
 }
 
 /// Returns the increase of a counter between two consecutive samples of one node.
@@ -65,21 +65,21 @@ mod tests {
             sample(10, 1),
             sample(60, 4),
         ];
-        let of = |before, samples: &[Sample]| {
+        let total_growth = |before, samples: &[Sample]| {
             growth(before, samples.iter(), |sample| {
                 sample.checkpoint_bytes_written
             })
         };
-        assert_eq!(of(None, &samples), 9);
-        assert_eq!(of(Some(&samples[0]), &samples[1..]), 6);
-        assert_eq!(of(None, &[]), 0);
+        assert_eq!(total_growth(None, &samples), 9);
+        assert_eq!(total_growth(Some(&samples[0]), &samples[1..]), 6);
+        assert_eq!(total_growth(None, &[]), 0);
         // Without an uptime, only the counter shows the restart.
-        assert_eq!(of(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]), 8);
+        assert_eq!(total_growth(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]), 8);
         // The second process has a longer uptime than the first had, but started after the first sample.
         let later = Sample {
             time: 1_000_000_000,
             ..sample(400, 1)
         };
-        assert_eq!(of(None, &[sample(300, 1), later]), 2);
+        assert_eq!(total_growth(None, &[sample(300, 1), later]), 2);
     }
 }

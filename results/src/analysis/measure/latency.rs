@@ -33,13 +33,13 @@ pub(crate) struct Completion<'a> {
 
 /// Returns the completed operations in completion order.
 pub(crate) fn completions(recorded: &Recorded) -> impl Iterator<Item = Completion<'_>> {
-    let mut open = HashMap::new();
+    let mut pending = HashMap::new();
     recorded.history.events.iter().filter_map(move |event| {
         if event.phase == Phase::Invoke {
-            open.insert(event.process, event.time);
+            pending.insert(event.process, event.time);
             return None;
         }
-        let invoked = open.remove(&event.process)?;
+        let invoked = pending.remove(&event.process)?;
         Some(Completion {
             at: event.time,
             latency: event.time.saturating_sub(invoked),
@@ -60,8 +60,8 @@ pub(crate) fn successes(recorded: &Recorded) -> Vec<(u64, u64)> {
 pub(super) fn latency(recorded: &Recorded) -> Latency {
     let mut operations: BTreeMap<&str, Latencies> = BTreeMap::new();
     let mut probes: BTreeMap<&str, Latencies> = BTreeMap::new();
-    fn record<'a>(of: &mut BTreeMap<&'a str, Latencies>, name: &'a str, nanoseconds: u64) {
-        of.entry(name)
+    fn record<'a>(histograms: &mut BTreeMap<&'a str, Latencies>, name: &'a str, nanoseconds: u64) {
+        histograms.entry(name)
             .or_insert_with(Latencies::new)
             .record(nanoseconds);
     }
@@ -72,16 +72,16 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
         }
     }
     for probe in in_load(recorded).filter(|probe| probe.ok) {
-        let took = probe.done.saturating_sub(probe.intended);
+        let latency_ns = probe.done.saturating_sub(probe.intended);
         record(
             &mut probes,
             if probe.write { "write" } else { "read" },
-            took,
+            latency_ns,
         );
-        record(&mut probes, connection_name(probe.connection), took);
+        record(&mut probes, connection_name(probe.connection), latency_ns);
     }
-    let quantiles = |of: BTreeMap<&str, Latencies>| {
-        of.into_iter()
+    let quantiles = |histograms: BTreeMap<&str, Latencies>| {
+        histograms.into_iter()
             .map(|(name, latencies)| (name.to_owned(), latencies.quantiles()))
             .collect()
     };

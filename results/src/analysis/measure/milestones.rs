@@ -109,7 +109,7 @@ impl MilestoneKind {
 /// Returns the milestones of an effective fault, in the order of [`MilestoneKind::ALL`].
 pub(super) fn milestones(
     method: &Method,
-    life: &FaultLifecycle,
+    lifecycle: &FaultLifecycle,
     rto: &Rto,
     steady: &Steady,
     first_failure: Option<u64>,
@@ -117,9 +117,9 @@ pub(super) fn milestones(
     let probe = ms(method.probe_interval);
     let sample = ms(method.sample_interval);
     let window = ms(method.hold / 10);
-    let step = |time: Option<u64>| Some(ms_between(life.effective?, time?));
+    let since_t0 = |time: Option<u64>| Some(ms_between(lifecycle.effective?, time?));
     let no_outage = "no request failed because of it, as far as probes could see";
-    let served = |of: Option<f64>, name: &str| match of {
+    let first_success_at = |measured: Option<f64>, name: &str| match measured {
         _ if rto.below_resolution => Err(no_outage.to_owned()),
         // Probes failed only on the other kind of connection.
         Some(0.0) => Err("no such request failed because of the fault".to_owned()),
@@ -130,20 +130,20 @@ pub(super) fn milestones(
         )),
         None => Err("no such probe was sent".to_owned()),
     };
-    let from_status = |of: Option<f64>, what: &str| match (of, rto.due) {
+    let from_status = |measured: Option<f64>, what: &str| match (measured, rto.due) {
         (Some(after), _) => Ok(after),
         (None, false) => Err("the fault hit neither the leader nor a majority".to_owned()),
         (None, true) => Err(what.to_owned()),
     };
-    let back = |of: Option<u64>| {
+    let recovered_at = |measured: Option<u64>| {
         let no_reason = || "not before the next fault or the end of the run".to_owned();
-        of.map(ms)
+        measured.map(ms)
             .ok_or_else(|| steady.reason.clone().unwrap_or_else(no_reason))
     };
     let elected = rto
         .elect_ms
         .map(|after| rto.detect_ms.unwrap_or_default() + after);
-    let rejoined = step(life.heal)
+    let rejoined = since_t0(lifecycle.heal)
         .zip(rto.rejoin_ms)
         .map(|(heal, after)| heal + after);
     let not_rejoined = || {
@@ -151,7 +151,7 @@ pub(super) fn milestones(
             .clone()
             .unwrap_or_else(|| "not observed".into())
     };
-    let not_healed = |at: Option<u64>| step(at).ok_or_else(|| "not recorded".to_owned());
+    let recorded_at = |at: Option<u64>| since_t0(at).ok_or_else(|| "not recorded".to_owned());
     MilestoneKind::ALL
         .into_iter()
         .map(|moment| {
@@ -173,17 +173,17 @@ pub(super) fn milestones(
                     sample,
                 ),
                 MilestoneKind::FirstOkNew => {
-                    (served(rto.first_success_new_ms, "first_success_new"), probe)
+                    (first_success_at(rto.first_success_new_ms, "first_success_new"), probe)
                 }
                 MilestoneKind::FirstOkKept => (
-                    served(rto.first_success_kept_ms, "first_success_kept"),
+                    first_success_at(rto.first_success_kept_ms, "first_success_kept"),
                     probe,
                 ),
-                MilestoneKind::FirstWrite => (served(rto.first_write_ms, "first_write"), probe),
-                MilestoneKind::ThroughputBack => (back(steady.throughput), window),
-                MilestoneKind::P99Back => (back(steady.p99), window),
-                MilestoneKind::HealBegun => (not_healed(life.heal), 0.0),
-                MilestoneKind::Healed => (not_healed(life.healed), 0.0),
+                MilestoneKind::FirstWrite => (first_success_at(rto.first_write_ms, "first_write"), probe),
+                MilestoneKind::ThroughputBack => (recovered_at(steady.throughput), window),
+                MilestoneKind::P99Back => (recovered_at(steady.p99), window),
+                MilestoneKind::HealBegun => (recorded_at(lifecycle.heal), 0.0),
+                MilestoneKind::Healed => (recorded_at(lifecycle.healed), 0.0),
                 MilestoneKind::Rejoined => (rejoined.ok_or_else(not_rejoined), sample),
             };
             Milestone {

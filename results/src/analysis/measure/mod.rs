@@ -91,13 +91,13 @@ pub struct Ops {
 
 /// Computes the metrics and the overall verdict of a run.
 pub fn measure(recorded: &Recorded) -> Results {
-    let lives = faults::lifecycles(recorded);
+    let fault_lifecycles = faults::lifecycles(recorded);
     let ops = Ops::from_events(&recorded.history.events);
-    let mut faults = faults::summaries(recorded, &lives);
+    let mut faults = faults::summaries(recorded, &fault_lifecycles);
     faults.iter_mut().for_each(restore::complete);
     let mut run = recorded.run.clone();
     run.not_exercised = exercise::not_exercised(recorded, &faults);
-    let gates = gates::gates(recorded, &lives, &faults, &ops);
+    let gates = gates::gates(recorded, &fault_lifecycles, &faults, &ops);
     let mut results = Results {
         valid: overall(recorded.verdicts.values(), gates.values()),
         reason: overall_reason(&recorded.verdicts, &gates, &faults),

@@ -40,15 +40,15 @@ impl Observed<'_> {
             return None;
         }
         let exact_or_bound =
-            |ms, longer: Option<f64>| Reading::from_parts(ms, longer.map(|ms| ms.max(0.0)));
-        let served = |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
+            |ms, lower_bound: Option<f64>| Reading::from_parts(ms, lower_bound.map(|ms| ms.max(0.0)));
+        let first_success = |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
         match step {
-            RecoveryStep::FirstSuccess => served(rto.first_success_ms, "first_success"),
+            RecoveryStep::FirstSuccess => first_success(rto.first_success_ms, "first_success"),
             RecoveryStep::FirstSuccessPersistent => {
-                served(rto.first_success_kept_ms, "first_success_kept")
+                first_success(rto.first_success_kept_ms, "first_success_kept")
             }
-            RecoveryStep::FirstSuccessNew => served(rto.first_success_new_ms, "first_success_new"),
-            RecoveryStep::FirstWrite => served(rto.first_write_ms, "first_write"),
+            RecoveryStep::FirstSuccessNew => first_success(rto.first_success_new_ms, "first_success_new"),
+            RecoveryStep::FirstWrite => first_success(rto.first_write_ms, "first_write"),
             RecoveryStep::Detect => exact_or_bound(rto.detect_ms, self.detect_bound(fault, rto)),
             RecoveryStep::Elect => exact_or_bound(rto.elect_ms, elect_bound(rto)),
             RecoveryStep::Steady => exact_or_bound(rto.steady_ms, self.steady_bound(fault, rto)),
@@ -63,11 +63,11 @@ impl Observed<'_> {
 
     /// Returns a lower bound on the detection time. A fault can only be detected while it is in force.
     fn detect_bound(&self, fault: &FaultSummary, rto: &Rto) -> Option<f64> {
-        let lasted = fault.heal_ms.zip(fault.effective_ms);
-        let lasted = lasted.map_or(rto.window_ms, |(heal, effective)| heal - effective);
+        let active_ms = fault.heal_ms.zip(fault.effective_ms);
+        let active_ms = active_ms.map_or(rto.window_ms, |(heal, effective)| heal - effective);
         // Servers that never report a leader cannot report its absence either.
-        let led = self.faults.iter().any(|fault| fault.leader.is_some());
-        (led && !self.reporting.is_empty()).then_some(lasted.min(rto.window_ms))
+        let reports_leader = self.faults.iter().any(|fault| fault.leader.is_some());
+        (reports_leader && !self.reporting.is_empty()).then_some(active_ms.min(rto.window_ms))
     }
 
     /// Returns a lower bound on the time to steady state: the start of the last window that could be observed
@@ -77,8 +77,8 @@ impl Observed<'_> {
         let load = super::ms(self.marks.load_end) - fault.effective_ms?;
         let last = load.min(rto.window_ms) - super::ms(self.method.hold);
         // Steady state cannot start before service is restored.
-        let served = self.reading(fault, RecoveryStep::FirstSuccess);
-        Some(served.map_or(last, |served| last.max(served.known())))
+        let first_success = self.reading(fault, RecoveryStep::FirstSuccess);
+        Some(first_success.map_or(last, |first_success| last.max(first_success.known())))
     }
 
     /// Returns a lower bound on the time to catch up: from the start of the heal until the next fault on a target, or
@@ -86,12 +86,12 @@ impl Observed<'_> {
     fn rejoin_bound(&self, fault: &FaultSummary) -> Option<f64> {
         let heal = fault.heal_ms?;
         let from = fault.effective_ms?;
-        let hit = |other: &FaultSummary, node: &String| {
+        let targets_node = |other: &FaultSummary, node: &String| {
             other.id != fault.id && other.targets.contains(node)
         };
         let reporting = |node: &&String| self.reporting.contains(node.as_str());
         let until = fault.targets.iter().filter(reporting).map(|node| {
-            let others = self.faults.iter().filter(|other| hit(other, node));
+            let others = self.faults.iter().filter(|other| targets_node(other, node));
             let later = others.filter_map(|other| other.effective_ms.filter(|at| *at > from));
             later.fold(super::ms(self.marks.end), f64::min)
         });

@@ -93,7 +93,7 @@ impl Distribution {
             p50_ms,
             p95_ms,
             max_ms,
-            cut_off: readings.iter().filter(|one| !one.is_exact()).count() as u64,
+            cut_off: readings.iter().filter(|reading| !reading.is_exact()).count() as u64,
             p50_at_least_ms,
             p95_at_least_ms,
             max_at_least_ms,
@@ -155,9 +155,9 @@ mod tests {
 
     #[test]
     fn a_quantile_on_a_censored_value_is_a_lower_bound() {
-        let ended = [900.0, 1_100.0, 1_200.0].map(Reading::Exactly);
+        let exact_readings = [900.0, 1_100.0, 1_200.0].map(Reading::Exactly);
         let cut_off = [700.0, 800.0, 1_500.0].map(Reading::AtLeast);
-        let d = Distribution::from_readings(ended.into_iter().chain(cut_off));
+        let d = Distribution::from_readings(exact_readings.into_iter().chain(cut_off));
         assert_eq!((d.n, d.cut_off), (6, 3));
         assert_eq!(d.p50(), Some(Reading::Exactly(1_200.0)));
         assert_eq!((d.p95_ms, d.p95_at_least_ms), (None, Some(1_500.0)));

@@ -18,7 +18,7 @@ pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has com
 /// first response after the heal started.
 pub(crate) fn rejoin(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     fault: &FaultLifecycle,
 ) -> Result<u64, String> {
     let heal = fault.heal.ok_or("not healed")?;
@@ -28,7 +28,7 @@ pub(crate) fn rejoin(
     }
     let mut slowest = None;
     for node in &fault.targets {
-        let until = next_on(lives, fault, node).unwrap_or(recorded.marks.end);
+        let until = next_on(lifecycles, fault, node).unwrap_or(recorded.marks.end);
         // Log indexes from before a total loss do not apply to the restored cluster.
         let since = if fault.traits.takes_back { heal } else { 0 };
         slowest = slowest.max(Some(
@@ -51,33 +51,33 @@ fn rejoined_at(
         .filter(|sample| window.contains(&sample.time))
         .peekable();
     let first = reported.peek();
-    let back = first
+    let first_response_at = first
         .ok_or_else(|| format!("{node} did not respond after the heal"))?
         .time;
-    let goal = recorded
+    let commit_index = recorded
         .samples
         .iter()
-        .filter(|sample| sample.up && (since..=back).contains(&sample.time))
+        .filter(|sample| sample.up && (since..=first_response_at).contains(&sample.time))
         .filter_map(|sample| sample.commit)
         .max()
         .ok_or(NO_PROGRESS_REPORTED)?;
     reported
-        .find(|sample| sample.applied >= Some(goal))
+        .find(|sample| sample.applied >= Some(commit_index))
         .map(|sample| sample.time)
         .ok_or_else(|| {
             format!(
-                "{node} had not applied index {goal} before its next fault or the end of the run"
+                "{node} had not applied index {commit_index} before its next fault or the end of the run"
             )
         })
 }
 
 /// Returns the time of the next fault on this node, if any.
-pub(super) fn next_on(lives: &[FaultLifecycle], fault: &FaultLifecycle, node: &str) -> Option<u64> {
+pub(super) fn next_on(lifecycles: &[FaultLifecycle], fault: &FaultLifecycle, node: &str) -> Option<u64> {
     let from = fault.effective.unwrap_or(fault.intend);
-    lives
+    lifecycles
         .iter()
-        .filter(|life| life.id != fault.id && life.targets.iter().any(|t| t == node))
-        .filter_map(|life| life.effective)
+        .filter(|lifecycle| lifecycle.id != fault.id && lifecycle.targets.iter().any(|t| t == node))
+        .filter_map(|lifecycle| lifecycle.effective)
         .filter(|time| *time > from)
         .min()
 }
@@ -98,19 +98,19 @@ pub(crate) fn election(recorded: &Recorded, fault: &FaultLifecycle, t0: u64) -> 
         .map(|sample| sample.term)
         .max()
         .unwrap_or_default();
-    let old = fault.leader.as_deref();
+    let old_leader = fault.leader.as_deref();
     let window = || up().filter(|s| s.time > t0 && s.time < fault.window_end);
     // Within the same term, a leader counts as new only if the previous leader is known.
-    let replaced = |s: &Sample| s.term == term && old.is_some_and(|old| s.node != old);
+    let replaced = |s: &Sample| s.term == term && old_leader.is_some_and(|old_leader| s.node != old_leader);
     let elected = window()
         .find(|s| s.role == "leader" && (s.term > term || replaced(s)))
         .map(|sample| sample.time);
     // A missing leader is meaningful only if the servers report their leader at all.
     let reported = up().any(|sample| sample.leader.is_some());
-    let orphaned = |s: &Sample| reported && s.leader.is_none();
+    let has_no_leader = |s: &Sample| reported && s.leader.is_none();
     let detected = window()
-        .filter(|sample| Some(sample.node.as_str()) != old || fault.hit_majority)
-        .find(|s| s.term > term || s.role.ends_with("candidate") || orphaned(s))
+        .filter(|sample| Some(sample.node.as_str()) != old_leader || fault.hit_majority)
+        .find(|s| s.term > term || s.role.ends_with("candidate") || has_no_leader(s))
         .map(|sample| sample.time);
     Election {
         // If both happened between two samples, detection was no later than the election.
@@ -122,7 +122,7 @@ pub(crate) fn election(recorded: &Recorded, fault: &FaultLifecycle, t0: u64) -> 
 /// Returns the recovery statistics that restarted servers reported, by node.
 pub(crate) fn recoveries(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     fault: &FaultLifecycle,
 ) -> BTreeMap<String, Recovery> {
     let Some(heal) = fault.heal else {
@@ -132,7 +132,7 @@ pub(crate) fn recoveries(
         .targets
         .iter()
         .filter_map(|node| {
-            let until = next_on(lives, fault, node).unwrap_or(u64::MAX);
+            let until = next_on(lifecycles, fault, node).unwrap_or(u64::MAX);
             // A server has restarted since the heal if its uptime is shorter than the time since then.
             let restarted = |s: &&Sample| {
                 (heal..until).contains(&s.time)

@@ -33,7 +33,7 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    fn holds(self, probe: &Probe) -> bool {
+    fn includes(self, probe: &Probe) -> bool {
         match self {
             Class::Connection(connection) => probe.connection == connection,
             Class::Writes => probe.write,
@@ -44,7 +44,7 @@ impl Class {
 /// The probes in a fault's window that went to nodes which should have kept serving.
 pub(crate) struct FaultProbes<'a> {
     probes: Vec<&'a Probe>,
-    /// The probes of the remaining nodes, which the fault hit.
+    /// The probes of the nodes that the fault hit, which are excluded from `probes`.
     target_probes: Vec<&'a Probe>,
     fault: &'a FaultLifecycle,
     t0: u64,
@@ -58,12 +58,12 @@ impl<'a> FaultProbes<'a> {
             .iter()
             .filter(|probe| probe.done >= t0 && probe.intended < fault.window_end)
             .collect();
-        let hit = |probe: &&Probe| {
+        let is_target = |probe: &&Probe| {
             fault.targets.contains(&probe.node) || fault.already_hit.contains(&probe.node)
         };
         let mut target_probes = Vec::new();
-        if !fault.hit_majority && !probes.iter().all(hit) {
-            (target_probes, probes) = probes.into_iter().partition(hit);
+        if !fault.hit_majority && !probes.iter().all(is_target) {
+            (target_probes, probes) = probes.into_iter().partition(is_target);
         }
         Self {
             probes,
@@ -81,11 +81,11 @@ impl<'a> FaultProbes<'a> {
         if probes.iter().all(|probe| probe.intended < t0) {
             return Restoration::NoProbes;
         }
-        match broken_from(&probes, fault, t0, self.method) {
-            None => self.waited(&probes),
-            Some(broken) => probes
+        match first_failed_probe(&probes, fault, t0, self.method) {
+            None => self.restoration_after_stall(&probes),
+            Some(failed_at) => probes
                 .iter()
-                .filter(|probe| sent_after(probe, t0) && probe.intended >= broken && probe.ok)
+                .filter(|probe| sent_after(probe, t0) && probe.intended >= failed_at && probe.ok)
                 .map(|probe| probe.done - t0)
                 .min()
                 .or_else(|| self.served_by_healed(class))
@@ -99,12 +99,12 @@ impl<'a> FaultProbes<'a> {
         let served = self
             .target_probes
             .iter()
-            .filter(|probe| class.holds(probe) && probe.ok && sent_after(probe, heal));
+            .filter(|probe| class.includes(probe) && probe.ok && sent_after(probe, heal));
         served.map(|probe| probe.done - self.t0).min()
     }
 
     /// Handles a store that queues requests during an outage and recovers before any of them counts as late.
-    fn waited(&self, probes: &[&Probe]) -> Restoration {
+    fn restoration_after_stall(&self, probes: &[&Probe]) -> Restoration {
         let sent = || probes.iter().filter(|probe| sent_after(probe, self.t0));
         let first = sent().map(|probe| probe.intended).min();
         let responded = sent().filter(|probe| probe.ok).map(|probe| probe.done);
@@ -125,8 +125,8 @@ impl<'a> FaultProbes<'a> {
         [Connection::Kept, Connection::New]
             .into_iter()
             .filter_map(|connection| {
-                let own = self.class(Class::Connection(connection));
-                broken_from(&own, self.fault, self.t0, self.method)
+                let class_probes = self.class(Class::Connection(connection));
+                first_failed_probe(&class_probes, self.fault, self.t0, self.method)
             })
             .min()
             .map(|from| from.saturating_sub(self.t0))
@@ -134,7 +134,7 @@ impl<'a> FaultProbes<'a> {
 
     fn class(&self, class: Class) -> Vec<&'a Probe> {
         let probes = self.probes.iter().copied();
-        probes.filter(|probe| class.holds(probe)).collect()
+        probes.filter(|probe| class.includes(probe)).collect()
     }
 }
 
@@ -146,25 +146,25 @@ pub(crate) fn reconnect(
     connection: Connection,
 ) -> Option<u64> {
     let (t0, heal) = (fault.effective?, fault.heal?);
-    let hit =
+    let is_target =
         |probe: &&Probe| probe.connection == connection && fault.targets.contains(&probe.node);
-    let lost = recorded
+    let was_interrupted = recorded
         .probes
         .iter()
-        .filter(hit)
+        .filter(is_target)
         .any(|p| p.intended >= t0 && p.intended < heal && !served(p, &recorded.method));
     recorded
         .probes
         .iter()
-        .filter(hit)
-        .filter(|probe| lost && probe.ok && probe.intended >= heal)
+        .filter(is_target)
+        .filter(|probe| was_interrupted && probe.ok && probe.intended >= heal)
         .filter(|probe| probe.intended < fault.window_end)
         .map(|probe| probe.done - heal)
         .min()
 }
 
 /// Returns the scheduled time of the first probe that failed because of the fault.
-fn broken_from(probes: &[&Probe], fault: &FaultLifecycle, t0: u64, method: &Method) -> Option<u64> {
+fn first_failed_probe(probes: &[&Probe], fault: &FaultLifecycle, t0: u64, method: &Method) -> Option<u64> {
     let mut missed: Vec<u64> = probes
         .iter()
         .filter(|probe| !served(probe, method) && probe.intended <= t0 + method.attribution)

@@ -16,10 +16,10 @@ pub(super) fn complete(fault: &mut FaultSummary) {
         part("start_ms"),
         first_write,
     );
-    let (Some(lost), Some(heal), Some(restore), Some(start), Some(first_write)) = times else {
+    let (Some(lost_at), Some(heal), Some(restore), Some(start), Some(first_write)) = times else {
         return;
     };
-    let wait = heal - lost;
+    let wait = heal - lost_at;
     // A majority may serve before the last server responds.
     let rest = (first_write - wait - restore).max(0.0);
     let start = start.min(rest);

@@ -51,7 +51,7 @@ impl CatchUpMethod {
 /// normal case, so it is listed only for faults that are meant to keep a server away for long.
 pub(super) fn returns(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     fault: &FaultLifecycle,
 ) -> Vec<CatchUp> {
     if fault.effective.is_none() {
@@ -64,7 +64,7 @@ pub(super) fn returns(
         .filter(|node| {
             reports_snapshots(recorded, node) || fault.healed_proof.contains_key("proved_by")
         })
-        .map(|node| catch_up(recorded, lives, fault, node));
+        .map(|node| catch_up(recorded, lifecycles, fault, node));
     found
         .filter(|catch_up| catch_up.images > 0 || expected)
         .collect()
@@ -72,11 +72,11 @@ pub(super) fn returns(
 
 fn catch_up(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     fault: &FaultLifecycle,
     node: &str,
 ) -> CatchUp {
-    let window = Window::new(recorded, lives, fault, node);
+    let window = Window::new(recorded, lifecycles, fault, node);
     let snapshots = window.snapshots();
     let delta = |sample: &Sample| sample.snapshots_installed_delta;
     let deltas = growth(window.before, window.after.iter().copied(), delta).min(snapshots);
@@ -109,11 +109,11 @@ fn catch_up(
 /// Returns the number of snapshots that the targets received because of this fault.
 pub(crate) fn snapshots(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
+    lifecycles: &[FaultLifecycle],
     fault: &FaultLifecycle,
 ) -> u64 {
-    let of = |node: &String| Window::new(recorded, lives, fault, node).snapshots();
-    fault.targets.iter().map(of).sum()
+    let node_snapshots = |node: &String| Window::new(recorded, lifecycles, fault, node).snapshots();
+    fault.targets.iter().map(node_snapshots).sum()
 }
 
 /// The status samples of a node during the interval that is attributed to one fault.
@@ -129,32 +129,32 @@ struct Window<'a> {
 impl<'a> Window<'a> {
     fn new(
         recorded: &'a Recorded,
-        lives: &[FaultLifecycle],
+        lifecycles: &[FaultLifecycle],
         fault: &FaultLifecycle,
         node: &str,
     ) -> Self {
-        let until = next_on(lives, fault, node).unwrap_or(u64::MAX);
-        let own = || recorded.status_of(node);
+        let until = next_on(lifecycles, fault, node).unwrap_or(u64::MAX);
+        let node_samples = || recorded.status_of(node);
         // Removing a node's data also resets its counters, so they start from zero when the fault is healed.
         let is_wiped = fault.traits.removes_data;
         let from = match (is_wiped, fault.heal) {
             (true, Some(heal)) => heal,
             _ => fault.effective.unwrap_or(fault.intend),
         };
-        let mut before = own().filter(|s| s.time <= from && !is_wiped);
+        let mut before = node_samples().filter(|s| s.time <= from && !is_wiped);
         // If the two counters never differ, both reset on restart.
-        let is_persistent = own().any(|sample| {
+        let is_persistent = node_samples().any(|sample| {
             let total = sample.snapshots_installed_total;
             total.is_some() && total != sample.snapshots_installed
         });
-        let initial_count = before.clone().map(counted).max().unwrap_or_default();
+        let initial_count = before.clone().map(installed_count).max().unwrap_or_default();
         Self {
             initial_count: is_persistent.then_some(initial_count),
             proven: (fault.healed_proof.get("images_installed"))
                 .and_then(serde_json::Value::as_u64)
                 .unwrap_or_default(),
             before: before.next_back(),
-            after: own().filter(|s| s.time > from && s.time < until).collect(),
+            after: node_samples().filter(|s| s.time > from && s.time < until).collect(),
         }
     }
 
@@ -164,11 +164,11 @@ impl<'a> Window<'a> {
 
     fn sampled_snapshots(&self) -> u64 {
         let Some(initial_count) = self.initial_count else {
-            return growth(self.before, self.after.iter().copied(), counted);
+            return growth(self.before, self.after.iter().copied(), installed_count);
         };
         // A server reports no count while it is loading, so use the highest one.
-        let now = self.after.iter().map(|sample| counted(sample)).max();
-        now.unwrap_or_default().saturating_sub(initial_count)
+        let highest_count = self.after.iter().map(|sample| installed_count(sample)).max();
+        highest_count.unwrap_or_default().saturating_sub(initial_count)
     }
 
     /// Returns the samples that show a newly installed snapshot.
@@ -178,11 +178,11 @@ impl<'a> Window<'a> {
             let previous = last.replace(sample);
             match &mut highest {
                 Some(highest) => {
-                    let is_new = counted(sample) > *highest;
-                    *highest = counted(sample).max(*highest);
+                    let is_new = installed_count(sample) > *highest;
+                    *highest = installed_count(sample).max(*highest);
                     is_new
                 }
-                None => increase(previous, sample, counted) > 0,
+                None => increase(previous, sample, installed_count) > 0,
             }
         })
     }
@@ -190,12 +190,12 @@ impl<'a> Window<'a> {
 
 /// Returns whether a node reports the snapshots that it received. If it does not, it is unknown how it caught up.
 fn reports_snapshots(recorded: &Recorded, node: &str) -> bool {
-    let mut own = recorded.samples.iter().filter(|sample| sample.node == node);
-    own.any(|sample| sample.snapshots_installed.is_some())
+    let mut node_samples = recorded.samples.iter().filter(|sample| sample.node == node);
+    node_samples.any(|sample| sample.snapshots_installed.is_some())
 }
 
 /// Returns the number of installed snapshots, or 0 if the server does not report it.
-fn counted(sample: &Sample) -> u64 {
+fn installed_count(sample: &Sample) -> u64 {
     sample
         .snapshots_installed_total
         .max(sample.snapshots_installed)

@@ -23,7 +23,7 @@ pub struct Rpo {
 
 pub(super) fn rpo(recorded: &Recorded) -> Rpo {
     let ledgers = &recorded.ledgers;
-    let sum = |of: fn(&LedgerMetrics) -> u64| ledgers.iter().map(of).sum();
+    let sum = |field: fn(&LedgerMetrics) -> u64| ledgers.iter().map(field).sum();
     let lists = ledgers.iter().map(|ledger| recorded.lists(ledger));
     let was_read = |(lists, unread): (u64, u64)| lists == 0 || unread < lists;
     Rpo {
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn unread_lists_do_not_count_as_intact() {
-        let of = |lists: u64, unread: u64| {
+        let measure_lists = |lists: u64, unread: u64| {
             let mut recorded = Recorded {
                 ledgers: vec![LedgerMetrics {
                     name: "ledger".into(),
@@ -108,17 +108,17 @@ mod tests {
             recorded.verdicts.insert("ledger".into(), verdict);
             rpo(&recorded)
         };
-        assert!(of(20, 0).measured);
-        let some = of(20, 3);
-        assert!(some.measured && some.unread_lists == 3);
-        assert!(some.sentence().contains("the final read of 3 lists failed"));
-        let none = of(20, 20);
-        assert!(!none.measured);
+        assert!(measure_lists(20, 0).measured);
+        let partly_read = measure_lists(20, 3);
+        assert!(partly_read.measured && partly_read.unread_lists == 3);
+        assert!(partly_read.sentence().contains("the final read of 3 lists failed"));
+        let unread_ledger = measure_lists(20, 20);
+        assert!(!unread_ledger.measured);
         assert_eq!(
-            none.sentence(),
+            unread_ledger.sentence(),
             "not measured: the final read of the ledger failed"
         );
         // Nothing was ever written.
-        assert!(of(0, 0).measured);
+        assert!(measure_lists(0, 0).measured);
     }
 }

@@ -81,8 +81,8 @@ impl Rto {
 
     /// Returns how long the service was down, or a lower bound if it did not recover within the window.
     pub fn downtime_ms(&self) -> f64 {
-        let open = (self.due && self.is_open()).then_some(self.window_ms);
-        self.first_success_ms.or(open).unwrap_or_default()
+        let lower_bound = (self.due && self.is_open()).then_some(self.window_ms);
+        self.first_success_ms.or(lower_bound).unwrap_or_default()
     }
 }
 
@@ -142,30 +142,30 @@ pub struct KindRto {
     pub censored: u64,
 }
 
-pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec<Option<Rto>> {
+pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Vec<Option<Rto>> {
     let load = Load::new(recorded);
-    let first_t0 = lives.iter().filter_map(|life| life.effective).min();
-    let first_quiet = load.baseline(0, first_t0.unwrap_or(recorded.marks.load_end));
+    let first_t0 = lifecycles.iter().filter_map(|lifecycle| lifecycle.effective).min();
+    let initial_baseline = load.baseline(0, first_t0.unwrap_or(recorded.marks.load_end));
     // The time at which the effects of all earlier faults had ended, if they had.
     let mut over = Some(recorded.marks.load_start);
     let mut still_down = false;
-    lives
+    lifecycles
         .iter()
-        .map(|life| {
-            let t0 = life.effective?;
+        .map(|lifecycle| {
+            let t0 = lifecycle.effective?;
             let baseline = over
                 .and_then(|from| load.baseline(from, t0))
-                .or(first_quiet);
-            let (mut rto, steady) = measure_one(recorded, lives, life, t0, &load, baseline);
+                .or(initial_baseline);
+            let (mut rto, steady) = measure_one(recorded, lifecycles, lifecycle, t0, &load, baseline);
             rto.carried_over = still_down && !rto.below_resolution;
             still_down = rto.cut_off("first_success");
             if rto.due && rto.first_success_ms.is_none() {
-                rto.measured_from = life.next.filter(|next| life.together.contains(next));
+                rto.measured_from = lifecycle.next.filter(|next| lifecycle.together.contains(next));
                 rto.due = rto.measured_from.is_none();
             }
             over = steady
                 .after
-                .zip(life.healed)
+                .zip(lifecycle.healed)
                 .map(|(after, healed)| healed.max(t0 + after));
             Some(rto)
         })
@@ -174,26 +174,26 @@ pub(super) fn measure_each(recorded: &Recorded, lives: &[FaultLifecycle]) -> Vec
 
 fn measure_one(
     recorded: &Recorded,
-    lives: &[FaultLifecycle],
-    life: &FaultLifecycle,
+    lifecycles: &[FaultLifecycle],
+    lifecycle: &FaultLifecycle,
     t0: u64,
     load: &Load,
     baseline: Option<Rate>,
 ) -> (Rto, Steady) {
     let mut rto = Rto {
-        due: life.counts_toward_rto(),
+        due: lifecycle.counts_toward_rto(),
         baseline,
-        window_ms: ms_between(t0, life.window_end),
-        recovery: rejoin::recoveries(recorded, lives, life),
-        reconnect_kept_ms: reconnect(recorded, life, Connection::Kept).map(ms),
-        reconnect_new_ms: reconnect(recorded, life, Connection::New).map(ms),
+        window_ms: ms_between(t0, lifecycle.window_end),
+        recovery: rejoin::recoveries(recorded, lifecycles, lifecycle),
+        reconnect_kept_ms: reconnect(recorded, lifecycle, Connection::Kept).map(ms),
+        reconnect_new_ms: reconnect(recorded, lifecycle, Connection::New).map(ms),
         ..Rto::default()
     };
-    let fault_probes = FaultProbes::new(recorded, life, t0);
-    let mut seen = Vec::new();
+    let fault_probes = FaultProbes::new(recorded, lifecycle, t0);
+    let mut restorations = Vec::new();
     let mut restored = |name: &str, class| {
         let restoration = fault_probes.first_success(class);
-        seen.push(restoration);
+        restorations.push(restoration);
         match restoration {
             Restoration::NoProbes => None,
             Restoration::BelowResolution => Some(0.0),
@@ -207,8 +207,8 @@ fn measure_one(
     rto.first_success_kept_ms = restored("first_success_kept", Class::Connection(Connection::Kept));
     rto.first_success_new_ms = restored("first_success_new", Class::Connection(Connection::New));
     rto.first_write_ms = restored("first_write", Class::Writes);
-    rto.below_resolution = seen.contains(&Restoration::BelowResolution)
-        && seen
+    rto.below_resolution = restorations.contains(&Restoration::BelowResolution)
+        && restorations
             .iter()
             .all(|r| matches!(r, Restoration::BelowResolution | Restoration::NoProbes));
     rto.first_success_ms = [rto.first_success_kept_ms, rto.first_success_new_ms]
@@ -219,29 +219,29 @@ fn measure_one(
         rto.censored.push("first_success".into());
     }
     // Steady state cannot start before service is restored. Otherwise the burst after an outage could mask the outage.
-    let served = rto.first_success_ms.map_or(0, |after| (after * 1e6) as u64);
-    let steady = load.steady(t0, t0 + served, life.window_end, life.next, baseline);
+    let first_success_ns = rto.first_success_ms.map_or(0, |after| (after * 1e6) as u64);
+    let steady = load.steady(t0, t0 + first_success_ns, lifecycle.window_end, lifecycle.next, baseline);
     rto.steady_ms = steady.after.map(ms);
     rto.steady_reason = steady.reason.clone();
     if rto.due {
-        let election = rejoin::election(recorded, life, t0);
+        let election = rejoin::election(recorded, lifecycle, t0);
         rto.detect_ms = election.detected.map(ms);
         rto.elect_ms = election
             .elected
             .map(|elected| ms_between(election.detected.unwrap_or_default(), elected));
     }
-    match rejoin::rejoin(recorded, lives, life) {
+    match rejoin::rejoin(recorded, lifecycles, lifecycle) {
         Ok(after) => rto.rejoin_ms = Some(ms(after)),
         Err(reason) => rto.rejoin_reason = Some(reason),
     }
     let window: Vec<&Probe> = availability::in_load(recorded)
-        .filter(|probe| probe.intended >= t0 && probe.intended < life.window_end)
+        .filter(|probe| probe.intended >= t0 && probe.intended < lifecycle.window_end)
         .collect();
     let outages = availability::outages(&window, &availability::service_method(recorded));
     rto.outages = outages.count;
     rto.outage_ms = outages.total_ms;
     let first_failure = fault_probes.first_failure();
-    rto.timeline = milestones(&recorded.method, life, &rto, &steady, first_failure);
+    rto.timeline = milestones(&recorded.method, lifecycle, &rto, &steady, first_failure);
     (rto, steady)
 }
 
@@ -251,7 +251,7 @@ pub(super) fn report(observed: &Observed<'_>) -> RtoReport {
         .iter()
         .filter_map(|fault| Some((fault, fault.rto.as_ref()?)))
         .collect();
-    let by_kind = all.iter().copied().into_group_map_by(|one| &one.0.kind);
+    let by_kind = all.iter().copied().into_group_map_by(|entry| &entry.0.kind);
     let due = || all.iter().filter(|(_, rto)| rto.due);
     RtoReport {
         due: due().count() as u64,

@@ -21,7 +21,7 @@ pub struct Rate {
 /// The successful operations of the load phase, prepared for windowed queries.
 pub(crate) struct Load {
     /// Completion time and latency of each operation, in completion order.
-    done: Vec<(u64, u64)>,
+    completions: Vec<(u64, u64)>,
     method: Method,
     start: u64,
     end: u64,
@@ -43,7 +43,7 @@ pub(crate) struct Steady {
 impl Load {
     pub fn new(recorded: &Recorded) -> Self {
         Self {
-            done: successes(recorded),
+            completions: successes(recorded),
             method: recorded.method,
             start: recorded.marks.load_start,
             end: recorded.marks.load_end,
@@ -57,7 +57,7 @@ impl Load {
             return None;
         }
         let windows: Vec<Rate> = self.windows(from, to).map(|(_, rate)| rate).collect();
-        let median = |of: fn(&Rate) -> f64| by_rank(&Vec::from_iter(windows.iter().map(of)), 0.5);
+        let median = |metric: fn(&Rate) -> f64| by_rank(&Vec::from_iter(windows.iter().map(metric)), 0.5);
         Some(Rate {
             ops_per_second: median(|rate| rate.ops_per_second)?,
             p99_ms: median(|rate| rate.p99_ms)?,
@@ -65,11 +65,11 @@ impl Load {
         .filter(|rate| rate.ops_per_second > 0.0)
     }
 
-    /// Finds the first window that matches the baseline, starts no earlier than `served`, and ends by `end`.
+    /// Finds the first window that matches the baseline, starts no earlier than `first_success`, and ends by `end`.
     pub fn steady(
         &self,
         t0: u64,
-        served: u64,
+        first_success: u64,
         end: u64,
         next: Option<u32>,
         baseline: Option<Rate>,
@@ -84,22 +84,22 @@ impl Load {
             };
         };
         let end = end.min(self.end);
-        let share = |rate: &Rate| rate.ops_per_second / base.ops_per_second;
-        let growth = |rate: &Rate| rate.p99_ms / base.p99_ms.max(0.001);
-        let busy = |rate: &Rate| share(rate) >= self.method.steady_throughput;
-        let quick = |rate: &Rate| growth(rate) <= self.method.steady_p99;
+        let throughput_ratio = |rate: &Rate| rate.ops_per_second / base.ops_per_second;
+        let p99_ratio = |rate: &Rate| rate.p99_ms / base.p99_ms.max(0.001);
+        let throughput_recovered = |rate: &Rate| throughput_ratio(rate) >= self.method.steady_throughput;
+        let latency_recovered = |rate: &Rate| p99_ratio(rate) <= self.method.steady_p99;
         let windows: Vec<(u64, Rate)> = self
             .windows(t0, end)
-            .filter(|(from, _)| *from >= served)
+            .filter(|(from, _)| *from >= first_success)
             .collect();
-        let first = |good: &dyn Fn(&(u64, Rate)) -> bool| {
-            let window = windows.iter().find(|window| good(window));
+        let first = |predicate: &dyn Fn(&(u64, Rate)) -> bool| {
+            let window = windows.iter().find(|window| predicate(window));
             window.map(|(from, _)| from - t0)
         };
-        let after = first(&|(_, rate)| busy(rate) && quick(rate));
-        let throughput = first(&|(_, rate)| busy(rate));
+        let after = first(&|(_, rate)| throughput_recovered(rate) && latency_recovered(rate));
+        let throughput = first(&|(_, rate)| throughput_recovered(rate));
         let p99 =
-            throughput.and_then(|back| first(&|(from, rate)| *from >= t0 + back && quick(rate)));
+            throughput.and_then(|throughput_at| first(&|(from, rate)| *from >= t0 + throughput_at && latency_recovered(rate)));
         let reason = after.is_none().then(|| {
             let until = match next {
                 Some(id) => format!("before fault {id}, {:.0} ms after this one", ms_between(t0, end)),
@@ -113,8 +113,8 @@ impl Load {
                 None => format!("no complete window of {} ms {until}", ms(self.method.hold)),
                 Some(rate) => format!(
                     "not {until}: at best {:.0} % of the baseline's throughput, with {:.1} times its p99",
-                    100.0 * share(rate),
-                    growth(rate)
+                    100.0 * throughput_ratio(rate),
+                    p99_ratio(rate)
                 ),
             }
         });
@@ -135,9 +135,9 @@ impl Load {
     }
 
     fn rate(&self, from: u64, to: u64) -> Rate {
-        let first = self.done.partition_point(|(at, _)| *at < from);
-        let last = self.done.partition_point(|(at, _)| *at < to);
-        let mut latencies: Vec<u64> = self.done[first..last].iter().map(|(_, l)| *l).collect();
+        let first = self.completions.partition_point(|(at, _)| *at < from);
+        let last = self.completions.partition_point(|(at, _)| *at < to);
+        let mut latencies: Vec<u64> = self.completions[first..last].iter().map(|(_, l)| *l).collect();
         let rank = rank_of(latencies.len(), 0.99);
         let p99 = rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1);
         Rate {

@@ -36,22 +36,22 @@ pub fn interval_of_two(
     }
     let mut random = Random::new(seed);
     let (mut drawn_a, mut drawn_b) = (a.to_vec(), b.to_vec());
-    let found = (0..RESAMPLES).filter_map(|_| {
+    let result = (0..RESAMPLES).filter_map(|_| {
         draw(a, &mut drawn_a, &mut random);
         draw(b, &mut drawn_b, &mut random);
         statistic(&drawn_a, &drawn_b)
     });
-    percentiles(found.collect(), confidence)
+    percentiles(result.collect(), confidence)
 }
 
 fn resampled(values: &[f64], seed: u64, statistic: impl Fn(&[f64]) -> Option<f64>) -> Vec<f64> {
     let mut random = Random::new(seed);
     let mut drawn = values.to_vec();
-    let found = (0..RESAMPLES).filter_map(|_| {
+    let result = (0..RESAMPLES).filter_map(|_| {
         draw(values, &mut drawn, &mut random);
         statistic(&drawn)
     });
-    found.collect()
+    result.collect()
 }
 
 fn draw(from: &[f64], into: &mut [f64], random: &mut Random) {
@@ -60,12 +60,12 @@ fn draw(from: &[f64], into: &mut [f64], random: &mut Random) {
     }
 }
 
-fn percentiles(mut found: Vec<f64>, confidence: f64) -> Option<Interval> {
-    found.sort_by(f64::total_cmp);
+fn percentiles(mut result: Vec<f64>, confidence: f64) -> Option<Interval> {
+    result.sort_by(f64::total_cmp);
     let tail = (1.0 - confidence) / 2.0;
     Some(Interval {
-        low: quantile_of_sorted(&found, tail)?,
-        high: quantile_of_sorted(&found, 1.0 - tail)?,
+        low: quantile_of_sorted(&result, tail)?,
+        high: quantile_of_sorted(&result, 1.0 - tail)?,
     })
 }
 
@@ -90,17 +90,17 @@ mod tests {
 
     #[test]
     fn an_interval_contains_the_estimate_and_is_deterministic() {
-        let found = interval(&TREATED, 0.95, 7, mean).unwrap();
-        assert!(found.contains(mean(&TREATED).unwrap()), "{found:?}");
-        assert_eq!(Some(found), interval(&TREATED, 0.95, 7, mean));
-        assert!(found.low > 16.0 && found.high < 197.0, "{found:?}");
+        let result = interval(&TREATED, 0.95, 7, mean).unwrap();
+        assert!(result.contains(mean(&TREATED).unwrap()), "{result:?}");
+        assert_eq!(Some(result), interval(&TREATED, 0.95, 7, mean));
+        assert!(result.low > 16.0 && result.high < 197.0, "{result:?}");
     }
 
     #[test]
     fn the_two_groups_of_mice_do_not_differ_significantly() {
         let difference = |a: &[f64], b: &[f64]| Some(mean(a)? - mean(b)?);
-        let found = interval_of_two((&TREATED, &CONTROL), 0.95, 7, difference).unwrap();
-        assert!(found.contains(0.0), "{found:?}");
+        let result = interval_of_two((&TREATED, &CONTROL), 0.95, 7, difference).unwrap();
+        assert!(result.contains(0.0), "{result:?}");
     }
 
     #[test]

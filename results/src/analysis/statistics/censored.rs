@@ -24,8 +24,8 @@ pub fn quantile(readings: &[Reading], rule: impl Fn(&[f64]) -> Option<f64>) -> O
 
 /// Maps readings to numbers for ranking, such that no censored value is below an exact one.
 pub fn ranked(readings: &[Reading]) -> Vec<f64> {
-    let ended = readings.iter().filter_map(|reading| reading.exact());
-    let longest = ended.fold(f64::NEG_INFINITY, f64::max);
+    let exact_values = readings.iter().filter_map(|reading| reading.exact());
+    let longest = exact_values.fold(f64::NEG_INFINITY, f64::max);
     let rank = |reading: &Reading| match reading {
         Reading::Exactly(value) => *value,
         Reading::AtLeast(value) => value.max(longest),
@@ -41,9 +41,9 @@ pub fn scores(readings: &[Option<Reading>]) -> Vec<Option<f64>> {
     readings
         .iter()
         .map(|reading| {
-            let own = (*reading)?;
-            let above = all().filter(|other| own.exceeds(**other)).count();
-            let below = all().filter(|other| other.exceeds(own)).count();
+            let current = (*reading)?;
+            let above = all().filter(|other| current.exceeds(**other)).count();
+            let below = all().filter(|other| other.exceeds(current)).count();
             Some(above as f64 - below as f64)
         })
         .collect()
@@ -57,17 +57,17 @@ mod tests {
 
     #[test]
     fn censored_values_count_as_longer_than_all_exact_ones() {
-        let of = |readings: &[Reading]| quantile(readings, median);
-        assert_eq!(of(&[]), None);
-        assert_eq!(of(&[Exactly(1.0), Exactly(2.0)]), Some(Exactly(1.5)));
+        let median_reading = |readings: &[Reading]| quantile(readings, median);
+        assert_eq!(median_reading(&[]), None);
+        assert_eq!(median_reading(&[Exactly(1.0), Exactly(2.0)]), Some(Exactly(1.5)));
         // A value censored at 3 could be the shortest or the longest. It counts as the longest.
-        let few = [AtLeast(3.0), Exactly(10.0), Exactly(20.0)];
-        assert_eq!(of(&few), Some(Exactly(20.0)));
-        let many = [AtLeast(3.0), AtLeast(30.0), Exactly(20.0)];
-        assert_eq!(of(&many), Some(AtLeast(20.0)));
+        let one_censored = [AtLeast(3.0), Exactly(10.0), Exactly(20.0)];
+        assert_eq!(median_reading(&one_censored), Some(Exactly(20.0)));
+        let two_censored = [AtLeast(3.0), AtLeast(30.0), Exactly(20.0)];
+        assert_eq!(median_reading(&two_censored), Some(AtLeast(20.0)));
         // The median is interpolated between an exact and a censored value.
         let even = [AtLeast(3.0), Exactly(2.0)];
-        assert_eq!(of(&even), Some(AtLeast(2.5)));
+        assert_eq!(median_reading(&even), Some(AtLeast(2.5)));
     }
 
     #[test]

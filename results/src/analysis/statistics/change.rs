@@ -77,11 +77,11 @@ fn search(
     }
     let mut ranks = centred_ranks(values);
     let separation = best_split(&ranks);
-    let as_good = (0..SHUFFLES).filter(|_| {
+    let at_least_as_extreme = (0..SHUFFLES).filter(|_| {
         random.shuffle(&mut ranks);
         best_split(&ranks) >= separation
     });
-    let p = (1 + as_good.count()) as f64 / (1 + SHUFFLES) as f64;
+    let p = (1 + at_least_as_extreme.count()) as f64 / (1 + SHUFFLES) as f64;
     if p > alpha {
         return;
     }
@@ -114,11 +114,11 @@ fn best_split(ranks: &[i64]) -> i64 {
 
 /// Returns the split that minimizes the absolute deviation of the values from the median of their side.
 fn nearest_split(values: &[f64]) -> usize {
-    let away = |side: &[f64]| -> f64 {
+    let deviation = |side: &[f64]| -> f64 {
         let middle = median(side).unwrap_or_default();
         side.iter().map(|value| (value - middle).abs()).sum()
     };
-    let cost = |at: &usize| away(&values[..*at]) + away(&values[*at..]);
+    let cost = |at: &usize| deviation(&values[..*at]) + deviation(&values[*at..]);
     let splits = MIN_SEGMENT..=values.len() - MIN_SEGMENT;
     let nearest = splits.min_by(|a, b| cost(a).total_cmp(&cost(b)));
     nearest.unwrap_or(MIN_SEGMENT)

@@ -75,25 +75,25 @@ impl Measure {
     /// Returns the test statistic for the assignment in which `is_new` marks the runs of the new side.
     fn difference(&self, is_new: &[bool], design: Design) -> f64 {
         match design {
-            Design::Free => self.free_difference(is_new),
+            Design::Free => self.unpaired_difference(is_new),
             Design::Paired => self.paired_difference(is_new),
         }
     }
 
     fn paired_difference(&self, is_new: &[bool]) -> f64 {
-        let (ours, theirs) = self.values.split_at(self.values.len() / 2);
+        let (base_values, new_values) = self.values.split_at(self.values.len() / 2);
         let (mut n, mut sum, mut squares) = (0f64, 0f64, 0f64);
-        for ((base, new), exchanged) in ours.iter().zip(theirs).zip(is_new) {
+        for ((base, new), exchanged) in base_values.iter().zip(new_values).zip(is_new) {
             if let (Some(base), Some(new)) = (base, new) {
-                let step = if *exchanged { base - new } else { new - base };
-                (n, sum, squares) = (n + 1.0, sum + step, squares + step * step);
+                let delta = if *exchanged { base - new } else { new - base };
+                (n, sum, squares) = (n + 1.0, sum + delta, squares + delta * delta);
             }
         }
         if n < 2.0 {
             return 0.0;
         }
-        let unexplained = (squares - sum * sum / n).max(0.0);
-        self.ratio(sum / n, (unexplained / (n - 1.0) / n).sqrt())
+        let residual_squares = (squares - sum * sum / n).max(0.0);
+        self.ratio(sum / n, (residual_squares / (n - 1.0) / n).sqrt())
     }
 
     fn ratio(&self, difference: f64, error: f64) -> f64 {
@@ -104,7 +104,7 @@ impl Measure {
         difference.abs() / error
     }
 
-    fn free_difference(&self, is_new: &[bool]) -> f64 {
+    fn unpaired_difference(&self, is_new: &[bool]) -> f64 {
         // This runs for every permutation, so it computes the count, sum and sum of squares of each side in one pass.
         // The values are centered, which avoids a loss of precision in the squares.
         let mut sides = [(0f64, 0f64, 0f64); 2];
@@ -119,9 +119,9 @@ impl Measure {
             return 0.0;
         }
         let (mean_a, mean_b) = (sum_a / n_a, sum_b / n_b);
-        let unexplained =
+        let residual_squares =
             (squares_a - sum_a * mean_a).max(0.0) + (squares_b - sum_b * mean_b).max(0.0);
-        let pooled = unexplained / (n_a + n_b - 2.0);
+        let pooled = residual_squares / (n_a + n_b - 2.0);
         let error = (pooled * (1.0 / n_a + 1.0 / n_b)).sqrt();
         self.ratio(mean_b - mean_a, error)
     }

@@ -25,17 +25,17 @@ pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
     let n = points.len() as f64;
     let mean_x = points.iter().map(|(x, _)| x).sum::<f64>() / n;
     let mean_y = points.iter().map(|(_, y)| y).sum::<f64>() / n;
-    let spread: f64 = points.iter().map(|(x, _)| (x - mean_x).powi(2)).sum();
-    if points.len() < 2 || spread == 0.0 {
+    let sum_xx: f64 = points.iter().map(|(x, _)| (x - mean_x).powi(2)).sum();
+    if points.len() < 2 || sum_xx == 0.0 {
         return None;
     }
-    let together: f64 = points
+    let sum_xy: f64 = points
         .iter()
         .map(|(x, y)| (x - mean_x) * (y - mean_y))
         .sum();
-    let slope = together / spread;
+    let slope = sum_xy / sum_xx;
     let intercept = mean_y - slope * mean_x;
-    let unexplained: f64 = points
+    let residual_squares: f64 = points
         .iter()
         .map(|(x, y)| (y - intercept - slope * x).powi(2))
         .sum();
@@ -43,7 +43,7 @@ pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
         slope,
         intercept,
         r_squared: r_squared(points.iter().map(|(x, y)| (*y, intercept + slope * x)))?,
-        residual: (points.len() > 2).then(|| (unexplained / (n - 2.0)).sqrt()),
+        residual: (points.len() > 2).then(|| (residual_squares / (n - 2.0)).sqrt()),
         n: points.len(),
     })
 }
@@ -55,10 +55,10 @@ pub fn median_slope(points: &[(f64, f64)]) -> Option<f64> {
     let mut slopes = Vec::new();
     for (at, (x, y)) in points.iter().enumerate() {
         let others = points[at + 1..].iter();
-        let apart = others.filter(|(other, _)| {
+        let distant = others.filter(|(other, _)| {
             (other - x).abs() > MIN_RELATIVE_DISTANCE * x.abs().max(other.abs())
         });
-        slopes.extend(apart.map(|(other, height)| (height - y) / (other - x)));
+        slopes.extend(distant.map(|(other, other_y)| (other_y - y) / (other - x)));
     }
     median(&slopes)
 }
@@ -77,13 +77,13 @@ pub fn r_squared(pairs: impl Iterator<Item = (f64, f64)> + Clone) -> Option<f64>
         .clone()
         .map(|(measured, _)| (measured - mean).powi(2))
         .sum();
-    let left: f64 = pairs
+    let residual_sum: f64 = pairs
         .map(|(measured, predicted)| (measured - predicted).powi(2))
         .sum();
     if total == 0.0 {
-        return (left == 0.0).then_some(1.0);
+        return (residual_sum == 0.0).then_some(1.0);
     }
-    Some(1.0 - left / total)
+    Some(1.0 - residual_sum / total)
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if k == 0 {
         return 1.0 - (1.0 - confidence).powf(1.0 / n as f64);
     }
-    let so_few = |share| 1.0 - incomplete_beta(share, (k + 1) as f64, (n - k) as f64);
-    let (low, high) = bisect((0.0, 1.0), 100, |share| so_few(share) > 1.0 - confidence);
+    let binomial_cdf = |probability| 1.0 - incomplete_beta(probability, (k + 1) as f64, (n - k) as f64);
+    let (low, high) = bisect((0.0, 1.0), 100, |probability| binomial_cdf(probability) > 1.0 - confidence);
     0.5 * (low + high)
 }
 
@@ -28,10 +28,10 @@ pub fn lower_bound(k: u64, n: u64, confidence: f64) -> f64 {
 
 /// Returns the two-sided confidence interval, with equal tails.
 pub fn interval(k: u64, n: u64, confidence: f64) -> Interval {
-    let each = 0.5 + confidence / 2.0;
+    let one_sided = 0.5 + confidence / 2.0;
     Interval {
-        low: lower_bound(k, n, each),
-        high: upper_bound(k, n, each),
+        low: lower_bound(k, n, one_sided),
+        high: upper_bound(k, n, one_sided),
     }
 }
 

@@ -54,12 +54,12 @@ fn exact(ranks: &[usize], n: usize, u: f64) -> f64 {
     let all: f64 = ways[n].iter().sum();
     let others = ranks.len() - n;
     // With doubled ranks, the minimum sum of n ranks is n (n + 1), and 2U is the excess over it.
-    let seen = 2.0 * u - (n * others) as f64;
-    let as_far = ways[n].iter().enumerate().filter(|(sum, _)| {
+    let observed = 2.0 * u - (n * others) as f64;
+    let as_extreme = ways[n].iter().enumerate().filter(|(sum, _)| {
         let doubled_u = *sum as f64 - (n * (n + 1)) as f64;
-        (doubled_u - (n * others) as f64).abs() >= seen.abs() - 1e-9
+        (doubled_u - (n * others) as f64).abs() >= observed.abs() - 1e-9
     });
-    as_far.map(|(_, count)| count).sum::<f64>() / all
+    as_extreme.map(|(_, count)| count).sum::<f64>() / all
 }
 
 fn normal(all: &[f64], n_a: usize, n_b: usize, u: f64) -> f64 {
@@ -75,8 +75,8 @@ fn normal(all: &[f64], n_a: usize, n_b: usize, u: f64) -> f64 {
         return 1.0;
     }
     // Apply the continuity correction.
-    let away = ((u - n_a * n_b / 2.0).abs() - 0.5).max(0.0);
-    2.0 * upper_tail(away / variance.sqrt())
+    let distance = ((u - n_a * n_b / 2.0).abs() - 0.5).max(0.0);
+    2.0 * upper_tail(distance / variance.sqrt())
 }
 
 /// Returns the upper tail of the standard normal distribution for z >= 0 (Abramowitz and Stegun 26.2.17; error below

@@ -39,20 +39,20 @@ pub(super) fn incomplete_beta(x: f64, a: f64, b: f64) -> f64 {
     if x >= 1.0 {
         return 1.0;
     }
-    let front = (ln_gamma(a + b) - ln_gamma(a) - ln_gamma(b) + a * x.ln() + b * (-x).ln_1p()).exp();
+    let prefactor = (ln_gamma(a + b) - ln_gamma(a) - ln_gamma(b) + a * x.ln() + b * (-x).ln_1p()).exp();
     // The continued fraction converges quickly on only one side of the mean.
     if x < (a + 1.0) / (a + b + 2.0) {
-        front * fraction(x, a, b) / a
+        prefactor * continued_fraction(x, a, b) / a
     } else {
-        1.0 - front * fraction(1.0 - x, b, a) / b
+        1.0 - prefactor * continued_fraction(1.0 - x, b, a) / b
     }
 }
 
-fn fraction(x: f64, a: f64, b: f64) -> f64 {
+fn continued_fraction(x: f64, a: f64, b: f64) -> f64 {
     const TINY: f64 = 1e-300;
-    let away = |value: f64| if value.abs() < TINY { TINY } else { value };
+    let nonzero = |value: f64| if value.abs() < TINY { TINY } else { value };
     let mut c = 1.0;
-    let mut d = 1.0 / away(1.0 - (a + b) * x / (a + 1.0));
+    let mut d = 1.0 / nonzero(1.0 - (a + b) * x / (a + 1.0));
     let mut value = d;
     for m in 1..=500 {
         let m = f64::from(m);
@@ -60,8 +60,8 @@ fn fraction(x: f64, a: f64, b: f64) -> f64 {
         let odd = -(a + m) * (a + b + m) * x / ((a + 2.0 * m) * (a + 2.0 * m + 1.0));
         let mut step = 1.0;
         for term in [even, odd] {
-            d = 1.0 / away(1.0 + term * d);
-            c = away(1.0 + term / c);
+            d = 1.0 / nonzero(1.0 + term * d);
+            c = nonzero(1.0 + term / c);
             step = c * d;
             value *= step;
         }
@@ -82,15 +82,15 @@ pub fn cdf(t: f64, freedom: f64) -> f64 {
 pub fn quantile(share: f64, freedom: f64) -> f64 {
     thread_local! {
         /// A cache, because planners request the same few quantiles after every round.
-        static KNOWN: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
+        static CACHE: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
     }
     let search = || {
         let (low, high) = bisect((-1e9, 1e9), 200, |t| cdf(t, freedom) < share);
         0.5 * (low + high)
     };
     if freedom.fract() == 0.0 {
-        KNOWN.with_borrow_mut(|known| {
-            *known
+        CACHE.with_borrow_mut(|cache| {
+            *cache
                 .entry([share, freedom].map(f64::to_bits))
                 .or_insert_with(search)
         })
@@ -156,8 +156,8 @@ mod tests {
     /// The same data paired by patient: -2.4598858 to -0.7001142.
     #[test]
     fn the_paired_difference_of_two_drugs_is_the_published_one() {
-        let steps = [-1.2, -2.4, -1.3, -1.3, 0.0, -1.0, -1.8, -0.8, -4.6, -1.4];
-        let found = mean_interval(&steps, 0.95).unwrap();
+        let differences = [-1.2, -2.4, -1.3, -1.3, 0.0, -1.0, -1.8, -0.8, -4.6, -1.4];
+        let found = mean_interval(&differences, 0.95).unwrap();
         assert!((found.low + 2.459_885_8).abs() < 1e-6, "{found:?}");
         assert!((found.high + 0.700_114_2).abs() < 1e-6, "{found:?}");
     }

@@ -55,13 +55,13 @@ impl Blame {
         let has = |count: &str| verdict.details.get(count).and_then(|n| n.as_u64()) > Some(0);
         let cause = match check {
             "helpers" | "history" => Some(Self::Machine),
-            // Servers were monitored, so one of them went down with its host.
+            // The check had servers to monitor, so an unknown verdict means that one went down with its host.
             "crashes" if has("servers") => Some(Self::Machine),
             "log-patterns" if !run.missing_logs.is_empty() => Some(Self::Machine),
             "availability" if !run.failed_helpers.is_empty() => Some(Self::Machine),
             "availability" if !has("attempts") => Some(Self::Test),
             "availability" => Some(Self::Store),
-            // Operations were attempted, so some kind of them never succeeded.
+            // The check saw operations, so an unknown verdict means that one kind of operation never succeeded.
             "stats" if has("operations") => Some(Self::Store),
             _ => None,
         };

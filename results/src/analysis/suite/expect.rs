@@ -47,17 +47,17 @@ pub(super) fn no_regression_since(expected: &str) -> Option<String> {
 impl Expected {
     fn parse(text: &str, unit: Unit) -> Result<Self, String> {
         let (mut parts, mut fixed) = (Vec::new(), None);
-        let plain = |part: &str| part.split_whitespace().join(" ").to_lowercase();
+        let normalize = |part: &str| part.split_whitespace().join(" ").to_lowercase();
         let (relative, others): (Vec<&str>, Vec<&str>) = text
             .split(',')
-            .partition(|part| plain(part).starts_with("no"));
+            .partition(|part| normalize(part).starts_with("no"));
         if !others.is_empty() {
             // Join the parts again, so that `1,000` is reported as a typo instead of being read as two thresholds.
             let threshold = Threshold::parse(&others.join(","), unit)?;
             parts.push(threshold.text.clone());
             fixed = Some(threshold);
         }
-        for part in relative.into_iter().map(plain) {
+        for part in relative.into_iter().map(normalize) {
             let day = |rest: &str| {
                 rest.strip_prefix(" since ")?
                     .parse::<jiff::civil::Date>()
@@ -142,16 +142,16 @@ impl Expectations {
 impl Threshold {
     fn parse(text: &str, unit: Unit) -> Result<Self, String> {
         let text = text.trim();
-        let related = RELATIONS
+        let parsed_relation = RELATIONS
             .iter()
             .find_map(|(sign, relation)| Some((*relation, text.strip_prefix(sign)?)));
-        let (allowed, amount) = related.unwrap_or((&[Equal], text));
+        let (allowed, amount) = parsed_relation.unwrap_or((&[Equal], text));
         let bound = amount_in(amount.trim(), unit)
             .ok_or_else(|| format!("{text:?} is not a threshold; expected {}", expected(unit)))?;
         Ok(Self {
             allowed,
             bound,
-            text: match related {
+            text: match parsed_relation {
                 Some(_) => text.to_owned(),
                 None => format!("== {text}"),
             },
@@ -211,20 +211,20 @@ fn amount_in(text: &str, unit: Unit) -> Option<f64> {
     let (digits, suffix) = units::number_and_unit(text);
     let number: f64 = digits.parse().ok()?;
     // Zero needs no unit.
-    let bare = (number == 0.0 && suffix.is_empty()).then_some(1.0);
+    let unitless_zero = (number == 0.0 && suffix.is_empty()).then_some(1.0);
     let microseconds = || units::microseconds_in(suffix).map(|factor| factor as f64);
-    let only = |expected: &str| (suffix == expected).then_some(1.0);
+    let require_suffix = |expected: &str| (suffix == expected).then_some(1.0);
     let factor = match unit {
         Unit::Time => microseconds().map(|factor| factor / 1e3),
         Unit::Seconds => microseconds().map(|factor| factor / 1e6),
         Unit::Bytes => units::bytes_in(suffix).map(|factor| factor as f64),
-        Unit::Count => only(""),
-        Unit::PerSecond => only("/s"),
+        Unit::Count => require_suffix(""),
+        Unit::PerSecond => require_suffix("/s"),
         // Parse as a decimal, because 99.9 / 100 is not exactly 0.999 in floating point.
         Unit::Ratio if suffix == "%" => return format!("{digits}e-2").parse().ok(),
-        Unit::Ratio => only(""),
+        Unit::Ratio => require_suffix(""),
     };
-    Some(number * factor.or(bare)?)
+    Some(number * factor.or(unitless_zero)?)
 }
 
 fn expected(unit: Unit) -> String {
@@ -241,7 +241,7 @@ fn expected(unit: Unit) -> String {
 fn unknown(name: &str) -> String {
     let known = || metrics::ALL.iter().map(|metric| metric.name);
     match similar::closest(name, known()) {
-        Some(near) => format!("{name}: no such metric; did you mean {near}?"),
+        Some(suggestion) => format!("{name}: no such metric; did you mean {suggestion}?"),
         None => format!(
             "{name}: no such metric; the metrics are {}",
             known().join(", ")
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn a_lower_bound_meets_only_thresholds_that_it_implies() {
-        for (text, at_least, met) in [
+        for (text, at_least, is_met) in [
             ("< 5", 1.0, false),
             ("<= 5", 5.0, false),
             ("== 5", 5.0, false),
@@ -319,7 +319,7 @@ mod tests {
             ("> 5", 6.0, true),
         ] {
             let found = Reading::AtLeast(at_least);
-            assert_eq!(threshold(text, Unit::Count).holds(found), met, "{text}");
+            assert_eq!(threshold(text, Unit::Count).holds(found), is_met, "{text}");
         }
         let gate =
             threshold("< 2s", Unit::Time).gate("rto.steady_p95", Some(Reading::AtLeast(1_400.0)));

@@ -1,5 +1,5 @@
-//! The failures ("reds") of a suite run: why a test did not pass, and whether the store, the test or the machine is to
-//! blame. HTML reports, JUnit files and annotations all take their text from here.
+//! The failures of a suite run: why a test did not pass, and whether the store, the test or the machine is to blame.
+//! HTML reports, JUnit files and annotations all take their text from here.
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
 use crate::records::suite::{Blame, Run, RunOutcome};
@@ -38,7 +38,7 @@ impl Run {
         };
         let mut parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));
         let last = parts.pop();
-        // A headline ends with a period.
+        // A reason may be a complete sentence. Remove its period if another clause follows.
         let clauses = parts.into_iter().map(|part| part.trim_end_matches('.'));
         clauses.chain(last).join("; ")
     }
@@ -58,7 +58,7 @@ impl Summary {
                 blame: run.blamed()?,
                 reason: run.failure_reasons(),
                 run: Some(run),
-                violation: violations.find(|one| (&one.test, one.seed) == (&run.test, run.seed)),
+                violation: violations.find(|candidate| (&candidate.test, candidate.seed) == (&run.test, run.seed)),
             })
         });
         let regressed = self.regressed().map(|watch| TestFailure {
@@ -73,7 +73,7 @@ impl Summary {
         // Violations come before broken runs, and shrunk violations before the others.
         failures.sort_by_key(|failure| {
             Reverse((
-                failure.violation.map(|one| one.smallest.is_some()),
+                failure.violation.map(|candidate| candidate.smallest.is_some()),
                 failure.outcome,
             ))
         });
@@ -84,21 +84,21 @@ impl Summary {
 impl TestFailure<'_> {
     /// Returns sentences about the reproduction rate and the result of shrinking.
     pub fn details(&self) -> Vec<String> {
-        let again = self.violation.and_then(Violation::reproduction);
+        let reproduction_note = self.violation.and_then(Violation::reproduction);
         let smallest = self
             .violation
             .and_then(|violation| violation.smallest.as_ref());
         let smallest = smallest.map(|smallest| {
-            let more = if smallest.finished {
+            let timeout_note = if smallest.finished {
                 ""
             } else {
                 "; shrinking ran out of time"
             };
             if smallest.from == smallest.to {
-                format!("no smaller test failed{more}")
+                format!("no smaller test failed{timeout_note}")
             } else {
                 format!(
-                    "shrunk from ({}) to ({}), which failed in {} of {}{more}",
+                    "shrunk from ({}) to ({}), which failed in {} of {}{timeout_note}",
                     smallest.from,
                     smallest.to,
                     smallest.failed,
@@ -106,7 +106,7 @@ impl TestFailure<'_> {
                 )
             }
         });
-        again.into_iter().chain(smallest).collect()
+        reproduction_note.into_iter().chain(smallest).collect()
     }
 
     /// Returns the commands that reproduce the failure, smallest test first.

@@ -65,7 +65,7 @@ struct Series {
     /// The values that form the baseline.
     usual: Vec<f64>,
     /// The values of an ongoing regression.
-    worse: Vec<f64>,
+    regressed_values: Vec<f64>,
 }
 
 impl Series {
@@ -73,18 +73,18 @@ impl Series {
         Self {
             share: 1.0 / thresholds as f64,
             usual: Vec::new(),
-            worse: Vec::new(),
+            regressed_values: Vec::new(),
         }
     }
 
     fn push(&mut self, value: f64) {
-        if !self.worse.is_empty() {
+        if !self.regressed_values.is_empty() {
             if value - median_or_zero(&self.usual) >= MIN_CHANGE.ln_1p() / 2.0 {
-                return self.worse.push(value);
+                return self.regressed_values.push(value);
             }
             // The regression is fixed. Discard its values, which would mask the next regression if they joined the
             // baseline.
-            self.worse.clear();
+            self.regressed_values.clear();
         }
         self.usual.push(value);
         for (suite_runs, level) in WINDOWS {
@@ -93,7 +93,7 @@ impl Series {
                 .split_at(self.usual.len().saturating_sub(suite_runs));
             let (at, level) = (base.len(), level * self.share);
             if is_change(base, latest, 1.0, level) {
-                self.worse = self.usual.split_off(at);
+                self.regressed_values = self.usual.split_off(at);
                 return;
             }
             if is_change(base, latest, -1.0, level) {
@@ -170,7 +170,7 @@ fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
         .iter()
         .filter(|value| sign * **value >= nearest)
         .count();
-    let by_student = || {
+    let t_test_p_value = || {
         let freedom = (m + n - 2) as f64;
         let squares = variance(base)? * (m - 1) as f64 + variance(latest)? * (n - 1) as f64;
         let t = sign * (mean(latest)? - mean(base)?) / error((squares / freedom).sqrt(), m, n);
@@ -178,13 +178,13 @@ fn is_change(base: &[f64], latest: &[f64], sign: f64, level: f64) -> bool {
     };
     m >= MIN_BASELINE
         && (rank_p_value(beyond, m, n) <= level
-            || (beyond == 0 && by_student().is_some_and(|p| p <= level)))
+            || (beyond == 0 && t_test_p_value().is_some_and(|p| p <= level)))
         && sign * (median_or_zero(latest) - median_or_zero(base)) >= MIN_CHANGE.ln_1p()
 }
 
 /// Evaluates all `no regression` thresholds of a suite run.
 pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus> {
-    let wanted = summary.tests.iter().flat_map(|test| {
+    let configured = summary.tests.iter().flat_map(|test| {
         test.expect.iter().filter_map(move |(metric, expected)| {
             Some((
                 test,
@@ -193,8 +193,8 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus>
             ))
         })
     });
-    let wanted: Vec<_> = wanted.collect();
-    let watched = wanted.iter().map(|(test, metric, since)| {
+    let configured: Vec<_> = configured.collect();
+    let watched = configured.iter().map(|(test, metric, since)| {
         let runs = history
             .iter()
             .filter(|run| run.test == test.name && run.night >= *since);
@@ -204,7 +204,7 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus>
             metric,
             &suite_runs,
             &summary.night,
-            Series::new(wanted.len()),
+            Series::new(configured.len()),
         )
     });
     watched.collect()
@@ -268,7 +268,7 @@ fn evaluate(
             .format_in_sentence(Reading::Exactly(level(values)), metric.name)
     };
     let since = suite_runs
-        .get(suite_runs.len() - series.worse.len())
+        .get(suite_runs.len() - series.regressed_values.len())
         .map(|(suite_run, _)| (*suite_run).to_owned());
     let finds = series
         .finds()
@@ -278,8 +278,8 @@ fn evaluate(
         (Some(since), _) => format!(
             "regressed from {usual} ({}) to {} ({}, since {since})",
             pluralize(count, "suite run"),
-            format_level(&series.worse),
-            pluralize(series.worse.len(), "suite run")
+            format_level(&series.regressed_values),
+            pluralize(series.regressed_values.len(), "suite run")
         ),
         _ if suite_runs
             .last()

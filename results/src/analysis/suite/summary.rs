@@ -122,7 +122,7 @@ pub struct Missing {
 impl Summary {
     /// Summarizes the runs of a plan. `interrupted` is set if the suite run stopped before it was complete.
     pub fn new(plan: &Plan, runs: Vec<Run>, interrupted: bool, remarks: Vec<String>) -> Self {
-        let runs = counted(runs);
+        let runs = without_superseded(runs);
         let missing = missing(plan, &runs);
         let mut summary = Self {
             name: plan.name.clone(),
@@ -211,10 +211,10 @@ impl Summary {
 
     fn describe(&self) -> String {
         let mut parts = Vec::new();
-        let mut part = |n: usize, one: &str, many: &str| match n {
+        let mut part = |n: usize, singular: &str, plural: &str| match n {
             0 => {}
-            1 => parts.push(format!("1 {one}")),
-            n => parts.push(format!("{n} {many}")),
+            1 => parts.push(format!("1 {singular}")),
+            n => parts.push(format!("{n} {plural}")),
         };
         part(
             self.violations.len(),
@@ -258,15 +258,15 @@ impl Summary {
 }
 
 /// Removes the broken runs that were retried when the suite run was resumed.
-fn counted(runs: Vec<Run>) -> Vec<Run> {
+fn without_superseded(runs: Vec<Run>) -> Vec<Run> {
     let key = |run: &Run| (run.test.clone(), run.seed, run.because);
     let superseded = |at: usize, run: &Run| {
         run.ended == RunOutcome::Broken
             && run.because != RunReason::Rerun
             && runs[at + 1..].iter().any(|later| key(later) == key(run))
     };
-    let counted = (0..).zip(&runs).filter(|(at, run)| !superseded(*at, run));
-    counted.map(|(_, run)| run.clone()).collect()
+    let without_superseded = (0..).zip(&runs).filter(|(at, run)| !superseded(*at, run));
+    without_superseded.map(|(_, run)| run.clone()).collect()
 }
 
 /// Returns the outcome that a single run contributes to its suite run.
@@ -288,9 +288,9 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
     if plan.budget_s.is_some() {
         return Vec::new();
     }
-    let completed = |one: &Missing| {
+    let completed = |expected: &Missing| {
         let same =
-            |run: &Run| (&run.test, run.seed, run.because) == (&one.test, one.seed, one.because);
+            |run: &Run| (&run.test, run.seed, run.because) == (&expected.test, expected.seed, expected.because);
         runs.iter().any(same)
     };
     let planned = plan.tests.iter().flat_map(|test| {
@@ -302,7 +302,7 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
             because,
         })
     });
-    planned.filter(|one| !completed(one)).collect()
+    planned.filter(|expected| !completed(expected)).collect()
 }
 
 fn tested(test: &Test, runs: &[Run]) -> TestSummary {

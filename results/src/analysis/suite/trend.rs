@@ -217,7 +217,7 @@ mod tests {
             .collect()
     }
 
-    fn found(suite_runs: u32) -> Vec<Trend> {
+    fn trends_after(suite_runs: u32) -> Vec<Trend> {
         let history = history(suite_runs);
         let summary = Summary::new(&plan(&[("a", &[])]), Vec::new(), false, Vec::new());
         trends(&summary, &history)
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_drop_is_located_and_reported_as_worse() {
-        let trends = found(30);
+        let trends = trends_after(30);
         let shifts = shifts(&trends);
         assert_eq!(shifts.len(), 1, "{shifts:?}");
         assert_eq!(
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn corpus_seeds_are_excluded() {
-        let trends = found(3);
+        let trends = trends_after(3);
         let throughput = trends.iter().find(|t| t.metric.name == "throughput.ok");
         let points = &throughput.unwrap().points;
         assert_eq!(points.len(), 3);
@@ -280,6 +280,6 @@ mod tests {
 
     #[test]
     fn a_trend_needs_two_suite_runs() {
-        assert!(found(1).is_empty());
+        assert!(trends_after(1).is_empty());
     }
 }

@@ -1,6 +1,6 @@
 //! A sweep over the interval between backups: what each interval loses, how long its restores take, and what it costs.
 //!
-//! The records of such a sweep count backups where others count checkpoints.
+//! Such a sweep stores its backup metrics in the record fields that other sweeps use for checkpoints.
 
 use super::waiting::Summary;
 use crate::analysis::measure::Results;
@@ -8,7 +8,7 @@ use crate::analysis::statistics::mean;
 use crate::records::backups::BackupMetrics;
 use crate::records::sweep::{Cell, Interval, Measure, Repeat, Scenario, Sweep, WaitTime};
 
-/// The setting that such a sweep varies.
+/// The setting that a backup sweep varies.
 pub const BACKUP_INTERVAL: &str = "backup.seconds";
 /// The parts of a recovery from a backup, as `phases_ms` names them.
 pub(crate) const RESTORE_PHASES: [&str; 4] = ["wait", "restore", "start", "catch-up"];
@@ -89,7 +89,7 @@ impl<'a> BackupCell<'a> {
         let phase = |name| {
             sweep
                 .recoveries_of(cell.number)
-                .filter_map(move |one| one.phases_ms.get(name).copied())
+                .filter_map(move |recovery| recovery.phases_ms.get(name).copied())
         };
         Some(Self {
             cell,
@@ -116,14 +116,15 @@ impl<'a> BackupCell<'a> {
         Some(self.interval_s.max(self.backup_ms? / 1e3))
     }
 
-    /// Returns the RPO of a loss just before the next backup has finished. A few losses at random times rarely come near it.
+    /// Returns the worst-case RPO: that of a loss just before the next backup has finished. A few losses at random
+    /// times usually underestimate it.
     pub fn worst_rpo_s(&self) -> Option<f64> {
-        let seen = self
+        let worst_observed = self
             .lost
             .iter()
             .map(|(_, seconds)| *seconds)
             .reduce(f64::max)?;
-        Some(seen.max(self.period_s()? + self.backup_ms? / 1e3))
+        Some(worst_observed.max(self.period_s()? + self.backup_ms? / 1e3))
     }
 
     pub fn bytes_per_hour(&self) -> Option<f64> {

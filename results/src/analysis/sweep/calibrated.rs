@@ -44,16 +44,16 @@ impl Calibration {
             runs.flat_map(|run| &run.repeat.recoveries)
         };
         let restarts: Vec<&Recovered> = faults(&Scenario::ALL)
-            .filter(|one| one.phases_ms.contains_key("load"))
+            .filter(|recovery| recovery.phases_ms.contains_key("load"))
             .collect();
-        const OF_ONE: &[Scenario] = &[Scenario::KillFollower, Scenario::KillLeader];
+        const SINGLE_SERVER: &[Scenario] = &[Scenario::KillFollower, Scenario::KillLeader];
         let (replay_per_s, replay_of_one_per_s) = (
             replayed_per_s(restarts.iter().copied()),
-            slope(faults(OF_ONE).filter_map(|one| {
-                let WaitTime::Ms(ms) = one.restart? else {
+            slope(faults(SINGLE_SERVER).filter_map(|recovery| {
+                let WaitTime::Ms(ms) = recovery.restart? else {
                     return None;
                 };
-                Some((one.replayed_entries?, ms - phase(one, "load")?))
+                Some((recovery.replayed_entries?, ms - phase(recovery, "load")?))
             })),
         );
         let rate = |amount: Option<u64>, min: u64, ms: Option<f64>| {
@@ -62,13 +62,13 @@ impl Calibration {
         };
         // The part of a duration that is neither loading nor replay.
         let constant =
-            |one: &Recovered, whole: Option<WaitTime>, per_s: Option<Measured>| match whole? {
+            |recovery: &Recovered, total: Option<WaitTime>, per_s: Option<Measured>| match total? {
                 WaitTime::Ms(ms) => {
-                    let replaying = match one.replayed_entries? {
+                    let replaying = match recovery.replayed_entries? {
                         0 => 0.0,
                         entries => entries as f64 / per_s?.mean * 1e3,
                     };
-                    Some((ms - phase(one, "load")? - replaying).max(0.0))
+                    Some((ms - phase(recovery, "load")? - replaying).max(0.0))
                 }
                 _ => None,
             };
@@ -81,30 +81,30 @@ impl Calibration {
             load_per_s: measured(
                 restarts
                     .iter()
-                    .filter_map(|one| rate(one.loaded_bytes, MIN_LOADED_BYTES, phase(one, "load"))),
+                    .filter_map(|recovery| rate(recovery.loaded_bytes, MIN_LOADED_BYTES, phase(recovery, "load"))),
             ),
             loads_nothing: !restarts.is_empty()
-                && restarts.iter().all(|one| one.loaded_bytes == Some(0)),
+                && restarts.iter().all(|recovery| recovery.loaded_bytes == Some(0)),
             write_per_s: measured(written.filter(|rate| *rate > 0.0)),
-            restart_ms: all_ended(
-                with_short_logs(faults(OF_ONE)),
-                |one| one.restart,
-                |one| constant(one, one.restart, replay_of_one_per_s),
+            restart_ms: measure_uncensored(
+                with_short_logs(faults(SINGLE_SERVER)),
+                |recovery| recovery.restart,
+                |recovery| constant(recovery, recovery.restart, replay_of_one_per_s),
             ),
-            cold_start_ms: all_ended(
+            cold_start_ms: measure_uncensored(
                 with_short_logs(faults(&[Scenario::KillAll])),
-                |one| one.service,
-                |one| constant(one, one.service, replay_per_s),
+                |recovery| recovery.service,
+                |recovery| constant(recovery, recovery.service, replay_per_s),
             ),
-            failover_ms: all_ended(
+            failover_ms: measure_uncensored(
                 faults(&[Scenario::KillLeader]),
-                |one| one.service,
-                |one| Some(one.service?.reading().known()),
+                |recovery| recovery.service,
+                |recovery| Some(recovery.service?.reading().known()),
             ),
-            install_per_s: all_ended(
+            install_per_s: measure_uncensored(
                 faults(&[Scenario::Lag]),
-                |one| one.restart,
-                |one| rate(one.received_bytes, 1, Some(one.restart?.reading().known())),
+                |recovery| recovery.restart,
+                |recovery| rate(recovery.received_bytes, 1, Some(recovery.restart?.reading().known())),
             ),
             state_bytes: measured(costs().filter_map(|cost| Some(cost.state_bytes? as f64))),
             checkpoint_ms: measured(costs().filter_map(|cost| cost.checkpoint_ms)),
@@ -116,22 +116,22 @@ impl Calibration {
 pub(super) fn replayed_per_s<'a>(
     restarts: impl Iterator<Item = &'a Recovered>,
 ) -> Option<Measured> {
-    slope(restarts.filter_map(|one| {
-        let open = phase(one, "open").unwrap_or_default();
-        Some((one.replayed_entries?, open + phase(one, "replay")?))
+    slope(restarts.filter_map(|recovery| {
+        let open = phase(recovery, "open").unwrap_or_default();
+        Some((recovery.replayed_entries?, open + phase(recovery, "replay")?))
     }))
 }
 
 /// Returns the recoveries with a short log, or all if there are too few of those.
 fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a Recovered> {
     let faults: Vec<&Recovered> = faults.collect();
-    let log = |one: &Recovered| one.replayed_entries.or(one.age_entries);
-    let longest = faults.iter().filter_map(|one| log(one)).max();
-    let is_short = |one: &&Recovered| {
+    let log = |recovery: &Recovered| recovery.replayed_entries.or(recovery.age_entries);
+    let longest = faults.iter().filter_map(|recovery| log(recovery)).max();
+    let is_short = |recovery: &&Recovered| {
         let times = |entries: u64| entries.saturating_mul(SHORT_RATIO);
-        log(one)
+        log(recovery)
             .zip(longest)
-            .is_some_and(|(own, longest)| times(own) <= longest)
+            .is_some_and(|(length, longest)| times(length) <= longest)
     };
     let short: Vec<&Recovered> = faults.iter().copied().filter(is_short).collect();
     if short.len() >= MIN_SHORT_LOGS {
@@ -141,14 +141,15 @@ fn with_short_logs<'a>(faults: impl Iterator<Item = &'a Recovered>) -> Vec<&'a R
     }
 }
 
-/// Returns `None` if a recovery is censored, because the mean without it would be too low.
-fn all_ended<'a>(
+/// Summarizes `value` over the recoveries. Returns `None` if one is censored, because the mean without it would be too
+/// low.
+fn measure_uncensored<'a>(
     faults: impl IntoIterator<Item = &'a Recovered>,
-    waited: fn(&Recovered) -> Option<WaitTime>,
+    wait_time: fn(&Recovered) -> Option<WaitTime>,
     value: impl Fn(&Recovered) -> Option<f64>,
 ) -> Option<Measured> {
     let faults: Vec<&Recovered> = faults.into_iter().collect();
-    let is_censored = |one: &&Recovered| waited(one).is_some_and(|one| !one.reading().is_exact());
+    let is_censored = |recovery: &&Recovered| wait_time(recovery).is_some_and(|recovery| !recovery.reading().is_exact());
     if faults.iter().any(is_censored) {
         None
     } else {
@@ -156,8 +157,8 @@ fn all_ended<'a>(
     }
 }
 
-fn phase(one: &Recovered, name: &str) -> Option<f64> {
-    one.phases_ms.get(name).copied()
+fn phase(recovery: &Recovered, name: &str) -> Option<f64> {
+    recovery.phases_ms.get(name).copied()
 }
 
 /// Fits a rate in entries per second to pairs of entries and milliseconds. The range covers the individual restarts.
@@ -169,20 +170,20 @@ fn slope(points: impl Iterator<Item = (u64, f64)>) -> Option<Measured> {
         return None;
     }
     let slope = line::median_slope(&points).filter(|slope| *slope > 0.0)?;
-    let above: Vec<f64> = points
+    let intercepts: Vec<f64> = points
         .iter()
         .map(|(entries, ms)| ms - slope * entries)
         .collect();
-    let constant = median(&above)?;
-    let single = points
+    let constant = median(&intercepts)?;
+    let per_restart_rates = points
         .iter()
         .filter(|(entries, ms)| *entries >= max / 10.0 && *ms > constant)
         .map(|(entries, ms)| entries / (ms - constant) * 1e3);
-    let around = measured(single)?;
+    let rate_range = measured(per_restart_rates)?;
     Some(Measured {
         n: points.len() as u64,
         mean: 1e3 / slope,
-        ..around
+        ..rate_range
     })
 }
 
@@ -215,7 +216,7 @@ mod tests {
         }
     }
 
-    fn killed(recoveries: Vec<Recovered>) -> CalibrationRun {
+    fn kill_follower_run(recoveries: Vec<Recovered>) -> CalibrationRun {
         CalibrationRun {
             scenario: Scenario::KillFollower,
             case: 1,
@@ -226,7 +227,7 @@ mod tests {
         }
     }
 
-    fn near(measured: Option<Measured>, mean: f64) -> u64 {
+    fn assert_mean(measured: Option<Measured>, mean: f64) -> u64 {
         let measured = measured.expect("it was measured");
         assert!((measured.mean / mean - 1.0).abs() < 1e-9, "{measured:?}");
         measured.n
@@ -234,29 +235,29 @@ mod tests {
 
     #[test]
     fn the_replay_rate_is_the_slope_and_the_restart_time_is_the_intercept() {
-        let runs = [killed(vec![
+        let runs = [kill_follower_run(vec![
             restart(10_000, 0, 0.0),
             restart(50_000, 0, 0.0),
             restart(500, 4 << 20, 2.0),
         ])];
         let calibration = Calibration::from_runs(&runs);
-        assert_eq!(near(calibration.replay_per_s, 200_000.0), 3);
-        assert_eq!(near(calibration.replay_of_one_per_s, 125_000.0), 3);
-        assert_eq!(near(calibration.load_per_s, (4 << 20) as f64 * 500.0), 1);
-        assert_eq!(near(calibration.restart_ms, 45.0), 3);
+        assert_eq!(assert_mean(calibration.replay_per_s, 200_000.0), 3);
+        assert_eq!(assert_mean(calibration.replay_of_one_per_s, 125_000.0), 3);
+        assert_eq!(assert_mean(calibration.load_per_s, (4 << 20) as f64 * 500.0), 1);
+        assert_eq!(assert_mean(calibration.restart_ms, 45.0), 3);
         assert_eq!(calibration.failover_ms, None);
         assert!(!calibration.loads_nothing);
         let later = [1_000, 50_000].map(|entries| restart(entries, 0, 0.0));
-        assert!(Calibration::from_runs(&[killed(later.into())]).loads_nothing);
+        assert!(Calibration::from_runs(&[kill_follower_run(later.into())]).loads_nothing);
     }
 
     #[test]
     fn logs_of_the_same_length_yield_no_rate() {
         let matching =
-            Calibration::from_runs(&[killed(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
+            Calibration::from_runs(&[kill_follower_run(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
         assert_eq!((matching.replay_per_s, matching.restart_ms), (None, None));
         let short =
-            Calibration::from_runs(&[killed(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
+            Calibration::from_runs(&[kill_follower_run(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
         assert_eq!(short.replay_per_s, None);
     }
 
@@ -269,7 +270,7 @@ mod tests {
         let mut open = restart(300_000, 0, 0.0);
         open.restart = Some(WaitTime::LongerThanMs(3_000.0));
         recoveries.extend([slow, open]);
-        let constant = Calibration::from_runs(&[killed(recoveries)])
+        let constant = Calibration::from_runs(&[kill_follower_run(recoveries)])
             .restart_ms
             .unwrap();
         assert_eq!(constant.n, 3);
@@ -280,7 +281,7 @@ mod tests {
     fn a_censored_restart_yields_no_duration() {
         let mut open = restart(50_000, 0, 0.0);
         open.restart = Some(WaitTime::LongerThanMs(900.0));
-        let calibration = Calibration::from_runs(&[killed(vec![open])]);
+        let calibration = Calibration::from_runs(&[kill_follower_run(vec![open])]);
         assert_eq!(calibration.restart_ms, None);
     }
 }

@@ -48,15 +48,15 @@ impl Spread {
     }
 
     pub(crate) fn new(mean: f64, interval: Option<statistics::Interval>) -> Self {
-        let (low, high) = interval.map(|one| (one.low, one.high)).unzip();
+        let (low, high) = interval.map(|bounds| (bounds.low, bounds.high)).unzip();
         Self { mean, low, high }
     }
 }
 
 /// Returns the costs of all controls, in the order of the cells.
 pub fn costs(sweep: &Sweep) -> Vec<Costs> {
-    let makes_interval = super::curves::interval_settings(sweep);
-    let name = |cell: &Cell| super::curves::others(sweep, cell, &makes_interval);
+    let interval_names = super::curves::interval_settings(sweep);
+    let name = |cell: &Cell| super::curves::others(sweep, cell, &interval_names);
     let controls: Vec<(&Cell, String)> = sweep
         .cells
         .iter()
@@ -80,11 +80,11 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 let interval = bootstrap::interval_of_two((&with, &without), 0.95, SEED, ratio);
                 Some(Spread::new(ratio(&with, &without)?, interval))
             });
-            let of = |value: fn(&Cost) -> Option<f64>| {
+            let metric = |value: fn(&Cost) -> Option<f64>| {
                 Vec::from_iter(run_costs(sweep, cell).filter_map(value))
             };
             let (bytes_per_entry, bytes_of_all_runs) = bytes_per_entry(sweep, cell);
-            let max = |value: fn(&Cost) -> Option<f64>| of(value).into_iter().reduce(f64::max);
+            let max = |value: fn(&Cost) -> Option<f64>| metric(value).into_iter().reduce(f64::max);
             Costs {
                 cell: cell.number,
                 interval: cell.interval,
@@ -92,14 +92,14 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 runs: run_costs(sweep, cell).count() as u64,
                 entries_per_s: Spread::from_samples(&rates(cell)),
                 kept: relative_throughput,
-                p50_ms: Spread::from_samples(&of(|cost| cost.p50_ms)),
-                p99_ms: Spread::from_samples(&of(|cost| cost.p99_ms)),
+                p50_ms: Spread::from_samples(&metric(|cost| cost.p50_ms)),
+                p99_ms: Spread::from_samples(&metric(|cost| cost.p99_ms)),
                 bytes_per_entry,
                 bytes_of_all_runs,
-                checkpoints: mean(&of(|cost| Some(cost.checkpoints as f64))),
-                write_amplification: mean(&of(|cost| cost.write_amplification)),
+                checkpoints: mean(&metric(|cost| Some(cost.checkpoints as f64))),
+                write_amplification: mean(&metric(|cost| cost.write_amplification)),
                 longest_pause_ms: max(|cost| cost.longest_pause_ms),
-                checkpoint_ms: mean(&of(|cost| cost.checkpoint_ms)),
+                checkpoint_ms: mean(&metric(|cost| cost.checkpoint_ms)),
                 disk_bytes: max(|cost| cost.disk_bytes.map(|bytes| bytes as f64)),
                 resident_bytes: max(|cost| cost.resident_bytes.map(|bytes| bytes as f64)),
             }
@@ -114,17 +114,17 @@ const MIN_CHECKPOINTS: f64 = 10.0;
 /// Returns the checkpoint bytes per entry, and whether all runs with the control's settings were needed for it.
 fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     let sum =
-        |costs: &[&Cost], of: fn(&Cost) -> u64| costs.iter().copied().map(of).sum::<u64>() as f64;
+        |costs: &[&Cost], metric: fn(&Cost) -> u64| costs.iter().copied().map(metric).sum::<u64>() as f64;
     let checkpoints = |costs| sum(costs, |cost| cost.checkpoints);
     let ratio = |costs| {
         let entries = sum(costs, |cost| cost.entries);
         (entries > 0.0).then(|| sum(costs, |cost| cost.checkpoint_bytes) / entries)
     };
-    let own = Vec::from_iter(run_costs(sweep, control));
+    let control_costs = Vec::from_iter(run_costs(sweep, control));
     if control.interval == Some(Interval::Never)
-        || checkpoints(&own) >= MIN_CHECKPOINTS * own.len() as f64
+        || checkpoints(&control_costs) >= MIN_CHECKPOINTS * control_costs.len() as f64
     {
-        return (ratio(&own), false);
+        return (ratio(&control_costs), false);
     }
     let matching = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
     let all = Vec::from_iter(matching.flat_map(|cell| run_costs(sweep, cell)));

@@ -23,7 +23,7 @@ pub struct Chart {
 pub struct Curve {
     /// The settings besides the interval, as `checkpoint.mode=full`; empty if there are none.
     pub name: String,
-    /// From the shortest interval to never.
+    /// The cells, ordered from the shortest interval to no checkpoints at all.
     pub places: Vec<CurveCell>,
 }
 
@@ -64,14 +64,14 @@ pub struct Fit {
 
 /// Returns all charts that have data.
 pub fn charts(sweep: &Sweep) -> Vec<Chart> {
-    let makes_interval = interval_settings(sweep);
+    let interval_names = interval_settings(sweep);
     let mut charts = Vec::new();
     for scenario in Scenario::ALL {
         for measure in Measure::ALL
             .into_iter()
-            .filter(|one| one.applies_to(scenario))
+            .filter(|measure| measure.applies_to(scenario))
         {
-            charts.extend(chart(sweep, &makes_interval, scenario, measure));
+            charts.extend(chart(sweep, &interval_names, scenario, measure));
         }
     }
     charts
@@ -91,8 +91,8 @@ pub fn unplaced(sweep: &Sweep) -> Vec<Unplaced> {
     let cells = sweep.cells.iter().filter(|cell| cell.interval.is_none());
     let measured = cells.flat_map(|cell| {
         let measures = Measure::ALL.into_iter();
-        let applied = measures.filter(|one| one.applies_to(cell.scenario));
-        applied.map(move |measure| (cell, measure))
+        let applicable = measures.filter(|measure| measure.applies_to(cell.scenario));
+        applicable.map(move |measure| (cell, measure))
     });
     let waits = measured.filter_map(|(cell, measure)| {
         let waited = sweep.waited(cell.number, measure);
@@ -108,7 +108,7 @@ pub fn unplaced(sweep: &Sweep) -> Vec<Unplaced> {
 
 fn chart(
     sweep: &Sweep,
-    makes_interval: &[&str],
+    interval_names: &[&str],
     scenario: Scenario,
     measure: Measure,
 ) -> Option<Chart> {
@@ -124,9 +124,9 @@ fn chart(
         let mut values = cells.iter().map(|(cell, _)| cell.settings.get(*name));
         values.all_equal()
     });
-    let unnamed: Vec<&str> = makes_interval.iter().copied().chain(common).collect();
+    let omitted: Vec<&str> = interval_names.iter().copied().chain(common).collect();
     for (cell, interval) in cells {
-        let name = others(sweep, cell, &unnamed);
+        let name = others(sweep, cell, &omitted);
         let curve_cell = curve_cell(sweep, cell, interval, measure);
         match curves.iter_mut().find(|curve| curve.name == name) {
             Some(curve) => curve.places.push(curve_cell),
@@ -161,7 +161,7 @@ pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
                 .iter()
                 .all(|other| other == name || a.settings.get(other) == b.settings.get(other))
     };
-    let makes = |name: &&str| {
+    let determines_interval = |name: &&str| {
         let mut pairs = sweep.cells.iter().cartesian_product(&sweep.cells);
         pairs.any(|(a, b)| a.interval != b.interval && differ_only_in(a, b, name))
     };
@@ -169,15 +169,15 @@ pub fn interval_settings(sweep: &Sweep) -> Vec<&str> {
         .varied
         .iter()
         .map(String::as_str)
-        .filter(makes)
+        .filter(determines_interval)
         .collect()
 }
 
-/// Formats the settings of a cell except those in `but`, as in `checkpoint.mode=full sync=always`.
-pub fn others(sweep: &Sweep, cell: &Cell, but: &[&str]) -> String {
+/// Formats the settings of a cell except those in `excluded`, as in `checkpoint.mode=full sync=always`.
+pub fn others(sweep: &Sweep, cell: &Cell, excluded: &[&str]) -> String {
     let mut settings = sweep.varied.iter().filter_map(|name| {
         let value = cell.settings.get(name)?;
-        (!but.contains(&name.as_str())).then(|| format!("{name}={value}"))
+        (!excluded.contains(&name.as_str())).then(|| format!("{name}={value}"))
     });
     settings.join(" ")
 }
@@ -208,9 +208,9 @@ fn curve_cell(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) 
     let waited: Vec<WaitTime> = points.iter().map(|point| point.waited).collect();
     let predictions: Option<Vec<f64>> = points
         .iter()
-        .map(|point| point.predicted.map(|one| one.total_ms()))
+        .map(|point| point.predicted.map(|prediction| prediction.total_ms()))
         .collect();
-    let phases = recoveries.iter().flat_map(|one| one.phases_ms.clone());
+    let phases = recoveries.iter().flat_map(|recovery| recovery.phases_ms.clone());
     let phases = phases.into_group_map();
     CurveCell {
         cell: cell.number,
@@ -218,7 +218,7 @@ fn curve_cell(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) 
         summary: Summary::new(&waited),
         points,
         predicted_ms: predictions.and_then(|all| mean(&all)),
-        expected_ms: predicted::expected(calibration, cell, measure).map(|one| one.total_ms()),
+        expected_ms: predicted::expected(calibration, cell, measure).map(|prediction| prediction.total_ms()),
         phases_ms: phases
             .into_iter()
             .filter_map(|(name, all)| Some((name, mean(&all)?)))
@@ -230,8 +230,8 @@ impl CurveCell {
     /// Returns whether replay is at least half of the total prediction for its recoveries.
     pub fn is_mostly_replay(&self) -> bool {
         let predictions = || self.points.iter().filter_map(|point| point.predicted);
-        let replay: f64 = predictions().map(|one| one.replay_ms).sum();
-        let total: f64 = predictions().map(|one| one.total_ms()).sum();
+        let replay: f64 = predictions().map(|prediction| prediction.replay_ms).sum();
+        let total: f64 = predictions().map(|prediction| prediction.total_ms()).sum();
         total > 0.0 && replay * 2.0 >= total
     }
 }

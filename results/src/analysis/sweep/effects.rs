@@ -43,11 +43,11 @@ fn effect(sweep: &Sweep, cell: &Cell, name: &str) -> Option<CellEffect> {
     } else {
         (Measure::Restart, sweep.sample_ms)
     };
-    let pairs = sweep.repeats_of(base.number).filter_map(|ours| {
-        let theirs = sweep
+    let pairs = sweep.repeats_of(base.number).filter_map(|base_run| {
+        let other_run = sweep
             .repeats_of(cell.number)
-            .find(|theirs| theirs.number == ours.number)?;
-        ours.mean_ms(measure).zip(theirs.mean_ms(measure))
+            .find(|other_run| other_run.number == base_run.number)?;
+        base_run.mean_ms(measure).zip(other_run.mean_ms(measure))
     });
     let what = [name, &base.settings[name], &cell.settings[name]];
     let effect = Effect::estimate(what, "recovery_ms", &Vec::from_iter(pairs), resolution)?;
@@ -95,7 +95,7 @@ mod tests {
         let found = Vec::from_iter(
             found
                 .iter()
-                .map(|one| (&*one.effect.of, one.effect.difference, one.effect.differs())),
+                .map(|cell_effect| (&*cell_effect.effect.of, cell_effect.effect.difference, cell_effect.effect.differs())),
         );
         let (idle, every) = (("idle", 0.0, false), ("every", 400.0, true));
         assert_eq!(found, [idle, every, every, idle]);

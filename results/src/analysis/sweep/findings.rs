@@ -75,48 +75,48 @@ fn allowed(sweep: &Sweep, repeat: &Repeat) -> bool {
 }
 
 fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
-    let found = |cell: &Cell| sweep.recoveries_of(cell.number).count() as u32;
+    let recovery_count = |cell: &Cell| sweep.recoveries_of(cell.number).count() as u32;
     let faulty = sweep
         .cells
         .iter()
         .filter(|cell| cell.scenario != Scenario::Control);
-    let empty = faulty.clone().filter(|cell| found(cell) == 0).count();
-    let few = faulty
-        .filter(|cell| (1..cell.wanted).contains(&found(cell)))
+    let empty = faulty.clone().filter(|cell| recovery_count(cell) == 0).count();
+    let incomplete = faulty
+        .filter(|cell| (1..cell.wanted).contains(&recovery_count(cell)))
         .count();
     let (wanted, missing) = (
         sweep.recoveries_wanted,
         missing(&sweep.calibration).join(", "),
     );
     let (started, failed): (Vec<_>, Vec<_>) =
-        sweep.repeats.iter().partition(|one| !one.run.is_empty());
+        sweep.repeats.iter().partition(|repeat| !repeat.run.is_empty());
     let all_runs = costs.iter().filter(|cost| cost.bytes_of_all_runs).count();
-    let unseen = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
-    let unseen = costs.iter().filter(unseen).count();
+    let without_checkpoints = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
+    let without_checkpoints = costs.iter().filter(without_checkpoints).count();
     let allowed_losses = sweep
         .repeats
         .iter()
-        .filter(|one| allowed(sweep, one))
+        .filter(|repeat| allowed(sweep, repeat))
         .count();
     let unknown = started
         .iter()
-        .filter(|one| one.valid == checker::Validity::Unknown);
-    let unknown = unknown.unique_by(|one| &one.run).count();
-    let of_checkpoints = !sweep.varies_backups();
+        .filter(|repeat| repeat.valid == checker::Validity::Unknown);
+    let unknown = unknown.unique_by(|repeat| &repeat.run).count();
+    let is_checkpoint_sweep = !sweep.varies_backups();
     let remarks = [
         (empty > 0).then(|| format!("No recovery has been measured yet in {}.", pluralize(empty, "cell"))),
-        (few > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", pluralize(few, "cell"))),
+        (incomplete > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", pluralize(incomplete, "cell"))),
         (wanted < MIN_RECOVERIES).then(|| format!(
             "The results are preliminary: a reliable curve needs at least {MIN_RECOVERIES} recoveries per cell, and this sweep requested {wanted}."
         )),
-        (of_checkpoints && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. Predictions that need these parameters are omitted.")),
+        (is_checkpoint_sweep && !missing.is_empty()).then(|| format!("Not calibrated: {missing}. Predictions that need these parameters are omitted.")),
         (!failed.is_empty()).then(|| format!("{} failed to start.", pluralize(failed.len(), "run"))),
-        (of_checkpoints && all_runs > 0).then(|| format!(
+        (is_checkpoint_sweep && all_runs > 0).then(|| format!(
             "For {}, the checkpoint bytes come from all runs, because the controls were too short to include enough \
             checkpoints.", pluralize(all_runs, "setting")
         )),
-        (of_checkpoints && unseen > 0).then(|| format!(
-            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", pluralize(unseen, "setting")
+        (is_checkpoint_sweep && without_checkpoints > 0).then(|| format!(
+            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", pluralize(without_checkpoints, "setting")
         )),
         (allowed_losses > 0).then(|| format!(
             "In {}, a power loss dropped writes that the durability settings do not protect. Such a history is invalid as \
@@ -127,17 +127,17 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     let mut remarks = Vec::from_iter(remarks.into_iter().flatten());
     for chart in charts
         .iter()
-        .filter(|chart| of_checkpoints && chart.scenario.restarts())
+        .filter(|chart| is_checkpoint_sweep && chart.scenario.restarts())
     {
         remarks.extend(fit_warning(chart));
     }
-    let is_off = |chart: &Chart| {
+    let fits_poorly = |chart: &Chart| {
         chart
             .fit
             .replay_r_squared
             .is_some_and(|r| r < MIN_R_SQUARED)
     };
-    if charts.iter().any(is_off) {
+    if charts.iter().any(fits_poorly) {
         remarks.extend(speed_warning(sweep));
     }
     remarks.extend(sweep.left_out.iter().map(|what| format!("Skipped: {what}")));
@@ -167,13 +167,13 @@ fn fit_warning(chart: &Chart) -> Option<String> {
     let name = format!("{} of {}", chart.measure.name(), chart.scenario);
     let fit = &chart.fit;
     // The warning only concerns recoveries that replay a log.
-    let depends = chart
+    let replays_log = chart
         .curves
         .iter()
         .flat_map(|curve| &curve.places)
         .flat_map(|curve_cell| &curve_cell.points)
-        .any(|point| point.predicted.is_some_and(|one| one.replay_ms > 0.0));
-    if !depends {
+        .any(|point| point.predicted.is_some_and(|prediction| prediction.replay_ms > 0.0));
+    if !replays_log {
         return None;
     }
     let intervals = chart.curves.iter().map(|curve| curve.places.len()).max();

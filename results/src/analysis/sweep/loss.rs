@@ -82,7 +82,7 @@ fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&
         _ => verdict(durability, run),
     });
     let verdicts: Vec<Verdict> = verdicts.collect();
-    let worst = |of: fn(&Repeat) -> f64| runs.iter().map(|run| of(run)).fold(0.0, f64::max);
+    let worst = |metric: fn(&Repeat) -> f64| runs.iter().map(|run| metric(run)).fold(0.0, f64::max);
     let bounds: Option<Vec<f64>> = runs.iter().map(|run| bound(durability, run)).collect();
     Loss {
         cell,
@@ -108,16 +108,16 @@ fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&
 /// Returns the loss that a run may have, in seconds of writes. The p99 latency is added, because a sync may have been
 /// in progress when the power failed.
 fn bound(durability: Option<Durability>, run: &Repeat) -> Option<f64> {
-    let under_way = run.cost.p99_ms.unwrap_or_default() / 1e3;
+    let in_flight_s = run.cost.p99_ms.unwrap_or_default() / 1e3;
     match durability? {
         Durability::Always => Some(0.0),
-        Durability::WithinSeconds(seconds) => Some(seconds + under_way),
+        Durability::WithinSeconds(seconds) => Some(seconds + in_flight_s),
         Durability::Checkpointed => {
-            let ages = run.recoveries.iter().map(|one| one.age_ms);
+            let ages = run.recoveries.iter().map(|recovery| recovery.age_ms);
             let oldest = ages.reduce(|a, b| Some(a?.max(b?))).flatten();
             // A checkpoint holds the state at the time when it started.
-            let writing = run.cost.checkpoint_ms.unwrap_or_default() / 1e3;
-            Some(oldest? / 1e3 + writing + under_way)
+            let checkpoint_s = run.cost.checkpoint_ms.unwrap_or_default() / 1e3;
+            Some(oldest? / 1e3 + checkpoint_s + in_flight_s)
         }
     }
 }
@@ -180,8 +180,8 @@ mod tests {
         assert_eq!(none.verdict, Verdict::Nothing);
         // 1 - 0.05^(1/2)
         assert!((none.share_upper - 0.776).abs() < 0.001, "{none:?}");
-        let one = loss_with(Durability::Always, &[run(0, 0.0, None), run(1, 0.01, None)]);
-        assert_eq!((one.verdict, one.lost), (Verdict::Beyond, 1));
+        let lossy = loss_with(Durability::Always, &[run(0, 0.0, None), run(1, 0.01, None)]);
+        assert_eq!((lossy.verdict, lossy.lost), (Verdict::Beyond, 1));
     }
 
     #[test]

@@ -54,17 +54,17 @@ pub struct Overhead {
 /// interval. For each combination of the other settings, the control with the narrowest confidence interval is used. If
 /// there is none, the time to write a checkpoint is the upper bound.
 pub fn overheads(costs: &[Costs], calibration: &Calibration) -> Vec<Overhead> {
-    let mut finest: BTreeMap<&str, Estimate> = BTreeMap::new();
+    let mut narrowest: BTreeMap<&str, Estimate> = BTreeMap::new();
     for (name, estimate) in costs
         .iter()
         .filter_map(|cost| Some((cost.name.as_str(), estimate(cost)?)))
     {
-        let known = finest.entry(name).or_insert(estimate);
+        let known = narrowest.entry(name).or_insert(estimate);
         if estimate.width() < known.width() {
             *known = estimate;
         }
     }
-    let measured: Vec<Overhead> = finest
+    let measured: Vec<Overhead> = narrowest
         .into_iter()
         .map(|(name, estimate)| estimate.overhead(name))
         .filter(|overhead| overhead.ms > 0.0)
@@ -72,12 +72,12 @@ pub fn overheads(costs: &[Costs], calibration: &Calibration) -> Vec<Overhead> {
     if !measured.is_empty() {
         return measured;
     }
-    let writing = calibration.checkpoint_ms.map(|measured| Overhead {
+    let write_time = calibration.checkpoint_ms.map(|measured| Overhead {
         settings: String::new(),
         ms: measured.mean,
         at_most: true,
     });
-    writing.into_iter().collect()
+    write_time.into_iter().collect()
 }
 
 /// The overhead according to one control, in milliseconds.
@@ -87,7 +87,7 @@ struct Estimate {
     low: f64,
     high: f64,
     /// The time to write a checkpoint, which bounds its overhead.
-    writing: f64,
+    write_time: f64,
 }
 
 /// Returns `None` if checkpoints run back to back, or the interval cannot be converted to a time.
@@ -98,13 +98,13 @@ fn estimate(cost: &Costs) -> Option<Estimate> {
         Interval::Seconds(seconds) => seconds,
         Interval::Bytes(_) | Interval::Never => return None,
     };
-    let (period, writing) = (seconds * 1e3, cost.checkpoint_ms?);
+    let (period, write_time) = (seconds * 1e3, cost.checkpoint_ms?);
     let lost = |relative_throughput: f64| (1.0 - relative_throughput) * period;
-    (period >= writing).then_some(Estimate {
+    (period >= write_time).then_some(Estimate {
         mean: lost(relative_throughput.mean),
         low: lost(relative_throughput.high?),
         high: lost(relative_throughput.low?),
-        writing,
+        write_time,
     })
 }
 
@@ -114,33 +114,33 @@ impl Estimate {
     }
 
     fn overhead(self, settings: &str) -> Overhead {
-        let seen = self.low > 0.0 && self.mean <= self.writing;
+        let is_significant = self.low > 0.0 && self.mean <= self.write_time;
         Overhead {
             settings: settings.to_owned(),
-            ms: if seen {
+            ms: if is_significant {
                 self.mean
             } else {
-                self.high.min(self.writing)
+                self.high.min(self.write_time)
             },
-            at_most: !seen,
+            at_most: !is_significant,
         }
     }
 }
 
 /// Returns the optimum for each overhead and mean time between failures.
 pub fn optima(overheads: &[Overhead], calibration: &Calibration) -> Vec<Optimum> {
-    let write = calibration.write_per_s.map(|one| one.mean);
-    let replay = calibration.replay_per_s.map(|one| one.mean);
-    let optimum = |overhead: &Overhead, failures: f64| {
+    let write = calibration.write_per_s.map(|rate| rate.mean);
+    let replay = calibration.replay_per_s.map(|rate| rate.mean);
+    let optimum = |overhead: &Overhead, mtbf: f64| {
         let cost = overhead.ms / 1e3;
         let replay_s = write
             .zip(replay)
-            .and_then(|(w, r)| replayed(cost, failures, w, r));
+            .and_then(|(w, r)| replayed(cost, mtbf, w, r));
         Some(Optimum {
-            failures_s: failures,
-            young_s: young(cost, failures)?,
-            daly_s: daly(cost, failures)?,
-            exact_s: exact(cost, failures)?,
+            failures_s: mtbf,
+            young_s: young(cost, mtbf)?,
+            daly_s: daly(cost, mtbf)?,
+            exact_s: exact(cost, mtbf)?,
             replay_s,
             replay_entries: replay_s.zip(write).map(|(seconds, w)| seconds * w),
             settings: overhead.settings.clone(),
@@ -149,38 +149,38 @@ pub fn optima(overheads: &[Overhead], calibration: &Calibration) -> Vec<Optimum>
     };
     overheads
         .iter()
-        .flat_map(|overhead| FAILURES.map(|failures| optimum(overhead, failures)))
+        .flat_map(|overhead| FAILURES.map(|mtbf| optimum(overhead, mtbf)))
         .flatten()
         .collect()
 }
 
 /// Returns Young's first-order estimate, sqrt(2CM), or `None` if an argument is not positive. The arguments and the
 /// result use the same unit of time. The interval excludes the checkpoint itself.
-pub fn young(cost: f64, failures: f64) -> Option<f64> {
-    (cost > 0.0 && failures > 0.0).then(|| (2.0 * cost * failures).sqrt())
+pub fn young(cost: f64, mtbf: f64) -> Option<f64> {
+    (cost > 0.0 && mtbf > 0.0).then(|| (2.0 * cost * mtbf).sqrt())
 }
 
 /// Returns Daly's higher-order estimate. It equals the mean time between failures if a checkpoint costs at least twice
 /// that.
-pub fn daly(cost: f64, failures: f64) -> Option<f64> {
-    let first = young(cost, failures)?;
-    if cost >= 2.0 * failures {
-        return Some(failures);
+pub fn daly(cost: f64, mtbf: f64) -> Option<f64> {
+    let first = young(cost, mtbf)?;
+    if cost >= 2.0 * mtbf {
+        return Some(mtbf);
     }
-    let part = cost / (2.0 * failures);
+    let part = cost / (2.0 * mtbf);
     Some(first * (1.0 + part.sqrt() / 3.0 + part / 9.0) - cost)
 }
 
 /// Returns the exact optimum for exponentially distributed failures: M (1 + W0(-exp(-C/M - 1))).
-pub fn exact(cost: f64, failures: f64) -> Option<f64> {
-    young(cost, failures)?;
-    let w = lambert_w0(-(-cost / failures - 1.0).exp())?;
-    Some(failures * (1.0 + w))
+pub fn exact(cost: f64, mtbf: f64) -> Option<f64> {
+    young(cost, mtbf)?;
+    let w = lambert_w0(-(-cost / mtbf - 1.0).exp())?;
+    Some(mtbf * (1.0 + w))
 }
 
 /// Returns the optimum for a log that is written at w entries per second and replayed at r: sqrt(2CM r/w).
-pub fn replayed(cost: f64, failures: f64, write: f64, replay: f64) -> Option<f64> {
-    let first = young(cost, failures)?;
+pub fn replayed(cost: f64, mtbf: f64, write: f64, replay: f64) -> Option<f64> {
+    let first = young(cost, mtbf)?;
     (write > 0.0 && replay > 0.0).then(|| first * (replay / write).sqrt())
 }
 
@@ -200,12 +200,12 @@ fn lambert_w0(x: f64) -> Option<f64> {
     };
     for _ in 0..64 {
         let e = w.exp();
-        let off = w * e - x;
+        let residual = w * e - x;
         let slope = e * (w + 1.0);
-        if off == 0.0 || slope == 0.0 {
+        if residual == 0.0 || slope == 0.0 {
             break;
         }
-        let step = off / (slope - (w + 2.0) * off / (2.0 * w + 2.0));
+        let step = residual / (slope - (w + 2.0) * residual / (2.0 * w + 2.0));
         w -= step;
         if step.abs() <= 1e-14 * (1.0 + w.abs()) {
             break;
@@ -220,10 +220,10 @@ mod tests {
     use super::*;
     use crate::records::sweep::Measured;
 
-    fn near(value: Option<f64>, expected: f64, within: f64) {
+    fn assert_near(value: Option<f64>, expected: f64, tolerance: f64) {
         let value = value.expect("there is a value");
         assert!(
-            (value - expected).abs() <= within,
+            (value - expected).abs() <= tolerance,
             "{value} is not {expected}"
         );
     }
@@ -231,37 +231,37 @@ mod tests {
     /// Checks the values in Daly's figures 3 to 5, for a checkpoint of 5 minutes. All times are in minutes.
     #[test]
     fn the_optima_match_the_published_values() {
-        for (failures, by_young, by_daly, exactly) in [
+        for (mtbf, by_young, by_daly, exactly) in [
             (24.0 * 60.0, 120.00, 116.69, 116.69),
             (6.0 * 60.0, 60.00, 56.71, 56.71),
             (15.0, 12.25, 9.14, 9.17),
         ] {
-            near(young(5.0, failures), by_young, 0.005);
-            near(daly(5.0, failures), by_daly, 0.005);
-            near(exact(5.0, failures), exactly, 0.005);
+            assert_near(young(5.0, mtbf), by_young, 0.005);
+            assert_near(daly(5.0, mtbf), by_daly, 0.005);
+            assert_near(exact(5.0, mtbf), exactly, 0.005);
         }
     }
 
     /// Compares the formula with a brute-force search over the expected time per unit of work.
     #[test]
     fn the_exact_optimum_minimizes_the_wasted_time() {
-        let (cost, failures) = (5.0, 15.0);
-        let wasted = |interval: f64| ((interval + cost) / failures).exp_m1() / interval;
+        let (cost, mtbf) = (5.0, 15.0);
+        let wasted = |interval: f64| ((interval + cost) / mtbf).exp_m1() / interval;
         let best = (100..4_000)
             .map(|n| f64::from(n) / 100.0)
             .min_by(|a, b| wasted(*a).total_cmp(&wasted(*b)));
-        near(exact(cost, failures), best.unwrap(), 0.01);
+        assert_near(exact(cost, mtbf), best.unwrap(), 0.01);
     }
 
     #[test]
     fn a_log_that_is_replayed_allows_longer_intervals() {
         // C = 2 s, M = 1 h, r/w = 10.
-        near(replayed(2.0, 3_600.0, 1_000.0, 10_000.0), 379.5, 0.05);
+        assert_near(replayed(2.0, 3_600.0, 1_000.0, 10_000.0), 379.5, 0.05);
         let rate = |interval: f64| 2.0 / interval + interval / 2.0 / 10.0 / 3_600.0;
         let best = (1..10_000)
             .map(|n| f64::from(n) / 10.0)
             .min_by(|a, b| rate(*a).total_cmp(&rate(*b)));
-        near(
+        assert_near(
             replayed(2.0, 3_600.0, 1_000.0, 10_000.0),
             best.unwrap(),
             0.1,
@@ -298,7 +298,8 @@ mod tests {
         }
     }
 
-    /// A checkpoint takes 4 s to write, during which the store keeps serving. It loses a tenth of every 10 s.
+    /// A checkpoint takes 4 s to write, during which the store keeps serving. One checkpoint every 10 s costs 10 % of
+    /// the throughput.
     #[test]
     fn the_cost_of_a_checkpoint_is_its_overhead_and_not_its_latency() {
         let calibration = Calibration {
@@ -317,7 +318,7 @@ mod tests {
         assert!((found[0].ms - 1_000.0).abs() < 1e-6 && !found[0].at_most);
         let hourly = &optima(&found, &calibration)[0];
         // sqrt(2 * 1 s * 3600 s), where 4 s would make it twice as long.
-        near(Some(hourly.young_s), 84.85, 0.01);
+        assert_near(Some(hourly.young_s), 84.85, 0.01);
         assert!(!hourly.at_most);
     }
 
@@ -327,19 +328,19 @@ mod tests {
             checkpoint_ms: Measured::from_values(&[4_000.0]),
             ..Calibration::default()
         };
-        let of = |relative_throughput| {
+        let overheads_for = |relative_throughput| {
             overheads(
                 &[control(Interval::Seconds(10.0), relative_throughput)],
                 &calibration,
             )
         };
-        let within_noise = of([1.0, 0.98, 1.02]);
+        let within_noise = overheads_for([1.0, 0.98, 1.02]);
         assert!((within_noise[0].ms - 200.0).abs() < 1e-6 && within_noise[0].at_most);
         // The overhead is capped at the time to write a checkpoint.
-        assert_eq!(of([0.7, 0.2, 1.1])[0].ms, 4_000.0);
+        assert_eq!(overheads_for([0.7, 0.2, 1.1])[0].ms, 4_000.0);
         let unknown = overheads(&[], &calibration);
         assert!(unknown[0].ms == 4_000.0 && unknown[0].at_most);
-        assert!(optima(&unknown, &calibration).iter().all(|one| one.at_most));
+        assert!(optima(&unknown, &calibration).iter().all(|optimum| optimum.at_most));
     }
 
     #[test]
@@ -356,10 +357,10 @@ mod tests {
     #[test]
     fn lambert_w_inverts_w_exp_w() {
         // W(1) is the omega constant, W(e) = 1, W(-1/e) = -1.
-        near(lambert_w0(1.0), 0.567_143_290_409_784, 1e-12);
-        near(lambert_w0(std::f64::consts::E), 1.0, 1e-12);
-        near(lambert_w0(-1.0 / std::f64::consts::E), -1.0, 1e-6);
-        near(lambert_w0(0.0), 0.0, 0.0);
+        assert_near(lambert_w0(1.0), 0.567_143_290_409_784, 1e-12);
+        assert_near(lambert_w0(std::f64::consts::E), 1.0, 1e-12);
+        assert_near(lambert_w0(-1.0 / std::f64::consts::E), -1.0, 1e-6);
+        assert_near(lambert_w0(0.0), 0.0, 0.0);
         assert_eq!(lambert_w0(-0.4), None);
         for x in [-0.36, -0.2, -0.01, 0.5, 10.0, 1e6] {
             let w = lambert_w0(x).unwrap();

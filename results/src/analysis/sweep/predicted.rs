@@ -39,7 +39,7 @@ pub fn predict(
     recovered: &Recovered,
 ) -> Option<Predicted> {
     let mean = |measured: &Option<Measured>| measured.map(|measured| measured.mean);
-    let alone = |fixed: Option<f64>| {
+    let fixed_only = |fixed: Option<f64>| {
         Some(Predicted {
             fixed_ms: fixed?,
             ..Predicted::default()
@@ -60,7 +60,7 @@ pub fn predict(
     match (measure, scenario) {
         (_, Scenario::Control) => None,
         (Measure::Service, Scenario::KillLeader | Scenario::Partition) => {
-            alone(mean(&calibration.failover_ms))
+            fixed_only(mean(&calibration.failover_ms))
         }
         (Measure::Service, Scenario::KillAll | Scenario::PowerLoss) => {
             let fixed = mean(&calibration.cold_start_ms);
@@ -142,56 +142,56 @@ mod tests {
     }
 
     fn total(scenario: Scenario, measure: Measure, recovered: &Recovered) -> Option<f64> {
-        predict(&calibration(), scenario, measure, recovered).map(|one| one.total_ms())
+        predict(&calibration(), scenario, measure, recovered).map(|prediction| prediction.total_ms())
     }
 
     #[test]
     fn a_restart_loads_replays_and_joins() {
-        let one = restart(100_000_000, 30_000);
-        let of = |scenario, measure| total(scenario, measure, &one);
-        assert_eq!(of(Scenario::KillFollower, Measure::Restart), Some(480.0));
-        assert_eq!(of(Scenario::KillAll, Measure::Service), Some(800.0));
-        assert_eq!(of(Scenario::KillLeader, Measure::Service), Some(350.0));
-        assert_eq!(of(Scenario::KillFollower, Measure::Service), None);
+        let recovery = restart(100_000_000, 30_000);
+        let predict_for = |scenario, measure| total(scenario, measure, &recovery);
+        assert_eq!(predict_for(Scenario::KillFollower, Measure::Restart), Some(480.0));
+        assert_eq!(predict_for(Scenario::KillAll, Measure::Service), Some(800.0));
+        assert_eq!(predict_for(Scenario::KillLeader, Measure::Service), Some(350.0));
+        assert_eq!(predict_for(Scenario::KillFollower, Measure::Service), None);
     }
 
     #[test]
     fn replay_dominates_for_a_long_log_but_not_for_a_short_one() {
-        let of = |entries| {
-            let one = restart(0, entries);
+        let predict_for = |entries| {
+            let recovery = restart(0, entries);
             predict(
                 &calibration(),
                 Scenario::KillFollower,
                 Measure::Restart,
-                &one,
+                &recovery,
             )
             .unwrap()
         };
-        assert!(of(8_000).is_mostly_replay() && !of(7_000).is_mostly_replay());
+        assert!(predict_for(8_000).is_mostly_replay() && !predict_for(7_000).is_mostly_replay());
     }
 
     #[test]
     fn the_time_to_install_a_snapshot_follows_from_its_size() {
-        let one = Recovered {
+        let recovery = Recovered {
             received_bytes: Some(5_000_000),
             ..Recovered::default()
         };
-        assert_eq!(total(Scenario::Lag, Measure::Restart, &one), Some(50.0));
+        assert_eq!(total(Scenario::Lag, Measure::Restart, &recovery), Some(50.0));
     }
 
     #[test]
     fn there_is_no_prediction_without_calibration() {
-        let none = Calibration::default();
-        let one = restart(1, 1);
+        let uncalibrated = Calibration::default();
+        let recovery = restart(1, 1);
         assert_eq!(
-            predict(&none, Scenario::KillAll, Measure::Service, &one),
+            predict(&uncalibrated, Scenario::KillAll, Measure::Service, &recovery),
             None
         );
         // The load rate is not needed if nothing is loaded.
-        let mut some = calibration();
-        some.load_per_s = None;
-        let of = |one: &Recovered| predict(&some, Scenario::KillFollower, Measure::Restart, one);
-        assert!(of(&restart(0, 5)).is_some() && of(&restart(5, 5)).is_none());
+        let mut without_load_rate = calibration();
+        without_load_rate.load_per_s = None;
+        let predict_for = |recovery: &Recovered| predict(&without_load_rate, Scenario::KillFollower, Measure::Restart, recovery);
+        assert!(predict_for(&restart(0, 5)).is_some() && predict_for(&restart(5, 5)).is_none());
     }
 
     #[test]
@@ -204,26 +204,26 @@ mod tests {
             durability: None,
             wanted: 0,
         };
-        let of = |interval| {
+        let predict_for = |interval| {
             let expected = expected(&calibration(), &cell(interval), Measure::Restart);
-            expected.map(|one| one.total_ms().round())
+            expected.map(|prediction| prediction.total_ms().round())
         };
-        assert_eq!(of(Interval::Entries(20_000)), Some(80.0 + 50.0 + 100.0));
-        assert_eq!(of(Interval::Seconds(4.0)), Some(80.0 + 50.0 + 100.0));
-        assert_eq!(of(Interval::Never), None);
+        assert_eq!(predict_for(Interval::Entries(20_000)), Some(80.0 + 50.0 + 100.0));
+        assert_eq!(predict_for(Interval::Seconds(4.0)), Some(80.0 + 50.0 + 100.0));
+        assert_eq!(predict_for(Interval::Never), None);
         // Lazy loading does not delay the recovery.
-        let mut later = calibration();
-        (later.load_per_s, later.loads_nothing) = (None, true);
-        let one = expected(&later, &cell(Interval::Entries(20_000)), Measure::Restart);
-        assert_eq!(one.map(|one| one.total_ms().round()), Some(80.0 + 100.0));
+        let mut lazy = calibration();
+        (lazy.load_per_s, lazy.loads_nothing) = (None, true);
+        let prediction = expected(&lazy, &cell(Interval::Entries(20_000)), Measure::Restart);
+        assert_eq!(prediction.map(|prediction| prediction.total_ms().round()), Some(80.0 + 100.0));
         let mut slow = calibration();
         slow.checkpoint_ms = measured(1_000.0);
-        let of = |entries| {
+        let predict_for = |entries| {
             let cell = cell(Interval::Entries(entries));
-            expected(&slow, &cell, Measure::Restart).map(|one| one.replay_ms.round())
+            expected(&slow, &cell, Measure::Restart).map(|prediction| prediction.replay_ms.round())
         };
         // 5,000 entries arrive while a checkpoint is written, and as many again while the next one is.
-        assert_eq!(of(20_000), Some(150.0));
-        assert_eq!(of(100), Some(75.0));
+        assert_eq!(predict_for(20_000), Some(150.0));
+        assert_eq!(predict_for(100), Some(75.0));
     }
 }

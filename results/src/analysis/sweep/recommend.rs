@@ -50,8 +50,8 @@ pub struct Recommendation {
     pub chosen: Option<usize>,
 }
 
-/// Throughputs that differ by less than this share count as equal. A few controls on a busy machine are no more
-/// precise.
+/// Throughputs that differ by less than this fraction count as equal, because a few control runs on a busy machine
+/// cannot resolve smaller differences.
 pub const STEP: f64 = 0.1;
 /// With fewer recoveries than this, the 95th percentile is simply the maximum.
 pub const MIN_SAMPLES_FOR_P95: u64 = 20;
@@ -111,17 +111,17 @@ pub fn recommend(
         })
         .collect();
     checked.sort_by(|a, b| {
-        let key = |one: &CheckedCandidate| {
+        let key = |candidate: &CheckedCandidate| {
             let known = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
-            (known(one.lost_share), known(one.bytes_per_entry))
+            (known(candidate.lost_share), known(candidate.bytes_per_entry))
         };
         let (a, b) = (key(a), key(b));
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
     });
     // Backups follow a schedule, so the longest interval is the cheapest.
-    let backup_interval = |one: &CheckedCandidate| {
+    let backup_interval = |candidate: &CheckedCandidate| {
         sweep
-            .cell(one.cell)
+            .cell(candidate.cell)
             .and_then(Cell::backup_interval_s)
             .unwrap_or(0.0)
     };
@@ -176,10 +176,10 @@ fn check_candidate(
             });
         }
     }
-    let worst = |counts: &dyn Fn(&Loss) -> bool| {
+    let worst = |is_included: &dyn Fn(&Loss) -> bool| {
         losses
             .iter()
-            .filter(|loss| loss.verdict != Verdict::Unknown && counts(loss))
+            .filter(|loss| loss.verdict != Verdict::Unknown && is_included(loss))
             .map(|loss| match (loss.lost, loss.worst_seconds) {
                 (0, _) => 0.0,
                 // A single lost write must miss an RPO of 0.
@@ -193,12 +193,12 @@ fn check_candidate(
         |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
     let backups = BackupCell::all(sweep)
         .into_iter()
-        .filter(|one| one.cell.belongs_to(control));
-    let lost_own = backups
-        .filter_map(|one| one.worst_rpo_s())
+        .filter(|candidate| candidate.cell.belongs_to(control));
+    let own_loss_s = backups
+        .filter_map(|candidate| candidate.worst_rpo_s())
         .chain(worst(&is_own))
         .reduce(f64::max);
-    let lost_s = lost_own.or_else(|| worst(&is_matching));
+    let lost_s = own_loss_s.or_else(|| worst(&is_matching));
     let mut checked = CheckedCandidate {
         cell: control.number,
         settings: crate::amounts::assigned(&control.settings, " "),
@@ -209,17 +209,17 @@ fn check_candidate(
         unseen,
         durability: control.durability,
         lost_s,
-        lost_elsewhere: lost_own.is_none() && lost_s.is_some(),
+        lost_elsewhere: own_loss_s.is_none() && lost_s.is_some(),
         misses: Vec::new(),
     };
     checked.misses = misses(&checked, target);
     checked
 }
 
-fn misses(one: &CheckedCandidate, target: Target) -> Vec<String> {
+fn misses(candidate: &CheckedCandidate, target: Target) -> Vec<String> {
     let mut misses = Vec::new();
     if let Some(limit) = target.rto_ms {
-        match one.slowest {
+        match candidate.slowest {
             None => misses.push("no recovery was measured".to_owned()),
             Some(slowest) if !slowest.p95.reading().is_within(limit) => misses.push(format!(
                 "{} of {}: {}{} ms at the 95th percentile",
@@ -230,14 +230,14 @@ fn misses(one: &CheckedCandidate, target: Target) -> Vec<String> {
             )),
             Some(_) => {}
         }
-        if one.slowest.is_some() {
-            let unseen = one.unseen.iter();
+        if candidate.slowest.is_some() {
+            let unseen = candidate.unseen.iter();
             misses
                 .extend(unseen.map(|scenario| format!("no recovery from {scenario} was measured")));
         }
     }
     if let Some(limit) = target.rpo_s {
-        match one.lost_s {
+        match candidate.lost_s {
             None => misses.push("no power loss was measured with this durability".to_owned()),
             Some(lost) if lost > limit => {
                 misses.push(format!("up to {lost:.2} s of writes lost"));

@@ -12,9 +12,9 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
     let mut faults: Vec<&FaultSummary> = results.faults.iter().collect();
     faults.sort_by_key(|fault| fault.id);
     // A ledger that was only partly read counts only if it shows a loss.
-    let read = || {
+    let usable_ledgers = || {
         let ledgers = recorded.ledgers.iter();
-        ledgers.filter(|one| one.lost > 0 || recorded.lists(one).1 == 0)
+        ledgers.filter(|ledger| ledger.lost > 0 || recorded.lists(ledger).1 == 0)
     };
     Repeat {
         seed: results.seed,
@@ -25,10 +25,10 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
             .filter_map(|fault| recovered(scenario, recorded, &results.faults, fault))
             .collect(),
         cost: cost(recorded, results),
-        acknowledged: read().map(|one| one.acknowledged).sum(),
-        lost: read().map(|one| one.lost).sum(),
-        lost_seconds: read().map(|one| one.lost_seconds).fold(0.0, f64::max),
-        lost_span_seconds: read().map(|one| one.lost_span_seconds).fold(0.0, f64::max),
+        acknowledged: usable_ledgers().map(|ledger| ledger.acknowledged).sum(),
+        lost: usable_ledgers().map(|ledger| ledger.lost).sum(),
+        lost_seconds: usable_ledgers().map(|ledger| ledger.lost_seconds).fold(0.0, f64::max),
+        lost_span_seconds: usable_ledgers().map(|ledger| ledger.lost_span_seconds).fold(0.0, f64::max),
         ..Repeat::default()
     }
 }
@@ -43,16 +43,16 @@ fn recovered(
     let rto = fault.rto.as_ref()?;
     let t0 = fault.effective_ms?;
     let down_ms = fault.heal_ms.map_or(0.0, |heal| heal - t0);
-    let decisive = decisive(scenario, rto);
-    let count = |name: &str| decisive.and_then(|(_, own)| own.counts.get(name).copied());
-    let (age_entries, age_ms) = oldest(
+    let deciding_restart = deciding_restart(scenario, rto);
+    let count = |name: &str| deciding_restart.and_then(|(_, restart_stats)| restart_stats.counts.get(name).copied());
+    let (age_entries, age_ms) = checkpoint_age(
         scenario,
         recorded,
         &fault.targets,
         t0,
-        decisive.map(|(node, _)| node),
+        deciding_restart.map(|(node, _)| node),
     );
-    let bytes: u64 = fault.returns.iter().map(|one| one.bytes).sum();
+    let bytes: u64 = fault.returns.iter().map(|catch_up| catch_up.bytes).sum();
     let recovered = Recovered {
         calm_ms: Some(t0 - fault_free_since(recorded, all, t0)),
         fault: fault.id,
@@ -64,7 +64,7 @@ fn recovered(
             Some(ms) => WaitTime::Ms(ms),
             None => WaitTime::LongerThanMs((rto.window_ms - down_ms).max(0.0)),
         }),
-        phases_ms: phases(rto, decisive.map(|(_, own)| own)),
+        phases_ms: phases(rto, deciding_restart.map(|(_, restart_stats)| restart_stats)),
         age_entries,
         age_ms,
         replayed_entries: count("replayed_entries"),
@@ -93,8 +93,8 @@ fn recovered(
 /// Returns when the last fault before `t0` was healed, or else when the load started.
 fn fault_free_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
     let healed = all.iter().filter_map(|fault| fault.heal_ms);
-    let begun = recorded.marks.load_start as f64 / 1e6;
-    healed.filter(|heal| *heal < t0).fold(begun, f64::max)
+    let load_start_ms = recorded.marks.load_start as f64 / 1e6;
+    healed.filter(|heal| *heal < t0).fold(load_start_ms, f64::max)
 }
 
 /// Returns the outage. If all servers were hit, their downtime is excluded, because the schedule chose it and not the
@@ -116,18 +116,18 @@ fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> 
 
 /// Returns the age of the newest checkpoint on the node that the recovery waited for. If all servers were hit, it is
 /// the greatest such age, because any of them may lead next.
-fn oldest(
+fn checkpoint_age(
     scenario: Scenario,
     recorded: &Recorded,
     targets: &[String],
     t0_ms: f64,
-    decisive: Option<&String>,
+    deciding_node: Option<&String>,
 ) -> (Option<u64>, Option<f64>) {
-    let one = decisive.or_else(|| targets.first());
+    let awaited_node = deciding_node.or_else(|| targets.first());
     let nodes = if scenario.hits_all() {
         targets.iter().collect()
     } else {
-        Vec::from_iter(one)
+        Vec::from_iter(awaited_node)
     };
     let ages = nodes.into_iter().map(|node| age(recorded, node, t0_ms));
     // If one age is unknown, so is the maximum.
@@ -139,10 +139,10 @@ fn oldest(
 
 /// Returns the restart that the recovery waited for, which is the slowest. If all servers were hit, it is the one that
 /// completes a majority.
-fn decisive(scenario: Scenario, rto: &Rto) -> Option<(&String, &Recovery)> {
+fn deciding_restart(scenario: Scenario, rto: &Rto) -> Option<(&String, &Recovery)> {
     let mut restarts: Vec<(&String, &Recovery)> = rto.recovery.iter().collect();
     let before_joining = |recovery: &Recovery| {
-        took(recovery) - recovery.phases_ms.get("join").copied().unwrap_or_default()
+        total_ms(recovery) - recovery.phases_ms.get("join").copied().unwrap_or_default()
     };
     if scenario.hits_all() {
         restarts.sort_by(|(_, a), (_, b)| before_joining(a).total_cmp(&before_joining(b)));
@@ -150,20 +150,20 @@ fn decisive(scenario: Scenario, rto: &Rto) -> Option<(&String, &Recovery)> {
     }
     restarts
         .into_iter()
-        .max_by(|(_, a), (_, b)| took(a).total_cmp(&took(b)))
+        .max_by(|(_, a), (_, b)| total_ms(a).total_cmp(&total_ms(b)))
 }
 
-fn took(recovery: &Recovery) -> f64 {
-    let whole = |name: &&String| Recovery::part_of(name).is_none();
+fn total_ms(recovery: &Recovery) -> f64 {
+    let is_top_level = |name: &&String| Recovery::part_of(name).is_none();
     let phases = recovery.phases_ms.iter();
     phases
-        .filter(|(name, _)| whole(name))
+        .filter(|(name, _)| is_top_level(name))
         .map(|(_, ms)| ms)
         .sum()
 }
 
-fn phases(rto: &Rto, own: Option<&Recovery>) -> BTreeMap<String, f64> {
-    let mut phases = own.map(|own| own.phases_ms.clone()).unwrap_or_default();
+fn phases(rto: &Rto, restart_stats: Option<&Recovery>) -> BTreeMap<String, f64> {
+    let mut phases = restart_stats.map(|restart_stats| restart_stats.phases_ms.clone()).unwrap_or_default();
     let seen = [("detect", rto.detect_ms), ("elect", rto.elect_ms)];
     for (name, ms) in seen {
         phases.extend(ms.map(|ms| (name.to_owned(), ms)));
@@ -188,9 +188,9 @@ fn age(recorded: &Recorded, node: &str, t0_ms: f64) -> (Option<u64>, Option<f64>
     let earlier = before
         .iter()
         .rposition(|sample| sample.checkpoint_index != last.checkpoint_index);
-    // The checkpoint appeared between these two samples. One from before the run has an unknown age.
-    let arrived = earlier.map(|at| before[at + 1].time);
-    let ms = arrived.map(|arrived| (t0.saturating_sub(arrived) / 1_000) as f64 / 1e3);
+    // The checkpoint appeared between two consecutive samples. If it predates the run, its age is unknown.
+    let appeared_at = earlier.map(|at| before[at + 1].time);
+    let ms = appeared_at.map(|appeared_at| (t0.saturating_sub(appeared_at) / 1_000) as f64 / 1e3);
     (entries, ms)
 }
 
@@ -211,7 +211,7 @@ fn estimated_checkpoint_index(samples: &[&Sample]) -> Option<u64> {
 
 fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let (from, to) = (recorded.marks.load_start, recorded.marks.load_end);
-    let during = || {
+    let load_samples = || {
         let samples = recorded.samples.iter().filter(|sample| sample.up);
         samples.filter(move |sample| (from..=to).contains(&sample.time))
     };
@@ -220,8 +220,8 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let known = checkpoints.measured.then_some(&checkpoints.all);
     let before = recorded.samples.iter().filter(|sample| sample.time < from);
     let before = before.filter_map(|sample| sample.commit).max();
-    let max = |bytes: fn(&Sample) -> u64| during().map(bytes).max().filter(|max| *max > 0);
-    let (entries, entries_per_s) = rate(before, during()).unwrap_or_default();
+    let max = |bytes: fn(&Sample) -> u64| load_samples().map(bytes).max().filter(|max| *max > 0);
+    let (entries, entries_per_s) = rate(before, load_samples()).unwrap_or_default();
     Cost {
         written_bytes: None,
         entries_per_s,
@@ -232,7 +232,7 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
         checkpoint_bytes: checkpoints.all.bytes_written,
         write_amplification: checkpoints.all.write_amplification,
         longest_pause_ms: known.map(|all| all.longest_pause_us / 1e3),
-        checkpoint_ms: mean(during().map(|sample| sample.checkpoint_last_ms)),
+        checkpoint_ms: mean(load_samples().map(|sample| sample.checkpoint_last_ms)),
         state_bytes: max(|sample| sample.checkpoint_chain_bytes),
         disk_bytes: recorded.run.data_bytes,
         resident_bytes: max(|sample| sample.resident_bytes),
@@ -279,9 +279,9 @@ mod tests {
             ]),
             ..Rto::default()
         };
-        let of = |scenario| decisive(scenario, &rto).map(|(node, _)| node.as_str());
-        assert_eq!(of(Scenario::KillAll), Some("n3"));
-        assert_eq!(of(Scenario::KillFollower), Some("n1"));
+        let deciding_node = |scenario| deciding_restart(scenario, &rto).map(|(node, _)| node.as_str());
+        assert_eq!(deciding_node(Scenario::KillAll), Some("n3"));
+        assert_eq!(deciding_node(Scenario::KillFollower), Some("n1"));
     }
 
     #[test]
@@ -324,8 +324,8 @@ mod tests {
         let (n1, n2) = (age(&recorded, "n1", 5_000.0), age(&recorded, "n2", 5_000.0));
         assert_eq!((n1.1, n2.1), (Some(3_000.0), Some(1_000.0)));
         let nodes = ["n1".to_owned(), "n2".to_owned()];
-        let of = |scenario| oldest(scenario, &recorded, &nodes, 5_000.0, Some(&nodes[1])).1;
-        assert_eq!(of(Scenario::PowerLoss), Some(3_000.0));
-        assert_eq!(of(Scenario::KillFollower), Some(1_000.0));
+        let age_ms = |scenario| checkpoint_age(scenario, &recorded, &nodes, 5_000.0, Some(&nodes[1])).1;
+        assert_eq!(age_ms(Scenario::PowerLoss), Some(3_000.0));
+        assert_eq!(age_ms(Scenario::KillFollower), Some(1_000.0));
     }
 }

@@ -6,12 +6,12 @@ use crate::records::sweep::*;
 use checker::Validity;
 use std::collections::BTreeMap;
 
-const WRITES: f64 = 5_000.0;
-const REPLAY: f64 = 100_000.0;
-const LOAD: f64 = 1e9;
-const STATE: f64 = 2e7;
-const RESTART: f64 = 90.0;
-const COLD: f64 = 420.0;
+const WRITES_PER_S: f64 = 5_000.0;
+const REPLAY_PER_S: f64 = 100_000.0;
+const LOAD_BYTES_PER_S: f64 = 1e9;
+const STATE_BYTES: f64 = 2e7;
+const RESTART_MS: f64 = 90.0;
+const COLD_START_MS: f64 = 420.0;
 const INTERVALS: [u64; 6] = [100, 1_000, 10_000, 50_000, 100_000, 0];
 
 pub struct Synthetic {
@@ -77,30 +77,30 @@ impl Synthetic {
         let share = if full { 40.0 } else { 8.0 } / period.min(300_000.0);
         let mut noisy = |value: f64| value * (1.0 + self.noise * random.normal());
         let restarts = cell.scenario.restarts();
-        let parts = STATE / LOAD * 1e3 + age / REPLAY * 1e3 * self.slower;
+        let load_and_replay_ms = STATE_BYTES / LOAD_BYTES_PER_S * 1e3 + age / REPLAY_PER_S * 1e3 * self.slower;
         let recoveries = match cell.scenario {
             Scenario::Control => Vec::new(),
             scenario => vec![Recovered {
                 fault: 1,
                 service: scenario
                     .takes_service()
-                    .then(|| WaitTime::Ms(noisy(COLD + parts))),
-                restart: Some(WaitTime::Ms(noisy(RESTART + parts))),
+                    .then(|| WaitTime::Ms(noisy(COLD_START_MS + load_and_replay_ms))),
+                restart: Some(WaitTime::Ms(noisy(RESTART_MS + load_and_replay_ms))),
                 phases_ms: BTreeMap::from([
-                    ("load".to_owned(), STATE / LOAD * 1e3),
-                    ("replay".to_owned(), age / REPLAY * 1e3 * self.slower),
+                    ("load".to_owned(), STATE_BYTES / LOAD_BYTES_PER_S * 1e3),
+                    ("replay".to_owned(), age / REPLAY_PER_S * 1e3 * self.slower),
                 ]),
                 age_entries: Some(age as u64),
-                age_ms: Some(age / WRITES * 1e3),
+                age_ms: Some(age / WRITES_PER_S * 1e3),
                 calm_ms: None,
                 replayed_entries: restarts.then_some(age as u64),
-                loaded_bytes: restarts.then_some(STATE as u64),
+                loaded_bytes: restarts.then_some(STATE_BYTES as u64),
                 received_bytes: None,
             }],
         };
         let lost_seconds = match (cell.scenario, cell.durability) {
             (Scenario::PowerLoss, Some(Durability::WithinSeconds(s))) => s * 0.8,
-            (Scenario::PowerLoss, Some(Durability::Checkpointed)) => age / WRITES,
+            (Scenario::PowerLoss, Some(Durability::Checkpointed)) => age / WRITES_PER_S,
             _ => 0.0,
         };
         Repeat {
@@ -112,16 +112,16 @@ impl Synthetic {
             recoveries,
             cost: Cost {
                 written_bytes: None,
-                entries_per_s: noisy(WRITES * (1.0 - share.min(0.6))),
+                entries_per_s: noisy(WRITES_PER_S * (1.0 - share.min(0.6))),
                 entries: 100_000,
                 p50_ms: Some(noisy(4.0)),
                 p99_ms: Some(noisy(20.0 * (1.0 + share))),
                 checkpoints: (100_000.0 / period) as u64,
-                checkpoint_bytes: (100_000.0 / period * if full { STATE } else { 1e6 }) as u64,
+                checkpoint_bytes: (100_000.0 / period * if full { STATE_BYTES } else { 1e6 }) as u64,
                 write_amplification: Some(1.4),
                 longest_pause_ms: Some(0.03),
                 checkpoint_ms: Some(150.0),
-                state_bytes: Some(STATE as u64),
+                state_bytes: Some(STATE_BYTES as u64),
                 disk_bytes: Some(60_000_000),
                 resident_bytes: Some(90_000_000),
             },
@@ -138,15 +138,15 @@ fn calibration() -> Calibration {
     let measured = |mean: f64| Measured::from_values(&[mean * 0.95, mean, mean * 1.05]);
     Calibration {
         loads_nothing: false,
-        replay_per_s: measured(REPLAY),
-        replay_of_one_per_s: measured(REPLAY),
-        load_per_s: measured(LOAD),
-        write_per_s: measured(WRITES),
-        restart_ms: measured(RESTART),
-        cold_start_ms: measured(COLD),
+        replay_per_s: measured(REPLAY_PER_S),
+        replay_of_one_per_s: measured(REPLAY_PER_S),
+        load_per_s: measured(LOAD_BYTES_PER_S),
+        write_per_s: measured(WRITES_PER_S),
+        restart_ms: measured(RESTART_MS),
+        cold_start_ms: measured(COLD_START_MS),
         failover_ms: measured(350.0),
         install_per_s: measured(2e8),
-        state_bytes: measured(STATE),
+        state_bytes: measured(STATE_BYTES),
         checkpoint_ms: measured(150.0),
     }
 }

@@ -44,19 +44,19 @@ const SEED: u64 = 11;
 
 impl Summary {
     pub fn new(waited: &[WaitTime]) -> Self {
-        let readings = waited.iter().map(|one| one.reading());
+        let readings = waited.iter().map(|duration| duration.reading());
         // A mean without the censored durations would be too low.
-        let ended: Option<Vec<f64>> = readings.clone().map(Reading::exact).collect();
-        let ended = ended.unwrap_or_default();
+        let uncensored: Option<Vec<f64>> = readings.clone().map(Reading::exact).collect();
+        let uncensored = uncensored.unwrap_or_default();
         let mut readings: Vec<Reading> = readings.collect();
         readings.sort_by(|a, b| a.order(*b));
-        let below = |one: &&WaitTime| matches!(one, WaitTime::ShorterThanMs(_));
-        let interval = bootstrap::interval(&ended, 0.95, SEED, mean);
+        let below = |duration: &&WaitTime| matches!(duration, WaitTime::ShorterThanMs(_));
+        let interval = bootstrap::interval(&uncensored, 0.95, SEED, mean);
         Self {
             n: waited.len() as u64,
-            censored: readings.iter().filter(|one| !one.is_exact()).count() as u64,
+            censored: readings.iter().filter(|duration| !duration.is_exact()).count() as u64,
             below_resolution: waited.iter().filter(below).count() as u64,
-            mean_ms: mean(&ended),
+            mean_ms: mean(&uncensored),
             mean_low_ms: interval.map(|interval| interval.low),
             mean_high_ms: interval.map(|interval| interval.high),
             p50: quantile(&readings, 0.5),
@@ -77,7 +77,7 @@ fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
     Some(Quantile {
         ms: found.known(),
         longer: !found.is_exact(),
-        high_ms: high.and_then(|one| one.exact()),
+        high_ms: high.and_then(|duration| duration.exact()),
     })
 }
 
@@ -85,13 +85,13 @@ fn quantile(sorted: &[Reading], q: f64) -> Option<Quantile> {
 mod tests {
     use super::*;
 
-    fn ended(values: &[f64]) -> Vec<WaitTime> {
+    fn uncensored(values: &[f64]) -> Vec<WaitTime> {
         values.iter().map(|ms| WaitTime::Ms(*ms)).collect()
     }
 
     #[test]
     fn uncensored_durations_have_a_mean_with_a_confidence_interval() {
-        let summary = Summary::new(&ended(&[10.0, 20.0, 30.0, 40.0]));
+        let summary = Summary::new(&uncensored(&[10.0, 20.0, 30.0, 40.0]));
         assert_eq!((summary.n, summary.mean_ms), (4, Some(25.0)));
         let (low, high) = (summary.mean_low_ms.unwrap(), summary.mean_high_ms.unwrap());
         assert!((10.0..25.0).contains(&low) && (25.0..=40.0).contains(&high));
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_censored_duration_ranks_last_and_leaves_no_mean() {
-        let mut waited = ended(&[10.0, 20.0, 30.0]);
+        let mut waited = uncensored(&[10.0, 20.0, 30.0]);
         waited.insert(0, WaitTime::LongerThanMs(5.0));
         let summary = Summary::new(&waited);
         assert_eq!((summary.censored, summary.mean_ms), (1, None));

@@ -45,38 +45,38 @@ impl ControlledExperiment {
         adjust: impl Fn(&mut VariantResult),
     ) -> Self {
         let tested = |variant| VariantResult::new(tuning, design.method, variant);
-        let mut found = Self {
+        let mut experiment = Self {
             tested: (0..design.variants.len()).filter_map(tested).collect(),
             ..Self::default()
         };
         let effects = design
             .factors
             .iter()
-            .flat_map(|factor| found.effects_of(factor));
-        found.effects = effects.collect();
-        found.tuned = found.strongest(design);
-        let tuned = found.factor(design);
-        found.matters =
-            tuned.is_some_and(|factor| found.effect(factor).is_some_and(Effect::differs));
-        for one in &mut found.tested {
-            one.name = name(design, tuned, one.variant);
+            .flat_map(|factor| experiment.estimate_effects(factor));
+        experiment.effects = effects.collect();
+        experiment.tuned = experiment.strongest(design);
+        let tuned = experiment.factor(design);
+        experiment.matters =
+            tuned.is_some_and(|factor| experiment.effect(factor).is_some_and(Effect::differs));
+        for result in &mut experiment.tested {
+            result.name = name(design, tuned, result.variant);
         }
         if let Some(factor) = tuned.filter(|factor| factor.unit.is_some()) {
-            found.allow_for_logs(tuning, design, factor);
+            experiment.extrapolate_to_full_logs(tuning, design, factor);
         }
-        for one in &mut found.tested {
-            adjust(one);
-            one.check_targets(tuning);
+        for result in &mut experiment.tested {
+            adjust(result);
+            result.check_targets(tuning);
         }
         if let Some(factor) = tuned {
-            found.choose(factor);
-            if found.outcome == Outcome::Indifferent
-                && found.may_hide_a_miss(tuning, design, factor)
+            experiment.choose(factor);
+            if experiment.outcome == Outcome::Indifferent
+                && experiment.may_hide_a_miss(tuning, design, factor)
             {
-                (found.outcome, found.chosen) = (Outcome::Unsure, None);
+                (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
             }
         }
-        found
+        experiment
     }
 
     /// Returns the tuned factor.
@@ -85,7 +85,7 @@ impl ControlledExperiment {
     }
 
     pub fn variant(&self, variant: usize) -> Option<&VariantResult> {
-        self.tested.iter().find(|one| one.variant == variant)
+        self.tested.iter().find(|result| result.variant == variant)
     }
 
     /// Returns the measured levels of a factor, in order.
@@ -107,9 +107,9 @@ impl ControlledExperiment {
 
     /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value is cheapest.
     pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, VariantResult> {
-        let longest_first = self.levels(factor).into_iter().rev().map(|(_, one)| one);
+        let longest_first = self.levels(factor).into_iter().rev().map(|(_, result)| result);
         Ranking::new(
-            longest_first.sorted_by_key(|one| factor.unit.is_some() || one.variant != BASELINE),
+            longest_first.sorted_by_key(|result| factor.unit.is_some() || result.variant != BASELINE),
         )
     }
 
@@ -125,13 +125,13 @@ impl ControlledExperiment {
             .screened()
             .filter_map(|level| self.effect_at(factor, level));
         effects.max_by(|a, b| {
-            shown(a)
-                .total_cmp(&shown(b))
+            significant_size(a)
+                .total_cmp(&significant_size(b))
                 .then(a.at_most().total_cmp(&b.at_most()))
         })
     }
 
-    fn effects_of(&self, factor: &Factor) -> Vec<Effect> {
+    fn estimate_effects(&self, factor: &Factor) -> Vec<Effect> {
         let levels = self.levels(factor);
         let Some((base, before)) = levels.iter().find(|(level, _)| level.screened) else {
             return Vec::new();
@@ -155,7 +155,7 @@ impl ControlledExperiment {
         let tunable = factors.filter(|(_, factor)| {
             factor.unit.is_some() || design.only.as_ref() == Some(&factor.name)
         });
-        let size = |factor| self.effect(factor).map_or(0.0, shown);
+        let size = |factor| self.effect(factor).map_or(0.0, significant_size);
         // The first factor wins a tie.
         tunable
             .rev()
@@ -165,41 +165,41 @@ impl ControlledExperiment {
 
     /// Adds the replay time of the missing log to variants that were not killed just before a checkpoint. Their
     /// recoveries would otherwise look too short.
-    fn allow_for_logs(&mut self, tuning: &Tuning, design: &Design, factor: &Factor) {
+    fn extrapolate_to_full_logs(&mut self, tuning: &Tuning, design: &Design, factor: &Factor) {
         let line = self.line(design, factor);
         self.ms_per_entry = line.map(|(_, slope)| slope);
-        for one in &mut self.tested {
-            let Some(level) = factor.level_of(one.variant) else {
+        for result in &mut self.tested {
+            let Some(level) = factor.level_of(result.variant) else {
                 continue;
             };
             if factor.unit == Some(Unit::Entries)
                 && design.method == Method::Restarts
                 && self.matters
             {
-                one.log = one.log.or(level.log.map(|log| log as u64));
+                result.log = result.log.or(level.log.map(|log| log as u64));
             }
             let interval = level.interval.unwrap_or(f64::INFINITY);
-            let is_full = one
+            let is_full = result
                 .log
                 .is_some_and(|log| log as f64 >= NEARLY_FULL * interval);
             match line.filter(|_| interval.is_finite()) {
                 Some((empty, slope)) if !is_full => {
-                    one.computed_ms = match one.log {
+                    result.computed_ms = match result.log {
                         Some(log) => slope * (SHARE * interval - log as f64),
-                        None => (empty + slope * SHARE * interval - one.median_ms).max(0.0),
+                        None => (empty + slope * SHARE * interval - result.median_ms).max(0.0),
                     };
-                    one.p95_ms += one.computed_ms;
+                    result.p95_ms += result.computed_ms;
                 }
                 None if self.matters && NEARLY_FULL * interval > design.writes as f64 => {
-                    one.misses.push(Miss::Unbounded)
+                    result.misses.push(Miss::Unbounded)
                 }
                 _ => {}
             }
-            let at_stake_s = interval / design.writes_per_s;
+            let at_risk_s = interval / design.writes_per_s;
             if tuning.durability == Some(Durability::Checkpointed)
-                && tuning.target.rpo_s.is_some_and(|rpo| at_stake_s > rpo)
+                && tuning.target.rpo_s.is_some_and(|rpo| at_risk_s > rpo)
             {
-                one.misses.push(Miss::Rpo);
+                result.misses.push(Miss::Rpo);
             }
         }
     }
@@ -222,8 +222,8 @@ impl ControlledExperiment {
         (long > short && slope > 0.0).then_some((ms - slope * short, slope))
     }
 
-    /// Returns whether the current interval is so much longer than the writes that an undetected effect could break the
-    /// RTO.
+    /// Returns whether the current interval is so much longer than the measured number of writes that an undetected
+    /// effect could exceed the RTO.
     pub fn may_hide_a_miss(&self, tuning: &Tuning, design: &Design, factor: &Factor) -> bool {
         let at_worst = || {
             let untried = factor.level_of(BASELINE)?.interval? / design.writes as f64 - 1.0;
@@ -243,7 +243,7 @@ impl ControlledExperiment {
             return;
         };
         // Recoveries that timed out yield no pairs, but they are a difference too.
-        let differs = self.matters || levels.iter().any(|(_, one)| one.is_censored());
+        let differs = self.matters || levels.iter().any(|(_, result)| result.is_censored());
         if !differs && self.effect(factor).is_none() {
             return;
         }
@@ -255,7 +255,7 @@ impl ControlledExperiment {
         } else {
             self.ranking(factor).recommended()
         };
-        let chosen = chosen.map(|one| one.variant);
+        let chosen = chosen.map(|result| result.variant);
         self.outcome = match chosen {
             Some(BASELINE) if !differs => Outcome::Indifferent,
             Some(_) => Outcome::Found,
@@ -266,7 +266,7 @@ impl ControlledExperiment {
 }
 
 /// Returns the size of a significant effect, and 0 for any other.
-fn shown(effect: &Effect) -> f64 {
+fn significant_size(effect: &Effect) -> f64 {
     if effect.differs() {
         effect.difference.abs()
     } else {

@@ -24,7 +24,7 @@ pub struct Extrapolation {
 pub struct State {
     pub bytes: u64,
     pub load_ms: f64,
-    /// With a log of half an interval.
+    /// Recovery time with a log of half an interval.
     pub recovery_ms: f64,
 }
 
@@ -48,27 +48,27 @@ impl Extrapolation {
         let trials = tuning.trials_of_target();
         let recoveries: Vec<&Recovered> =
             trials.flat_map(|trial| &trial.repeat.recoveries).collect();
-        let reports_load = |one: &&Recovered| one.loaded_bytes.is_some();
+        let reports_load = |recovery: &&Recovered| recovery.loaded_bytes.is_some();
         if !recoveries.iter().any(reports_load) {
             return None;
         }
-        let load = |one: &Recovered| {
-            let bytes = one.loaded_bytes.filter(|bytes| *bytes > 0)? as f64;
-            Some((bytes, *one.phases_ms.get("load")?))
+        let load = |recovery: &Recovered| {
+            let bytes = recovery.loaded_bytes.filter(|bytes| *bytes > 0)? as f64;
+            Some((bytes, *recovery.phases_ms.get("load")?))
         };
         let loads: Vec<(f64, f64)> = recoveries.into_iter().filter_map(load).collect();
         let (bytes, ms) = loads
             .iter()
             .fold((0.0, 0.0), |(a, b), (bytes, ms)| (a + bytes, b + ms));
         let per_ms = if ms > 0.0 { bytes / ms } else { 0.0 };
-        let usual = ms / loads.len().max(1) as f64;
-        let typical = model.expected_ms(log / 2.0);
+        let mean_load_ms = ms / loads.len().max(1) as f64;
+        let typical_ms = model.expected_ms(log / 2.0);
         let states = STATES.map(|bytes| {
             let load_ms = bytes as f64 / per_ms;
             State {
                 bytes,
                 load_ms,
-                recovery_ms: typical - usual + load_ms,
+                recovery_ms: typical_ms - mean_load_ms + load_ms,
             }
         });
         let replay_per_s = 1e3 / model.line.slope;
@@ -77,7 +77,7 @@ impl Extrapolation {
             optimum_s: (2.0 * model.checkpoint_ms / 1e3 * apart_s * replay_per_s
                 / model.write_per_s)
                 .sqrt(),
-            away_in_a_year_s: YEAR / apart_s * typical / 1e3,
+            away_in_a_year_s: YEAR / apart_s * typical_ms / 1e3,
         });
         Some(Self {
             load_per_s: per_ms * 1e3,

@@ -2,7 +2,7 @@
 //!
 //! [`VariantResult`] summarizes one variant, [`ControlledExperiment`] compares the variants, and [`TuningResult`] is
 //! the result. [`Tradeoff`] adds the costs and a tested [`Prediction`] for tunings that start from the user's state
-//! size. [`Model`] is a line through all recoveries, for tunings without a design.
+//! size. [`Model`] is a linear fit of recovery time to log length, for tunings without a controlled experiment.
 
 mod controlled;
 mod extrapolation;

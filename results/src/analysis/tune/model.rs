@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Model {
-    /// Milliseconds as a function of log entries.
+    /// Recovery time in milliseconds as a function of the number of log entries.
     pub line: Line,
     /// Mean of the log lengths, and the sum of their squared distances from it.
     mean_entries: f64,
@@ -37,22 +37,22 @@ impl Model {
         let trials = || tuning.trials_of_target();
         let recoveries = || trials().flat_map(|trial| &trial.repeat.recoveries);
         let write_per_s = write_per_s(tuning);
-        let load = |one: &Recovered| {
-            let ms = one.phases_ms.get("load").copied();
-            ms.filter(|_| one.loaded_bytes.is_some_and(|bytes| bytes > 0))
+        let load = |recovery: &Recovered| {
+            let ms = recovery.phases_ms.get("load").copied();
+            ms.filter(|_| recovery.loaded_bytes.is_some_and(|bytes| bytes > 0))
         };
         let loads: Vec<f64> = recoveries().filter_map(load).collect();
         let mean_load = mean(&loads).unwrap_or_default();
         let points: Vec<(f64, f64)> = trials()
-            .flat_map(|trial| trial.repeat.recoveries.iter().map(move |one| (trial, one)))
-            .filter_map(|(trial, one)| {
-                let missing = match load(one) {
+            .flat_map(|trial| trial.repeat.recoveries.iter().map(move |recovery| (trial, recovery)))
+            .filter_map(|(trial, recovery)| {
+                let missing = match load(recovery) {
                     Some(_) => 0.0,
                     None => mean_load,
                 };
                 Some((
-                    log_length(tuning, trial, one)?,
-                    measure.value_in(one)?.reading().known() + missing,
+                    log_length(tuning, trial, recovery)?,
+                    measure.value_in(recovery)?.reading().known() + missing,
                 ))
             })
             .collect();
@@ -79,7 +79,7 @@ impl Model {
         Some(Self {
             line,
             mean_entries,
-            spread: entries.iter().map(|one| (one - mean_entries).powi(2)).sum(),
+            spread: entries.iter().map(|length| (length - mean_entries).powi(2)).sum(),
             write_per_s,
             checkpoint_ms: costs()
                 .filter_map(|cost| cost.checkpoint_ms)
@@ -101,9 +101,9 @@ impl Model {
         let n = self.line.n as f64;
         let residual = self.line.residual.unwrap_or_default().max(1e-6);
         let at = |entries: f64| {
-            let away = (entries - self.mean_entries).powi(2) / self.spread;
-            let off = residual * (1.0 + 1.0 / n + away).sqrt();
-            student::cdf((ms - self.expected_ms(entries)) / off, n - 2.0)
+            let leverage = (entries - self.mean_entries).powi(2) / self.spread;
+            let standard_error = residual * (1.0 + 1.0 / n + leverage).sqrt();
+            student::cdf((ms - self.expected_ms(entries)) / standard_error, n - 2.0)
         };
         let ages = (0..AGES).map(|age| (f64::from(age) + 0.5) / f64::from(AGES));
         ages.map(|age| at(age * longest)).sum::<f64>() / f64::from(AGES)
@@ -118,34 +118,34 @@ impl Model {
     /// Returns the longest log with which `share` of the recoveries finish within `ms`, or `None` if even an empty log
     /// is too slow.
     pub fn longest_within(&self, ms: f64, share: f64) -> Option<f64> {
-        let does = |longest: f64| self.share_within(ms, longest) >= share;
-        if !does(0.0) {
+        let meets_target = |longest: f64| self.share_within(ms, longest) >= share;
+        if !meets_target(0.0) {
             return None;
         }
         let mut max = self.longest.max(1.0);
-        while does(max) {
+        while meets_target(max) {
             max *= 2.0;
             // The log length has no measurable effect.
             if max > 100.0 * self.longest.max(1.0) {
                 return Some(max);
             }
         }
-        Some(bisect((0.0, max), 24, does).0)
+        Some(bisect((0.0, max), 24, meets_target).0)
     }
 
     /// Returns the longest log that a restart can find: one interval, plus the writes while the next checkpoint is
     /// written.
     pub fn log_of(&self, interval: Interval) -> f64 {
-        entries_in(interval, self.write_per_s, self.write_bytes) + self.while_written()
+        entries_in(interval, self.write_per_s, self.write_bytes) + self.entries_during_checkpoint()
     }
 
-    fn while_written(&self) -> f64 {
+    fn entries_during_checkpoint(&self) -> f64 {
         self.checkpoint_ms / 1e3 * self.write_per_s
     }
 
     /// Returns the unrounded value of the setting whose log is at most this long.
     pub fn number_of(&self, tuning: &Tuning, entries: f64) -> f64 {
-        let entries = entries - self.while_written();
+        let entries = entries - self.entries_during_checkpoint();
         match tuning.interval(1) {
             Interval::Bytes(_) => entries * self.write_bytes,
             Interval::Seconds(_) => entries / self.write_per_s,
@@ -158,18 +158,18 @@ impl Model {
         match interval {
             Interval::Seconds(seconds) => seconds,
             Interval::Never => f64::INFINITY,
-            _ => (self.log_of(interval) - self.while_written()) / self.write_per_s,
+            _ => (self.log_of(interval) - self.entries_during_checkpoint()) / self.write_per_s,
         }
     }
 }
 
 /// Returns the number of entries that a restart replayed, as the system reports it or from its observed checkpoints.
 /// Failing that, it is estimated from the uptime, because such systems usually write a checkpoint when they start.
-pub fn log_length(tuning: &Tuning, trial: &Trial, one: &Recovered) -> Option<f64> {
-    if let Some(entries) = one.replayed_entries.or(one.age_entries) {
+pub fn log_length(tuning: &Tuning, trial: &Trial, recovery: &Recovered) -> Option<f64> {
+    if let Some(entries) = recovery.replayed_entries.or(recovery.age_entries) {
         return Some(entries as f64);
     }
-    let written = one.calm_ms? / 1e3 * write_per_s(tuning);
+    let written = recovery.calm_ms? / 1e3 * write_per_s(tuning);
     let interval = trial.cell.interval.unwrap_or(Interval::Never);
     let write_bytes = tuning.write_bytes.max(1) as f64;
     Some(written % entries_in(interval, write_per_s(tuning), write_bytes))

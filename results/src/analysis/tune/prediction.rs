@@ -39,7 +39,7 @@ pub struct FitCheck {
     pub setting: String,
     pub predicted_ms: f64,
     pub measured_ms: f64,
-    /// Relative to the measurement; positive if the prediction was too long.
+    /// The error relative to the measurement; positive if the prediction was too long.
     pub error: f64,
     pub passed: bool,
 }
@@ -78,7 +78,8 @@ struct Slope {
 }
 
 impl Slope {
-    /// A slope that the data do not show to be positive counts as zero: extrapolating noise would only add error.
+    /// Fits a slope to the points. One that is not significantly positive counts as zero, because extrapolating noise
+    /// would only add error.
     fn fit(points: &[Point]) -> Option<Self> {
         let value = slope(points)?;
         let mut random = Random::new(SEED);
@@ -117,16 +118,16 @@ fn slope(points: &[Point]) -> Option<f64> {
 
 /// Returns `None` if recoveries timed out, since their times are only lower bounds.
 fn point(x: f64, tested: &VariantResult) -> Option<Point> {
-    let times = tested.recoveries.iter().map(|one| one.reading().known());
+    let times = tested.recoveries.iter().map(|recovery| recovery.reading().known());
     (!tested.is_censored()).then(|| (x, times.collect()))
 }
 
 impl FitCheck {
     /// Predicts the last of `points`, which is that of `held_out`, from the others.
     fn new(of: Dimension, held_out: &VariantResult, points: &[Point]) -> Option<Self> {
-        let ((x, _), seen) = points.split_last()?;
-        let (last_x, last_times) = seen.last()?;
-        let predicted_ms = median(last_times)? + Slope::fit(seen)?.value * (x - last_x);
+        let ((x, _), training_points) = points.split_last()?;
+        let (last_x, last_times) = training_points.last()?;
+        let predicted_ms = median(last_times)? + Slope::fit(training_points)?.value * (x - last_x);
         let error = predicted_ms / held_out.median_ms - 1.0;
         Some(Self {
             of,
@@ -153,7 +154,7 @@ impl Prediction {
         let mut slopes = Vec::new();
         for (log, full) in levels
             .iter()
-            .filter(|(_, one)| anchors.contains(&one.variant))
+            .filter(|(_, result)| anchors.contains(&result.variant))
         {
             let smaller = sizing
                 .smaller
@@ -162,7 +163,7 @@ impl Prediction {
             let smaller = smaller
                 .sorted_by_key(|state| state.bytes)
                 .filter_map(|state| {
-                    let tested = all.iter().find(|one| one.variant == state.variant)?;
+                    let tested = all.iter().find(|result| result.variant == state.variant)?;
                     point(state.bytes as f64, tested)
                 });
             let Some(largest) = point(measured_bytes as f64, full) else {
@@ -181,18 +182,18 @@ impl Prediction {
                 .chain([PREDICTED_MULTIPLE * measured_bytes]);
             for state_bytes in sizes.sorted().dedup() {
                 let growth = (state_bytes - measured_bytes) as f64;
-                let finished = levels.iter().filter(|(_, one)| !one.is_censored());
+                let finished = levels.iter().filter(|(_, result)| !result.is_censored());
                 prediction
                     .recoveries
-                    .extend(finished.filter_map(|(log, one)| {
-                        let slope = slope_at(&slopes, *log, one.variant)?;
+                    .extend(finished.filter_map(|(log, result)| {
+                        let slope = slope_at(&slopes, *log, result.variant)?;
                         Some(PredictedRecovery {
-                            variant: one.variant,
-                            setting: one.name.clone(),
+                            variant: result.variant,
+                            setting: result.name.clone(),
                             state_bytes,
-                            median_ms: one.median_ms + slope.value * growth,
-                            low_ms: one.median_ms + slope.low * growth,
-                            high_ms: one.median_ms + slope.high * growth,
+                            median_ms: result.median_ms + slope.value * growth,
+                            low_ms: result.median_ms + slope.low * growth,
+                            high_ms: result.median_ms + slope.high * growth,
                         })
                     }));
             }
@@ -213,18 +214,18 @@ impl Prediction {
 
     pub fn recovery(&self, variant: usize, state_bytes: u64) -> Option<&PredictedRecovery> {
         let mut recoveries = self.recoveries.iter();
-        recoveries.find(|one| one.variant == variant && one.state_bytes == state_bytes)
+        recoveries.find(|recovery| recovery.variant == variant && recovery.state_bytes == state_bytes)
     }
 }
 
-/// Returns the slope over the state size of a variant: its own, or else that of its log length.
+/// Returns a variant's slope over the state size: the measured one, or else one interpolated by its log length.
 fn slope_at(
     measured: &[(Option<f64>, usize, Slope)],
     log: Option<f64>,
     variant: usize,
 ) -> Option<Slope> {
-    if let Some((.., own)) = measured.iter().find(|(_, of, _)| *of == variant) {
-        return Some(*own);
+    if let Some((.., measured_slope)) = measured.iter().find(|(_, measured_variant, _)| *measured_variant == variant) {
+        return Some(*measured_slope);
     }
     let ((short, _, first), (long, _, last)) = (measured.first()?, measured.last()?);
     let (short, long) = ((*short)?, (*long)?);
@@ -236,7 +237,7 @@ fn slope_at(
 fn check_log_length(levels: &[(Option<f64>, &VariantResult)]) -> Option<FitCheck> {
     let known = levels
         .iter()
-        .filter_map(|(log, one)| Some((point((*log)?, one)?, *one)));
+        .filter_map(|(log, result)| Some((point((*log)?, result)?, *result)));
     let mut known = Vec::from_iter(known.sorted_by(|a, b| a.0.0.total_cmp(&b.0.0)));
     let (longest, held_out) = known.pop()?;
     let shorter = known.into_iter().map(|(point, _)| point);

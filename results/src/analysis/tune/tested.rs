@@ -64,16 +64,16 @@ impl Candidate for VariantResult {
 
 impl VariantResult {
     /// Returns `None` if the variant has too few recoveries.
-    pub(super) fn new(tuning: &Tuning, method: Method, of: usize) -> Option<Self> {
+    pub(super) fn new(tuning: &Tuning, method: Method, variant_index: usize) -> Option<Self> {
         let (mut recoveries, mut rounds, mut costs, mut log_entries) =
             (Vec::new(), BTreeMap::new(), Vec::new(), None);
         for trial in &tuning.trials {
             match trial.purpose {
-                Some(Purpose::State { variant, log }) if variant == of => {
+                Some(Purpose::State { variant, log }) if variant == variant_index => {
                     costs.push(&trial.repeat.cost);
                     log_entries = log;
                 }
-                Some(Purpose::Recovery { variant, round }) if variant == of => {
+                Some(Purpose::Recovery { variant, round }) if variant == variant_index => {
                     let mean = trial.repeat.mean_ms(tuning.measure());
                     rounds.extend(mean.map(|ms| (round, ms)));
                     recoveries.extend(trial.repeat.waited(tuning.measure()));
@@ -87,13 +87,13 @@ impl VariantResult {
         if recoveries.len() < MIN_PAIRS {
             return None;
         }
-        let times = Vec::from_iter(recoveries.iter().map(|one| one.reading().known()));
+        let times = Vec::from_iter(recoveries.iter().map(|recovery| recovery.reading().known()));
         let (p95_ms, p95_error_ms) = p95(&times)?;
-        let cost = |of: fn(&Cost) -> Option<f64>| {
-            median(&Vec::from_iter(costs.iter().filter_map(|cost| of(cost))))
+        let cost = |metric: fn(&Cost) -> Option<f64>| {
+            median(&Vec::from_iter(costs.iter().filter_map(|cost| metric(cost))))
         };
         Some(Self {
-            variant: of,
+            variant: variant_index,
             name: String::new(),
             median_ms: median(&times)?,
             p95_ms,
@@ -113,11 +113,11 @@ impl VariantResult {
 
     /// Returns whether `p95_ms` is censored: too many recoveries timed out, so it is only a lower bound.
     pub fn is_censored(&self) -> bool {
-        let ended = self
+        let uncensored = self
             .recoveries
             .iter()
-            .filter(|one| one.reading().is_exact());
-        (ended.count() as f64) < SHARE * self.recoveries.len() as f64
+            .filter(|recovery| recovery.reading().is_exact());
+        (uncensored.count() as f64) < SHARE * self.recoveries.len() as f64
     }
 
     /// Checks it against the targets. A limit on something that was not measured counts as missed.

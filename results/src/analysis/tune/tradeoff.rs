@@ -22,7 +22,8 @@ pub struct Tradeoff {
     /// One for each measured level of the tuned setting, from the shortest interval to the longest.
     pub points: Vec<TradeoffPoint>,
     pub prediction: Prediction,
-    /// Whether the answer is open because the requested state was too large to measure and could not be predicted.
+    /// Whether there is no recommendation because the requested state was too large to measure and could not be
+    /// predicted.
     pub is_unpredictable: bool,
 }
 
@@ -61,14 +62,14 @@ impl Tradeoff {
         let measured = ControlledExperiment::new(tuning, design);
         let levels = Vec::from_iter(
             (measured.tuned_levels(design).into_iter())
-                .map(|(level, one)| (one.log.map(|log| log as f64).or(level.log), one)),
+                .map(|(level, result)| (result.log.map(|log| log as f64).or(level.log), result)),
         );
         let prediction = Prediction::new(sizing, design.prefill_bytes, &levels, &measured.tested);
 
         let is_reduced = design.prefill_bytes < sizing.state_bytes;
-        let growth_ms = |one: &VariantResult| {
-            let predicted = prediction.recovery(one.variant, sizing.state_bytes)?;
-            Some(predicted.median_ms - one.median_ms)
+        let growth_ms = |result: &VariantResult| {
+            let predicted = prediction.recovery(result.variant, sizing.state_bytes)?;
+            Some(predicted.median_ms - result.median_ms)
         };
         let has_short_log = |variant: usize| {
             let level = measured
@@ -77,19 +78,19 @@ impl Tradeoff {
             let planned = level.and_then(|level| level.log.zip(level.interval));
             planned.is_some_and(|(log, interval)| log < NEARLY_FULL * interval)
         };
-        let mut found = ControlledExperiment::adjusted(tuning, design, |one| {
+        let mut experiment = ControlledExperiment::adjusted(tuning, design, |result| {
             // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
-            if !measured.matters && one.variant != BASELINE && has_short_log(one.variant) {
-                one.misses.push(Miss::Unbounded);
+            if !measured.matters && result.variant != BASELINE && has_short_log(result.variant) {
+                result.misses.push(Miss::Unbounded);
             }
-            if one.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
+            if result.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
                 // The measured time remains as a lower bound.
-                one.p95_ms -= std::mem::take(&mut one.computed_ms);
-                one.misses.push(Miss::Unbounded);
+                result.p95_ms -= std::mem::take(&mut result.computed_ms);
+                result.misses.push(Miss::Unbounded);
             }
-            let growth_ms = growth_ms(one).unwrap_or(0.0);
-            one.p95_ms += growth_ms;
-            one.computed_ms += growth_ms;
+            let growth_ms = growth_ms(result).unwrap_or(0.0);
+            result.p95_ms += growth_ms;
+            result.computed_ms += growth_ms;
         });
         // Memory and disk usage also grow with the state, but there is no tested model for them.
         let has_size_limits = tuning
@@ -97,22 +98,22 @@ impl Tradeoff {
             .memory_bytes
             .or(tuning.limits.disk_bytes)
             .is_some();
-        let chosen = found.chosen.and_then(|variant| measured.variant(variant));
+        let chosen = experiment.chosen.and_then(|variant| measured.variant(variant));
         let is_unpredictable =
-            is_reduced && chosen.is_some_and(|one| has_size_limits || growth_ms(one).is_none());
+            is_reduced && chosen.is_some_and(|result| has_size_limits || growth_ms(result).is_none());
         if is_unpredictable {
-            (found.outcome, found.chosen) = (Outcome::Unsure, None);
+            (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
         }
 
-        let points = found.tuned_levels(design).into_iter();
+        let points = experiment.tuned_levels(design).into_iter();
         let points = points
-            .map(|(level, one)| TradeoffPoint::new(tuning, design, sizing, level.interval, one))
+            .map(|(level, result)| TradeoffPoint::new(tuning, design, sizing, level.interval, result))
             .collect();
         Self {
             answer: TuningResult {
-                // Its extrapolations are untested.
+                // Omit the extrapolations, which are untested.
                 beyond: None,
-                ..TuningResult::from_controlled(tuning, design, found)
+                ..TuningResult::from_controlled(tuning, design, experiment)
             },
             points,
             prediction,

@@ -99,9 +99,9 @@ impl SettingRuns {
         let runs = trials
             .iter()
             .map(|trial| trial.repeat.waited(tuning.measure()));
-        let in_time = |one: WaitTime| one.reading().is_within(limit);
+        let in_time = |wait_time: WaitTime| wait_time.reading().is_within(limit);
         let waited = Vec::from_iter(runs.clone().flatten());
-        let within = waited.iter().filter(|one| in_time(**one)).count() as u64;
+        let within = waited.iter().filter(|wait_time| in_time(**wait_time)).count() as u64;
         Self {
             number,
             assignment: tuning.assignment(number),
@@ -138,10 +138,10 @@ impl TuningResult {
         }
         let model = Model::fit(tuning);
         let tried = tried(tuning, model.as_ref());
-        let meets = |one: &SettingRuns| one.seems_to_meet() && one.waited.n >= MIN_RECOVERIES;
+        let meets = |setting: &SettingRuns| setting.seems_to_meet() && setting.waited.n >= MIN_RECOVERIES;
         let chosen = tried
             .iter()
-            .rposition(|one| meets(one) && !contradicted(&tried, one));
+            .rposition(|setting| meets(setting) && !contradicted(&tried, setting));
         let outcome = match (chosen, tried.first()) {
             (Some(_), _) => Outcome::Found,
             (None, Some(shortest)) if !shortest.seems_to_meet() => Outcome::Impossible,
@@ -161,19 +161,19 @@ impl TuningResult {
     pub(super) fn from_controlled(
         tuning: &Tuning,
         design: &Design,
-        found: ControlledExperiment,
+        experiment: ControlledExperiment,
     ) -> Self {
-        let levels = found.tuned_levels(design);
-        let trials_of = |of: usize| {
-            let is_of = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == of);
-            tuning.trials.iter().filter(is_of)
+        let levels = experiment.tuned_levels(design);
+        let variant_trials = |variant_index: usize| {
+            let is_variant_trial = move |trial: &&Trial| matches!(trial.purpose, Some(Purpose::Recovery { variant, .. }) if variant == variant_index);
+            tuning.trials.iter().filter(is_variant_trial)
         };
-        let tried = Vec::from_iter(levels.iter().map(|(level, one)| {
-            let trials = Vec::from_iter(trials_of(one.variant));
-            let has_settings = |trial: &&Trial| trial.cell.settings == design.variants[one.variant];
+        let tried = Vec::from_iter(levels.iter().map(|(level, tested)| {
+            let trials = Vec::from_iter(variant_trials(tested.variant));
+            let has_settings = |trial: &&Trial| trial.cell.settings == design.variants[tested.variant];
             SettingRuns {
-                assignment: one.name.replace('"', ""),
-                likely_ms: Some(one.p95_ms),
+                assignment: tested.name.replace('"', ""),
+                likely_ms: Some(tested.p95_ms),
                 per_hour: level
                     .interval
                     .map(|writes| 3_600.0 * design.writes_per_s / writes),
@@ -183,55 +183,55 @@ impl TuningResult {
         }));
         // A setting is only worth choosing for a shorter target if no longer interval is as fast.
         let mut choices: Vec<Choice> = Vec::new();
-        for ((_, one), tried) in levels.iter().zip(&tried).filter(|_| found.matters) {
+        for ((_, tested), tried) in levels.iter().zip(&tried).filter(|_| experiment.matters) {
             if let Some(per_hour) = tried
                 .per_hour
-                .filter(|_| one.misses.iter().all(|miss| *miss == super::Miss::Rto))
+                .filter(|_| tested.misses.iter().all(|miss| *miss == super::Miss::Rto))
             {
-                choices.retain(|choice| choice.target_ms < one.p95_ms);
+                choices.retain(|choice| choice.target_ms < tested.p95_ms);
                 choices.push(Choice {
-                    target_ms: one.p95_ms,
+                    target_ms: tested.p95_ms,
                     assignment: tried.assignment.clone(),
                     per_hour,
                 });
             }
         }
-        let mut of_levels = Tuning {
+        let mut level_tuning = Tuning {
             trials: Vec::new(),
             ..tuning.clone()
         };
-        for (level, one) in &levels {
-            for mut trial in trials_of(one.variant).cloned() {
+        for (level, tested) in &levels {
+            for mut trial in variant_trials(tested.variant).cloned() {
                 for recovery in &mut trial.repeat.recoveries {
                     recovery.age_entries = recovery
                         .age_entries
-                        .or(one.log)
+                        .or(tested.log)
                         .or(level.log.map(|log| log as u64));
                 }
-                of_levels.trials.push(trial);
+                level_tuning.trials.push(trial);
             }
         }
         let states = tuning
             .trials
             .iter()
             .filter(|trial| matches!(trial.purpose, Some(Purpose::State { .. })));
-        of_levels.trials.extend(states.cloned());
-        let model = Model::fit(&of_levels);
+        level_tuning.trials.extend(states.cloned());
+        let model = Model::fit(&level_tuning);
         let chosen = levels
             .iter()
-            .position(|(_, one)| Some(one.variant) == found.chosen);
+            .position(|(_, tested)| Some(tested.variant) == experiment.chosen);
         let log = chosen
             .and_then(|at| levels[at].0.interval)
-            .filter(|_| found.matters);
+            .filter(|_| experiment.matters);
         Self {
-            outcome: found.outcome,
+            outcome: experiment.outcome,
             beyond: model
                 .zip(log)
-                .and_then(|(model, log)| Extrapolation::new(&of_levels, &model, log)),
+                .and_then(|(model, log)| Extrapolation::new(&level_tuning, &model, log)),
             off: None,
             loss: loss(tuning),
             violations: violations(tuning),
-            controlled: Some(found),
+            controlled: Some(experiment),
             tried,
             chosen,
             model,
@@ -265,8 +265,8 @@ impl TuningResult {
     }
 
     /// Returns whether a shorter interval missed the target, in which case this one met it only by chance.
-    pub fn contradicts(&self, one: &SettingRuns) -> bool {
-        contradicted(&self.tried, one)
+    pub fn contradicts(&self, setting: &SettingRuns) -> bool {
+        contradicted(&self.tried, setting)
     }
 
     /// Returns the next longer interval that mostly misses the target. If there is none, it returns the next that is
@@ -274,17 +274,17 @@ impl TuningResult {
     pub fn cheaper(&self) -> Option<&SettingRuns> {
         let at = self.chosen?;
         let rarer = self.tried.get(at + 1..)?;
-        let enough = self.tried[at].number.saturating_mul(3) / 2;
-        let missing = rarer.iter().find(|one| one.share < 0.5);
-        let mattering = || rarer.iter().find(|one| one.number >= enough);
-        missing.or_else(mattering).or(rarer.first())
+        let min_number = self.tried[at].number.saturating_mul(3) / 2;
+        let missing = rarer.iter().find(|setting| setting.share < 0.5);
+        let substantially_longer = || rarer.iter().find(|setting| setting.number >= min_number);
+        missing.or_else(substantially_longer).or(rarer.first())
     }
 
     /// Returns the settings between the chosen one and [`Self::cheaper`]. They meet the target too rarely to be chosen.
     pub fn unconfirmed(&self) -> &[SettingRuns] {
         let end = self.cheaper().map_or(0, |cheaper| cheaper.number);
         let rarer = self.chosen.map_or(&[][..], |at| &self.tried[at + 1..]);
-        &rarer[..rarer.partition_point(|one| one.number < end)]
+        &rarer[..rarer.partition_point(|setting| setting.number < end)]
     }
 }
 
@@ -304,18 +304,18 @@ fn bytes_per_entry<'a>(trials: impl Iterator<Item = &'a Trial>) -> Option<f64> {
     (entries > 0 && bytes > 0).then(|| bytes as f64 / entries as f64)
 }
 
-fn contradicted(tried: &[SettingRuns], one: &SettingRuns) -> bool {
+fn contradicted(tried: &[SettingRuns], setting: &SettingRuns) -> bool {
     let misses = |other: &&SettingRuns| other.waited.n >= MIN_RECOVERIES && !other.seems_to_meet();
-    let mut more = tried.iter().filter(misses);
-    more.any(|other| other.number < one.number)
+    let mut missing_settings = tried.iter().filter(misses);
+    missing_settings.any(|other| other.number < setting.number)
 }
 
 fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<SettingRuns> {
-    let of_target = || tuning.trials_of_target();
-    let numbers: BTreeSet<u64> = of_target().filter_map(|trial| trial.number).collect();
+    let target_trials = || tuning.trials_of_target();
+    let numbers: BTreeSet<u64> = target_trials().filter_map(|trial| trial.number).collect();
     let limit = tuning.target.rto_ms.unwrap_or(f64::INFINITY);
     let settings = numbers.into_iter().map(|number| {
-        let trials: Vec<&Trial> = of_target()
+        let trials: Vec<&Trial> = target_trials()
             .filter(|trial| trial.number == Some(number) && !trial.repeat.recoveries.is_empty())
             .collect();
         let mut tried = SettingRuns::new(tuning, number, &trials);
@@ -329,39 +329,40 @@ fn tried(tuning: &Tuning, model: Option<&Model>) -> Vec<SettingRuns> {
         }
         tried
     });
-    settings.filter(|one| one.waited.n > 0).collect()
+    settings.filter(|setting| setting.waited.n > 0).collect()
 }
 
 fn per_hour(model: &Model, interval: Interval) -> f64 {
     3_600.0 / model.seconds_of(interval)
 }
 
-/// Compares each run with the model of the runs before it. A fit that included the run would understate the error.
+/// Returns the mean relative error of predicting each run from the runs before it. A fit that included the run would
+/// understate the error.
 fn off(tuning: &Tuning) -> Option<f64> {
     let measure = tuning.measure();
     let mut earlier = Tuning {
         trials: Vec::new(),
         ..tuning.clone()
     };
-    let mut shares = Vec::new();
+    let mut errors = Vec::new();
     for trial in &tuning.trials {
         if trial.cell.scenario == tuning.after
             && let Some(model) = Model::fit(&earlier)
         {
-            let pairs = trial.repeat.recoveries.iter().filter_map(|one| {
-                let expected = model.expected_ms(log_length(tuning, trial, one)?);
-                Some((measure.value_in(one)?.reading().known(), expected))
+            let pairs = trial.repeat.recoveries.iter().filter_map(|recovery| {
+                let expected = model.expected_ms(log_length(tuning, trial, recovery)?);
+                Some((measure.value_in(recovery)?.reading().known(), expected))
             });
-            let (n, measured, expected) = pairs.fold((0, 0.0, 0.0), |(n, a, b), (one, other)| {
-                (n + 1, a + one, b + other)
+            let (n, measured, expected) = pairs.fold((0, 0.0, 0.0), |(n, a, b), (measured_ms, expected_ms)| {
+                (n + 1, a + measured_ms, b + expected_ms)
             });
             if n > 0 {
-                shares.push((expected / measured - 1.0f64).abs());
+                errors.push((expected / measured - 1.0f64).abs());
             }
         }
         earlier.trials.push(trial.clone());
     }
-    crate::analysis::statistics::mean(&shares)
+    crate::analysis::statistics::mean(&errors)
 }
 
 fn loss(tuning: &Tuning) -> Option<Loss> {
@@ -379,7 +380,7 @@ fn loss(tuning: &Tuning) -> Option<Loss> {
     })
 }
 
-/// Covers logs from a negligible length to twice the longest that was measured.
+/// Returns the settings for other targets, for logs from a negligible length to twice the longest that was measured.
 fn choices(tuning: &Tuning, model: &Model) -> Vec<Choice> {
     let from = model.longest / 100.0;
     let logs = (0..=CHOICES).map(|step| {

@@ -100,7 +100,7 @@ impl fmt::Display for Scenario {
 /// One point of the grid.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cell {
-    /// Counts from 1.
+    /// The number of the cell, starting at 1.
     pub number: u32,
     pub scenario: Scenario,
     /// The varied settings and spec fields, as written.
@@ -317,13 +317,13 @@ impl Repeat {
     pub fn waited(&self, measure: Measure) -> impl Iterator<Item = WaitTime> + Clone {
         self.recoveries
             .iter()
-            .filter_map(move |one| measure.value_in(one))
+            .filter_map(move |recovery| measure.value_in(recovery))
     }
 
-    /// Returns their mean, unless one is censored.
+    /// Returns the mean duration of its recoveries, or `None` if one is censored.
     pub(crate) fn mean_ms(&self, measure: Measure) -> Option<f64> {
-        let ended = self.waited(measure).map(|one| one.reading().exact());
-        Some(Measured::from_values(&ended.collect::<Option<Vec<_>>>()?)?.mean)
+        let exact_ms = self.waited(measure).map(|wait_time| wait_time.reading().exact());
+        Some(Measured::from_values(&exact_ms.collect::<Option<Vec<_>>>()?)?.mean)
     }
 }
 
@@ -342,7 +342,7 @@ impl Sweep {
     pub(crate) fn waited(&self, cell: u32, measure: Measure) -> Vec<WaitTime> {
         Vec::from_iter(
             self.recoveries_of(cell)
-                .filter_map(|one| measure.value_in(one)),
+                .filter_map(|recovery| measure.value_in(recovery)),
         )
     }
 

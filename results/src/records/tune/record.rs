@@ -40,7 +40,7 @@ pub struct Tuning {
     /// `None` in tunings of earlier versions, whose runs differed in more than the setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub design: Option<Design>,
-    /// Stored in a file of their own.
+    /// The trials, which are stored separately in `trials.jsonl`.
     #[serde(skip)]
     pub trials: Vec<Trial>,
 }

@@ -37,7 +37,7 @@ pub struct Sizing {
     /// Estimated peak disk usage.
     pub disk_bytes: u64,
     pub smaller: Vec<SmallerState>,
-    /// Stored in a file of their own.
+    /// The samples, which are stored separately in `samples.jsonl`.
     #[serde(skip)]
     pub samples: Vec<Sample>,
 }

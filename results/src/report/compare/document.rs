@@ -71,7 +71,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         .faint(|row| row.verdict == Verdict::NotComparable)
         .wide(true)
         .text("description", |row| row.metric().map(|metric| metric.help));
-    let every = Rows::new(&group.rows)
+    let all_values = Rows::new(&group.rows)
         .text("metric", name)
         .text("base", |row| values(row, &row.base))
         .text("new", |row| values(row, &row.new));
@@ -93,7 +93,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
     Section::new("", title)
         .push_all(is_comparable.then(|| headline::table(comparison, group)))
         .push_details(is_comparable.then(|| explained(HOW_TO_READ)))
-        .push(Block::List(texts(about(group))))
+        .push(Block::List(texts(group_summary(group))))
         .push_all(if is_comparable {
             vec![Block::folded(
                 format!("All {} metrics: {}", group.rows.len(), group.tally()),
@@ -105,7 +105,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
         .plots(group.overlays.iter().map(overlay), false)
         .push_detail(Block::folded(
             "Every value",
-            std::iter::once(every.into()).chain(runs).collect(),
+            std::iter::once(all_values.into()).chain(runs).collect(),
         ))
 }
 
@@ -130,7 +130,7 @@ fn verdict(row: &Row, group: &Group) -> Text {
 }
 
 /// Returns the lines that describe a group as a whole.
-fn about(group: &Group) -> Vec<String> {
+fn group_summary(group: &Group) -> Vec<String> {
     let mut lines = Vec::new();
     lines.push(format!(
         "{} and {} runs{}; {}",
@@ -143,18 +143,18 @@ fn about(group: &Group) -> Vec<String> {
         verdicts(group)
     ));
     // Different systems always have different programs, and each reports only its own version.
-    let systems_differ = group.subject.iter().any(|one| one.name == "system");
+    let systems_differ = group.subject.iter().any(|difference| difference.name == "system");
     for difference in &group.subject {
         if systems_differ
             && (difference.name == "program" || difference.name.starts_with("version of "))
         {
-            let own = [&difference.base, &difference.new]
+            let known_values = [&difference.base, &difference.new]
                 .into_iter()
                 .filter(|value| *value != "default");
             lines.push(format!(
                 "{}: {}",
                 difference.name,
-                own.cloned().join(" and ")
+                known_values.cloned().join(" and ")
             ));
             continue;
         }
@@ -181,20 +181,20 @@ fn verdicts(group: &Group) -> String {
         (group.new.invalid, "new invalid"),
         (group.new.unknown, "new unknown"),
     ];
-    let seen = counts.iter().filter(|(count, _)| *count > 0);
-    let listed = seen.map(|(n, what)| format!("{n} of {what}")).join(", ");
+    let nonzero = counts.iter().filter(|(count, _)| *count > 0);
+    let listed = nonzero.map(|(n, what)| format!("{n} of {what}")).join(", ");
     or_else(listed, "all passed the correctness checks")
 }
 
 /// Formats the change with its interval, or a dash if it is unknown.
 fn change(row: &Row) -> String {
-    let ends = |interval: Option<Interval>| interval.map(|one| (one.low, one.high));
+    let bounds = |interval: Option<Interval>| interval.map(|interval| (interval.low, interval.high));
     match row.change {
         None => "-".to_owned(),
-        Some(Change::Relative { value, interval }) => ranged(value, ends(interval), percent),
-        Some(Change::Absolute { value, interval }) => match (value, ends(interval)) {
+        Some(Change::Relative { value, interval }) => ranged(value, bounds(interval), percent),
+        Some(Change::Absolute { value, interval }) => match (value, bounds(interval)) {
             (0.0, Some((0.0, 0.0))) => "none".to_owned(),
-            (_, ends) => ranged(value, ends, |amount| signed(amount, row.unit())),
+            (_, bounds) => ranged(value, bounds, |amount| signed(amount, row.unit())),
         },
     }
 }

@@ -10,7 +10,7 @@ pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
     let names = headline::names(group);
     let sides = |headline: &Headline, row: &Row| match headline.effect(comparison) {
         Some(effect) => {
-            [0.0, effect.difference].map(|more| Some(value(effect.before + more, row.unit())))
+            [0.0, effect.difference].map(|offset| Some(value(effect.before + offset, row.unit())))
         }
         None => {
             [&row.base, &row.new].map(|side| Some(reading(side.as_ref()?.median(), row.unit())))
@@ -30,8 +30,8 @@ pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
 fn result(comparison: &Comparison, headline: &Headline, row: &Row, names: &[String; 2]) -> Text {
     let amount = |amount| value(amount, row.unit());
     let effect = headline.effect(comparison);
-    let without_zero = effect.filter(|effect| effect.low > 0.0 || effect.high < 0.0);
-    match (better(row), without_zero, effect) {
+    let significant = effect.filter(|effect| effect.low > 0.0 || effect.high < 0.0);
+    match (better(row), significant, effect) {
         (Some(side), Some(effect), _) => {
             strong(format!("{} is better", names[side]))
                 + format!(

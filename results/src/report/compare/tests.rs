@@ -57,7 +57,7 @@ fn side(random: &mut Random, runs: usize, slower: f64) -> Side {
     }
 }
 
-fn verdict_of(comparison: &Comparison, metric: &str) -> Verdict {
+fn metric_verdict(comparison: &Comparison, metric: &str) -> Verdict {
     let rows = &comparison.groups[0].rows;
     let row = rows.iter().find(|row| row.metric == metric);
     row.expect("the metric is compared").verdict
@@ -66,7 +66,7 @@ fn verdict_of(comparison: &Comparison, metric: &str) -> Verdict {
 #[test]
 fn two_sets_of_one_build_are_within_noise_in_every_metric_in_19_of_20_tries() {
     let mut random = Random::new(21);
-    let quiet = (0..100).filter(|_| {
+    let within_noise_count = (0..100).filter(|_| {
         let comparison = compare(
             &side(&mut random, 5, 1.0),
             &side(&mut random, 5, 1.0),
@@ -75,9 +75,9 @@ fn two_sets_of_one_build_are_within_noise_in_every_metric_in_19_of_20_tries() {
         let tally = comparison.tally();
         tally.within_noise == comparison.groups[0].rows.len()
     });
-    let quiet = quiet.count();
+    let within_noise_count = within_noise_count.count();
     // At a true rate of 95 %, about one seed in 100 gives fewer than 90.
-    assert!(quiet >= 90, "{quiet} of 100");
+    assert!(within_noise_count >= 90, "{within_noise_count} of 100");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn a_write_path_slower_by_a_fifth_has_regressed_in_9_of_10_tries() {
             &side(&mut random, 6, 1.2),
             false,
         );
-        verdict_of(&comparison, "latency.write_p50") == Verdict::Regressed
+        metric_verdict(&comparison, "latency.write_p50") == Verdict::Regressed
     });
     let found = found.count();
     assert!(found >= 18, "{found} of 20");
@@ -141,7 +141,7 @@ fn faster_is_improved() {
         false,
     );
     assert_eq!(
-        verdict_of(&comparison, "latency.write_p50"),
+        metric_verdict(&comparison, "latency.write_p50"),
         Verdict::Improved
     );
     assert_eq!(comparison.tally().regressed, 0);
@@ -222,10 +222,10 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     let group = &comparison.groups[0];
     assert_eq!(group.not_comparable, None);
     assert_eq!(
-        verdict_of(&comparison, "latency.write_p50"),
+        metric_verdict(&comparison, "latency.write_p50"),
         Verdict::Regressed
     );
-    assert_eq!(verdict_of(&comparison, "latency.p50"), Verdict::WithinNoise);
+    assert_eq!(metric_verdict(&comparison, "latency.p50"), Verdict::WithinNoise);
     let [environment] = &group.subject[..] else {
         panic!(
             "on one machine, only the environment differs: {:?}",
@@ -367,7 +367,7 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
     }
     let comparison = compare(&base, &new, false);
     assert_eq!(
-        verdict_of(&comparison, "rto.steady_p95"),
+        metric_verdict(&comparison, "rto.steady_p95"),
         Verdict::Regressed
     );
     let mut rows = comparison.groups[0].rows.iter();
@@ -378,8 +378,8 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
     assert!(text::table(&comparison).contains("≥ 2.00 s"));
     assert!(page::render(&comparison).contains("≥ 2.00 s"));
     // With the sides swapped, the result is an improvement.
-    let back = compare(&new, &base, false);
-    assert_eq!(verdict_of(&back, "rto.steady_p95"), Verdict::Improved);
+    let swapped = compare(&new, &base, false);
+    assert_eq!(metric_verdict(&swapped, "rto.steady_p95"), Verdict::Improved);
 }
 
 /// Compares eight pairs in the same way as an interleaved comparison.

@@ -43,22 +43,22 @@ impl Document {
 /// Renders blocks, limiting the number of cards and folded details.
 fn render_blocks<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
     let mut text = String::new();
-    let (mut many, mut left) = (0, 0);
+    let (mut item_count, mut omitted) = (0, 0);
     for block in blocks {
         if matches!(block, Block::Card(_) | Block::Folded(_)) {
-            many += 1;
-            if many > MAX_ITEMS {
-                left += 1;
+            item_count += 1;
+            if item_count > MAX_ITEMS {
+                omitted += 1;
                 continue;
             }
         }
         text += &render_block(block);
     }
-    if left > 0 {
+    if omitted > 0 {
         // Only an empty line ends the HTML block of folded details.
         text.push('\n');
     }
-    text + &more(left)
+    text + &omitted_note(omitted)
 }
 
 fn render_block(block: &Block) -> String {
@@ -114,7 +114,7 @@ fn pairs(pairs: &Facts) -> String {
 }
 
 fn list(items: impl ExactSizeIterator<Item = String>) -> String {
-    let left = items.len().saturating_sub(MAX_ITEMS);
+    let omitted = items.len().saturating_sub(MAX_ITEMS);
     let shown: String = items
         .take(MAX_ITEMS)
         .map(|item| format!("- {}\n", block_start(&item)))
@@ -122,14 +122,14 @@ fn list(items: impl ExactSizeIterator<Item = String>) -> String {
     if shown.is_empty() {
         shown
     } else {
-        format!("\n{shown}{}", more(left))
+        format!("\n{shown}{}", omitted_note(omitted))
     }
 }
 
-fn more(left: usize) -> String {
-    match left {
+fn omitted_note(omitted: usize) -> String {
+    match omitted {
         0 => String::new(),
-        left => format!("- and {left} more\n"),
+        omitted => format!("- and {omitted} more\n"),
     }
 }
 
@@ -176,7 +176,7 @@ impl Table {
         }
         match self.rows.len().saturating_sub(MAX_ITEMS) {
             0 => text,
-            left => format!("{text}\nand {left} more\n"),
+            omitted => format!("{text}\nand {omitted} more\n"),
         }
     }
 }

@@ -112,15 +112,15 @@ pub struct Card {
 
 /// Returns a footer with the version of shakedown and the related files.
 pub fn footer(version: &str, files: &[&str]) -> Text {
-    let beside = if files.is_empty() {
+    let suffix = if files.is_empty() {
         "."
     } else {
         ". Related files:"
     };
-    let written = Text::from(format!("shakedown {version}{beside}"));
+    let version_text = Text::from(format!("shakedown {version}{suffix}"));
     files
         .iter()
-        .fold(written, |text, file| text + " " + code(file))
+        .fold(version_text, |text, file| text + " " + code(file))
 }
 
 impl Document {

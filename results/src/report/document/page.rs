@@ -25,7 +25,7 @@ impl Document {
             Some((_, verdict)) => format!("{}: {}", verdict.to_uppercase(), self.title),
             None => self.title.clone(),
         };
-        let anchors = self.shown().filter(|section| !section.id.is_empty());
+        let anchors = self.visible_sections().filter(|section| !section.id.is_empty());
         let content = html! {
             header {
                 (self.head())
@@ -41,21 +41,21 @@ impl Document {
     pub(crate) fn head(&self) -> Markup {
         html! {
             div.verdict {
-                @if let Some((tone, verdict)) = &self.verdict { (mark(*tone, verdict)) }
+                @if let Some((tone, verdict)) = &self.verdict { (verdict_badge(*tone, verdict)) }
                 h1 { (self.heading) }
             }
             @for sentence in &self.said { p.reason { (sentence) } }
             (facts(&self.facts, "facts"))
-            @for (what, command) in &self.commands { (run(what, command)) }
+            @for (what, command) in &self.commands { (render_command(what, command)) }
             @if !self.figures.is_empty() { div.tiles { @for metric in &self.figures { (tile(metric)) } } }
         }
     }
 
     pub(crate) fn body(&self) -> Markup {
-        html! { @for section in self.shown() { (section) } }
+        html! { @for section in self.visible_sections() { (section) } }
     }
 
-    fn shown(&self) -> impl Iterator<Item = &Section> {
+    fn visible_sections(&self) -> impl Iterator<Item = &Section> {
         self.sections
             .iter()
             .filter(|section| !section.blocks.is_empty())
@@ -81,7 +81,7 @@ impl Render for Block {
                 Block::Explains(text) => p.lead { (text) },
                 Block::Heading(title) => h3 { (title) },
                 Block::Facts(pairs) => (facts(pairs, "facts small")),
-                Block::Command(what, command) => (run(what, command)),
+                Block::Command(what, command) => (render_command(what, command)),
                 Block::List(items) => ul { @for item in items { li { (item) } } },
                 Block::Table(table) => (table),
                 Block::Terms(terms) => dl.words { @for (term, meaning) in terms { dt { (term) } dd { (meaning) } } },
@@ -103,7 +103,7 @@ impl Render for Card {
         let (tone, verdict) = &self.verdict;
         html! {
             div.card.flat[self.blocks.is_empty()] {
-                div.line { (mark(*tone, verdict)) h3 { (self.name) } }
+                div.line { (verdict_badge(*tone, verdict)) h3 { (self.name) } }
                 div {
                     @if !self.said.is_empty() { p { (self.said) } }
                     @if let Some(meaning) = self.meaning { p.note { (meaning) } }
@@ -184,12 +184,12 @@ impl Render for Span {
             SpanStyle::Good => span.text-valid title=[hint] { (self.text) },
             SpanStyle::Bad => span.text-invalid title=[hint] { (self.text) },
             SpanStyle::Below => div.note { (self.text) },
-            SpanStyle::Badge(tone) => (mark(tone, &self.text)),
+            SpanStyle::Badge(tone) => (verdict_badge(tone, &self.text)),
         } }
     }
 }
 
-fn mark(tone: Tone, word: &str) -> Markup {
+fn verdict_badge(tone: Tone, word: &str) -> Markup {
     html! {
         span.badge.(tone.class()) { span.sign aria-hidden="true" { (tone.sign()) } " " (word.to_uppercase()) }
     }
@@ -203,7 +203,7 @@ fn facts(facts: &Facts, class: &str) -> Markup {
     }
 }
 
-fn run(what: &str, command: &str) -> Markup {
+fn render_command(what: &str, command: &str) -> Markup {
     html! { p.repeat { span { (capitalize(what)) } code { (command) } } }
 }
 

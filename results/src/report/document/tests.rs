@@ -1,10 +1,10 @@
 use super::*;
 
 /// Server responses can contain arbitrary text.
-const NASTY: &str = "<b>|x\n::error::\x1b[31m";
+const UNSAFE_TEXT: &str = "<b>|x\n::error::\x1b[31m";
 
 fn document() -> Document {
-    let rows = Rows::new([NASTY, "b"])
+    let rows = Rows::new([UNSAFE_TEXT, "b"])
         .text("name", |name| code(name))
         .group("waited")
         .number("p50", |_| 1u32)
@@ -14,7 +14,7 @@ fn document() -> Document {
         .number("max", |_| None::<u32>);
     Document {
         verdict: Some((Tone::Bad, "invalid".into())),
-        said: texts([NASTY]),
+        said: texts([UNSAFE_TEXT]),
         sections: vec![
             Section::new("times", "Times")
                 .push(rows)
@@ -65,12 +65,12 @@ fn the_terminal_omits_details_that_other_formats_include() {
 #[test]
 fn links_stay_below_the_directory_of_the_document() {
     assert!(document().html().contains("href=\"a/report.html\""));
-    for form in [
+    for output in [
         document().terminal(false),
         document().markdown(),
         document().html(),
     ] {
-        assert!(!form.contains("../"), "{form}");
+        assert!(!output.contains("../"), "{output}");
     }
 }
 

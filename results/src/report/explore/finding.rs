@@ -1,4 +1,5 @@
-//! A finding as a bug report. It calls a point or a condition the cause only if the runs of the reduction have shown that.
+//! Renders a finding as a bug report. A crash point or a condition is named as the cause only if the reduction has
+//! confirmed it.
 
 use crate::amounts::pluralize;
 use crate::analysis::explore::MergedFinding;

@@ -68,7 +68,7 @@ pub fn repeat_command(summary: &Summary, directory: &Path) -> Option<String> {
     Some(Commands::new(summary, directory).line("test", &first.spec))
 }
 
-/// An exploration that has not finished is not shown as passed.
+/// Returns the verdict to display. An unfinished exploration is never shown as passed.
 pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
     match summary.valid {
         Validity::Valid if !summary.exploration.finished => (Tone::Doubt, "valid so far".into()),
@@ -115,10 +115,10 @@ impl<'a> Commands<'a> {
             return Some(("resume with", resume));
         }
         let mut tallies = summary.sites.iter().flat_map(|site| site.actions.values());
-        let can_go_on = summary.injections > 0 && tallies.any(|tally| tally.tried == 0);
+        let has_untried = summary.injections > 0 && tallies.any(|tally| tally.tried == 0);
         let minutes = (2.0 * exploration.time_s.max(summary.seconds) / 60.0).round();
         let command = format!("{resume} --for {}m", minutes.max(1.0));
-        can_go_on.then_some(("search longer with", command))
+        has_untried.then_some(("search longer with", command))
     }
 }
 
@@ -196,7 +196,7 @@ impl<'a> Phase<'a> {
 
 /// Returns the phases in the order of the header, followed by any others that were seen.
 fn phase_names(summary: &Summary) -> impl Iterator<Item = &str> {
-    let seen = summary.sites.iter().map(|known| &known.site.phase);
+    let seen = summary.sites.iter().map(|site_coverage| &site_coverage.site.phase);
     let names = summary.exploration.phases.iter().chain(seen);
     names.map(String::as_str).unique()
 }
@@ -235,11 +235,11 @@ fn coverage(summary: &Summary) -> Section {
 
 /// Returns a sentence for each phase or fault that the verdict does not cover.
 fn untested(summary: &Summary) -> Vec<Text> {
-    let never = summary.phases_not_seen.iter();
-    let mut lines = Vec::from_iter(never.map(|phase| {
+    let unseen_phases = summary.phases_not_seen.iter();
+    let mut lines = Vec::from_iter(unseen_phases.map(|phase| {
         format!("The phase {phase} never happened: no file operation was seen in it.")
     }));
-    let is_catch_up = |known: &SiteCoverage| known.site.phase == CATCH_UP;
+    let is_catch_up = |site_coverage: &SiteCoverage| site_coverage.site.phase == CATCH_UP;
     let has_caught_up = summary.sites.iter().any(is_catch_up);
     let transfers = match summary.snapshots_installed {
         _ if summary.exploration.nodes < 3 => {

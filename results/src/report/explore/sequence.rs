@@ -31,9 +31,9 @@ pub(super) fn draw(summary: &Summary) -> Option<Block> {
     summary.sites.first()?;
     let groups = phase_names(summary).flat_map(|phase| {
         let sites = || summary.sites.iter().filter(|site| site.site.phase == phase);
-        let roles = sites().map(|known| &known.site.role).unique();
+        let roles = sites().map(|coverage| &coverage.site.role).unique();
         Vec::from_iter(roles.map(|role| {
-            let sites = Vec::from_iter(sites().filter(|known| known.site.role == *role));
+            let sites = Vec::from_iter(sites().filter(|coverage| coverage.site.role == *role));
             (format!("{phase}, {role}"), sites)
         }))
     });
@@ -72,21 +72,21 @@ fn legend() -> Markup {
 }
 
 /// Splits a point into its side and its operation, as `before` and `sync log`.
-fn split(known: &SiteCoverage) -> (&str, &str) {
-    let point = &known.site.point;
+fn split(coverage: &SiteCoverage) -> (&str, &str) {
+    let point = &coverage.site.point;
     point.split_once(' ').unwrap_or(("", point))
 }
 
 /// Draws the sites of one phase and role.
 fn group(title: &str, sites: &[&SiteCoverage]) -> Markup {
-    let operations = sites.iter().map(|known| split(known).1).unique();
+    let operations = sites.iter().map(|coverage| split(coverage).1).unique();
     let rank = |action: &&String| {
         ACTIONS
             .iter()
             .take_while(|(name, _)| name != action)
             .count()
     };
-    let actions = sites.iter().flat_map(|known| known.actions.keys());
+    let actions = sites.iter().flat_map(|coverage| coverage.actions.keys());
     let actions = Vec::from_iter(actions.unique().sorted_by_key(rank));
     if actions.is_empty() {
         return html! { details.observed {
@@ -102,14 +102,14 @@ fn group(title: &str, sites: &[&SiteCoverage]) -> Markup {
                 @for action in &actions { th scope="col" { span { (action) } } }
             } }
             @for (number, operation) in (1..).zip(operations) {
-                @let points = sites.iter().filter(|known| split(known).1 == operation);
-                @let points = Vec::from_iter(points.sorted_by_key(|known| split(known).0 != "before"));
-                tbody { @for (position, known) in points.iter().enumerate() { tr {
+                @let points = sites.iter().filter(|coverage| split(coverage).1 == operation);
+                @let points = Vec::from_iter(points.sorted_by_key(|coverage| split(coverage).0 != "before"));
+                tbody { @for (position, coverage) in points.iter().enumerate() { tr {
                     @if position == 0 {
                         th.operation scope="rowgroup" rowspan=(points.len()) { small { (number) } " " code { (operation) } }
                     }
-                    th.side scope="row" { (split(known).0) }
-                    @for action in &actions { td { (cell(known.actions.get(*action))) } }
+                    th.side scope="row" { (split(coverage).0) }
+                    @for action in &actions { td { (cell(coverage.actions.get(*action))) } }
                 } } }
             }
         }

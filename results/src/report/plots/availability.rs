@@ -64,8 +64,8 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
     })
 }
 
-fn bin(served_of_all: (u32, u32)) -> Bin {
-    match served_of_all {
+fn bin(served_and_total: (u32, u32)) -> Bin {
+    match served_and_total {
         (_, 0) => Bin::NoProbes,
         (served, all) if served == all => Bin::Served,
         (0, _) => Bin::NotServed,

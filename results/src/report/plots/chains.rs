@@ -7,7 +7,7 @@ use crate::report::draw::{Color, Font, Plot, Side};
 
 const ROW: i32 = 40;
 /// Height of the longest chain within a row.
-const FULL: u64 = 32;
+const MAX_BAR_HEIGHT: u64 = 32;
 
 /// Returns `None` if no server reported a chain.
 pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> Option<Plot> {
@@ -25,13 +25,13 @@ pub(super) fn draw(recorded: &Recorded, results: &Results, time: &Timeline) -> O
         for (row, node) in nodes.iter().enumerate() {
             let floor = canvas.frame.top + (row as i32 + 1) * ROW;
             canvas.label(node, (left - 34, floor - ROW / 2), Font::NAME, Side::Right);
-            let full = (left - 8, floor - FULL as i32);
+            let full = (left - 8, floor - MAX_BAR_HEIGHT as i32);
             let small = Font::SMALL.size(10.0);
             canvas.label(longest.to_string(), full, small, Side::Right);
             canvas.line((left - 82, floor), (right, floor), Color::Grid);
             for (x, files) in time.merge_bins(&bins(recorded, time, node)) {
                 if let Some(files) = files.filter(|files| *files > 0) {
-                    let above = floor - (files * FULL / longest).max(1) as i32;
+                    let above = floor - (files * MAX_BAR_HEIGHT / longest).max(1) as i32;
                     canvas.bar(x, (above, floor), Color::Blue, 0.35);
                     canvas.line((x.0, above), (x.1, above), Color::Blue);
                 }

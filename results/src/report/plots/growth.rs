@@ -33,20 +33,20 @@ pub fn growth(name: &str, title: &str, curves: &[Curve]) -> Option<Plot> {
     );
     let point_at = |size: u64, seconds: f64| (x.at(size as f64), y.at(seconds));
     Some(Plot::draw(name, title, frame, |canvas| {
-        let named = curves.iter().map(|curve| curve.name.as_str());
-        let key: Vec<(&str, Color)> = named.zip(COLORS.into_iter().cycle()).collect();
+        let names = curves.iter().map(|curve| curve.name.as_str());
+        let key: Vec<(&str, Color)> = names.zip(COLORS.into_iter().cycle()).collect();
         canvas.key(&key);
         canvas.columns(&x, x.powers_of_ten(), |size| count(size as u64));
         canvas.rows(&y, y.powers_of_ten(), |seconds| duration(seconds * 1e3));
         for (curve, (_, color)) in curves.iter().zip(key) {
-            let Some((first, took)) = curve.points.first().copied() else {
+            let Some((first, first_seconds)) = curve.points.first().copied() else {
                 continue;
             };
-            let each = took / n_log_n(first);
+            let unit_cost = first_seconds / n_log_n(first);
             let ideal = curve
                 .points
                 .iter()
-                .map(|(size, _)| point_at(*size, each * n_log_n(*size)));
+                .map(|(size, _)| point_at(*size, unit_cost * n_log_n(*size)));
             canvas.path(ideal, color, Line::Dashed(1));
             let measured = curve
                 .points

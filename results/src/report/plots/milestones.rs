@@ -12,7 +12,7 @@ use crate::report::draw::{Axis, Canvas, Color, Font, Line, Plot, Point, Side};
 
 const ROW: i32 = 22;
 /// Height of the throughput chart. `GAP` is the space below it.
-const LOAD: i32 = 64;
+const THROUGHPUT_HEIGHT: i32 = 64;
 const GAP: i32 = 10;
 /// Number of throughput bins after t0.
 const BINS: f64 = 120.0;
@@ -21,20 +21,20 @@ const REASON_CHARS_MAX: usize = 104;
 
 /// Returns a plot for each fault that took effect.
 pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Plot)> {
-    let done: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
+    let success_times: Vec<u64> = successes(recorded).iter().map(|(at, _)| *at).collect();
     results
         .faults
         .iter()
         .filter_map(|fault| {
             let t0 = fault.effective_ms?;
             let rto = fault.rto.as_ref()?;
-            Some((fault.id, plot_fault(&done, fault, t0, rto)))
+            Some((fault.id, plot_fault(&success_times, fault, t0, rto)))
         })
         .collect()
 }
 
-fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
-    let marks = Vec::from_iter(rto.timeline.iter().filter(|one| is_shown(one.moment, rto)));
+fn plot_fault(success_times: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
+    let marks = Vec::from_iter(rto.timeline.iter().filter(|milestone| is_shown(milestone.moment, rto)));
     let spans = spans(rto, fault.heal_ms.map(|heal| (heal - t0).max(0.0)));
     let ends = marks.iter().filter_map(|mark| mark.at_ms);
     let ends = ends.chain(spans.iter().map(|span| span.to));
@@ -47,18 +47,18 @@ fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
     );
     let name = format!("recovery-{:02}", fault.id);
     let rows = (marks.len() + spans.len()) as i32;
-    let frame = frame(14, LOAD + GAP + rows * ROW, 110);
+    let frame = frame(14, THROUGHPUT_HEIGHT + GAP + rows * ROW, 110);
     let x = since_fault(&frame, longest * 0.12, longest);
     Plot::draw(name, title, frame, |canvas| {
         let healed = marks
             .iter()
             .find(|mark| mark.moment == MilestoneKind::Healed);
         let healed = healed.and_then(|mark| mark.at_ms).unwrap_or(longest);
-        let lasted = (x.at(0.0), x.at(healed));
-        canvas.bar(lasted, (frame.top, frame.bottom), fault.color().into(), 0.1);
+        let fault_span = (x.at(0.0), x.at(healed));
+        canvas.bar(fault_span, (frame.top, frame.bottom), fault.color().into(), 0.1);
         times(canvas, &x);
-        load(canvas, &x, done, t0, longest, rto.baseline);
-        let mut y = frame.top + LOAD + GAP + ROW / 2;
+        draw_throughput(canvas, &x, success_times, t0, longest, rto.baseline);
+        let mut y = frame.top + THROUGHPUT_HEIGHT + GAP + ROW / 2;
         for mark in &marks {
             row_name(canvas, mark.moment.name(), y);
             draw_mark(canvas, &x, fault, mark, y);
@@ -68,8 +68,8 @@ fn plot_fault(done: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
             row_name(canvas, &span.name, y);
             let (from, to) = (x.at(span.from), x.at(span.to));
             canvas.bar((from, to), (y - 5, y + 5), span.color, 1.0);
-            let took = duration(((span.to - span.from) * 1e3).round() / 1e3);
-            canvas.label(took, (to.max(from + 1) + 8, y), Font::SMALL, Side::Left);
+            let elapsed = duration(((span.to - span.from) * 1e3).round() / 1e3);
+            canvas.label(elapsed, (to.max(from + 1) + 8, y), Font::SMALL, Side::Left);
             y += ROW;
         }
     })
@@ -126,11 +126,11 @@ fn shortened(reason: &str) -> String {
 }
 
 /// Draws the client throughput around the fault, with the baseline for comparison.
-fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, before: Option<Rate>) {
+fn draw_throughput(canvas: &mut Canvas, x: &Axis, success_times: &[u64], t0: f64, longest: f64, before: Option<Rate>) {
     let bin = (longest / BINS).max(20.0);
     let first = -(longest * 0.12 / bin).floor().min((t0 / bin).floor()) as i32;
     let count_in = |from: f64, to: f64| {
-        let index_at = |ms: f64| done.partition_point(|at| (*at as f64) < (t0 + ms) * 1e6);
+        let index_at = |ms: f64| success_times.partition_point(|at| (*at as f64) < (t0 + ms) * 1e6);
         index_at(to) - index_at(from)
     };
     let rates: Vec<(f64, f64)> = (first..(longest / bin).ceil() as i32)
@@ -142,7 +142,7 @@ fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, befo
     let baseline_rate = before.map(|rate| rate.ops_per_second);
     let all = rates.iter().map(|(_, rate)| *rate).chain(baseline_rate);
     let (left, right, top) = (canvas.frame.left, canvas.frame.right, canvas.frame.top);
-    let floor = top + LOAD;
+    let floor = top + THROUGHPUT_HEIGHT;
     let y = Axis::new((0.0, all.fold(1.0, f64::max)), (floor, top));
     let mut steps: Vec<Point> = Vec::new();
     for (from, rate) in rates {
@@ -155,7 +155,7 @@ fn load(canvas: &mut Canvas, x: &Axis, done: &[u64], t0: f64, longest: f64, befo
     }
     canvas.under(&steps, floor, Color::Blue);
     canvas.path(steps, Color::Blue, Line::Solid(2));
-    row_name(canvas, "client throughput", top + LOAD / 2);
+    row_name(canvas, "client throughput", top + THROUGHPUT_HEIGHT / 2);
     if let Some(baseline_rate) = baseline_rate {
         canvas.line(
             (left, y.at(baseline_rate)),
@@ -187,28 +187,28 @@ fn spans(rto: &Rto, heal: Option<f64>) -> Vec<Span> {
         return Vec::new();
     };
     let mut spans = Vec::new();
-    let mut push = |name: String, from: f64, took: f64, color| {
+    let mut push = |name: String, from: f64, elapsed: f64, color| {
         spans.push(Span {
             name,
             from,
-            to: from + took,
+            to: from + elapsed,
             color,
         });
     };
-    for (name, took) in [
+    for (name, elapsed) in [
         ("targets serve, new", rto.reconnect_new_ms),
         ("targets serve, kept", rto.reconnect_kept_ms),
     ] {
-        if let Some(took) = took {
-            push(name.into(), heal, took, Color::Sky);
+        if let Some(elapsed) = elapsed {
+            push(name.into(), heal, elapsed, Color::Sky);
         }
     }
     for (node, recovery) in &rto.recovery {
         let mut from = heal;
-        let whole = |(phase, _): &(&str, f64)| Recovery::part_of(phase).is_none();
-        for (phase, took) in recovery.phases().filter(whole) {
-            push(format!("{node} {phase}"), from, took, Color::Muted);
-            from += took;
+        let is_top_level = |(phase, _): &(&str, f64)| Recovery::part_of(phase).is_none();
+        for (phase, elapsed) in recovery.phases().filter(is_top_level) {
+            push(format!("{node} {phase}"), from, elapsed, Color::Muted);
+            from += elapsed;
         }
     }
     spans

@@ -36,13 +36,13 @@ pub fn overlay(recovery: &Overlay) -> Plot {
             let point_at = |(bin_at, rate): (usize, &Option<f64>)| {
                 Some((x.at(from + (bin_at as f64 + 0.5) * bin), y.at((*rate)?)))
             };
-            let line = |of: &[Option<f64>]| -> Vec<Point> {
-                of.iter().enumerate().filter_map(point_at).collect()
+            let line = |rates: &[Option<f64>]| -> Vec<Point> {
+                rates.iter().enumerate().filter_map(point_at).collect()
             };
-            let around = line(&band.high)
+            let outline = line(&band.high)
                 .into_iter()
                 .chain(line(&band.low).into_iter().rev());
-            canvas.area(around, color, 0.15);
+            canvas.area(outline, color, 0.15);
             canvas.path(line(&band.median), color, Line::Solid(2));
         }
     })
@@ -53,7 +53,7 @@ pub fn changes(group: &Group) -> Option<Plot> {
     const ROW: i32 = 22;
     /// Limits of the axis. It is logarithmic, so halving and doubling are equally far from zero. Arrows mark values
     /// beyond it.
-    const ENDS: (f64, f64) = (-0.632, 1.718);
+    const AXIS_LIMITS: (f64, f64) = (-0.632, 1.718);
     let known: Vec<(&Row, f64, f64, f64)> = group
         .rows
         .iter()
@@ -76,7 +76,7 @@ pub fn changes(group: &Group) -> Option<Plot> {
         right: frame.right - 20,
         ..frame
     };
-    let x = frame.x(ENDS.0, ENDS.1).by(f64::ln_1p);
+    let x = frame.x(AXIS_LIMITS.0, AXIS_LIMITS.1).by(f64::ln_1p);
     let title = "Change of each metric from base to new, with its 95 % interval";
     Some(Plot::draw("changes", title, frame, |canvas| {
         let marks = vec![-0.6, -0.4, -0.2, 0.0, 0.25, 0.5, 1.0];
@@ -97,10 +97,10 @@ pub fn changes(group: &Group) -> Option<Plot> {
             canvas.label(&row.metric, (frame.left - 24, y), Font::NAME, Side::Right);
             canvas.bar((from, to), (y - 1, y + 1), color, 0.8);
             let arrow = Font::NAME.size(14.0).color(color);
-            if *low < ENDS.0 {
+            if *low < AXIS_LIMITS.0 {
                 canvas.label("‹", (from - 8, y - 1), arrow, Side::Center);
             }
-            if *high > ENDS.1 {
+            if *high > AXIS_LIMITS.1 {
                 canvas.label("›", (to + 8, y - 1), arrow, Side::Center);
             }
             canvas.bar((value - 4, value + 4), (y - 4, y + 4), color, 1.0);

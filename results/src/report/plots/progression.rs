@@ -30,12 +30,12 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
         known().fold(0.0, f64::max),
     );
     // Pad the axis, so that noise does not look like a large change.
-    let room = match ((highest - lowest) * 0.15).max(highest * 0.05) {
+    let padding = match ((highest - lowest) * 0.15).max(highest * 0.05) {
         0.0 => 1.0,
-        room => room,
+        padding => padding,
     };
     let frame = Frame::new(28, 160, 28);
-    let y = frame.y((lowest - room).max(lowest.min(0.0)), highest + room);
+    let y = frame.y((lowest - padding).max(lowest.min(0.0)), highest + padding);
     let x = Frame {
         left: frame.left + 10,
         right: frame.right - 10,
@@ -54,21 +54,21 @@ pub fn progression(title: &str, dots: &[Dot], changes: &[ChangePoint], unit: Uni
             let y = y.at(level.known());
             canvas.bar((from, to), (y - 1, y + 1), Color::Green, 0.9);
         }
-        let mut free = 0;
+        let mut next_free_x = 0;
         for change in changes {
             let at = x.at(change.at as f64 - 0.5);
             canvas.column(at, Color::Amber);
             let text = format!("since {}", dots[change.at].label);
-            let wide = width(&text);
+            let text_width = width(&text);
             // Put the label on the side of the line that has room, and omit it if it would overlap the previous one.
-            let (from, beside, side) = if at > (frame.left + frame.right) / 2 {
-                (at - 4 - wide, at - 4, Side::Right)
+            let (from, anchor_x, side) = if at > (frame.left + frame.right) / 2 {
+                (at - 4 - text_width, at - 4, Side::Right)
             } else {
                 (at + 4, at + 4, Side::Left)
             };
-            if from >= free {
-                free = from + wide;
-                canvas.label(text, (beside, frame.top - 8), Font::SMALL, side);
+            if from >= next_free_x {
+                next_free_x = from + text_width;
+                canvas.label(text, (anchor_x, frame.top - 8), Font::SMALL, side);
             }
         }
         for (at, dot) in dots.iter().enumerate() {

@@ -28,10 +28,10 @@ pub(super) fn since_fault(frame: &Frame, before: f64, longest: f64) -> Axis {
 /// Draws the labels of the time axis.
 pub(super) fn times(canvas: &mut Canvas, x: &Axis) {
     let steps: Vec<f64> = x.steps(9).into_iter().filter(|ms| *ms >= 0.0).collect();
-    let long = steps.get(1).is_some_and(|step| *step >= 100.0);
+    let use_seconds = steps.get(1).is_some_and(|step| *step >= 100.0);
     canvas.columns(x, steps, |ms| match ms {
         0.0 => "t0".to_owned(),
-        ms if long => format!("{} s", (ms / 10.0).round() / 100.0),
+        ms if use_seconds => format!("{} s", (ms / 10.0).round() / 100.0),
         ms => format!("{ms} ms"),
     });
 }
@@ -151,12 +151,12 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
             canvas.label(name, (10, middle), Font::NAME.color(ink), Side::Left);
             // Draw the duration of the fault as a pale background bar.
             let until = times.healed.unwrap_or(times.rto.window_ms);
-            let lasted = (x.at(0.0), x.at(until));
-            canvas.bar(lasted, (y + 2, y + ROW - 2), fault.color().into(), 0.13);
+            let fault_span = (x.at(0.0), x.at(until));
+            canvas.bar(fault_span, (y + 2, y + ROW - 2), fault.color().into(), 0.13);
             segments(canvas, &x, times, (y + 6, y + ROW - 12));
             if let (Some(heal), Some(rejoined)) = (times.heal, times.rejoined()) {
-                let way = (x.at(heal), x.at(rejoined));
-                canvas.bar(way, (y + ROW - 10, y + ROW - 5), Color::Green, 1.0);
+                let catch_up_span = (x.at(heal), x.at(rejoined));
+                canvas.bar(catch_up_span, (y + ROW - 10, y + ROW - 5), Color::Green, 1.0);
             }
             let resolution = results.rto.resolution_ms;
             let (value, color) = match (times.first_success, times.rto) {
@@ -180,14 +180,14 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
 
 /// Draws the outage in segments until detection, election and first success, and then a thinner bar until steady state.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
-    let open = times.rto.cut_off("first_success");
-    let away = times.first_success.or(open.then_some(times.rto.window_ms));
+    let is_censored = times.rto.cut_off("first_success");
+    let outage_end = times.first_success.or(is_censored.then_some(times.rto.window_ms));
     let mut from = 0.0;
-    if let Some(first) = away {
+    if let Some(first) = outage_end {
         for (to, color) in [
             (times.rto.detect_ms, Color::Amber),
             (times.elected(), Color::Pink),
-            (away, Color::Red),
+            (outage_end, Color::Red),
         ] {
             if let Some(to) = to.map(|to| to.min(first)).filter(|to| *to > from) {
                 canvas.bar((x.at(from), x.at(to)), y, color, 1.0);

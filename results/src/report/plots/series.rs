@@ -38,7 +38,7 @@ impl Series {
     pub(super) fn new(recorded: &Recorded, time: &Timeline) -> Self {
         let bins = time.bins();
         let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); bins];
-        let mut ends = [(); 3].map(|()| vec![0u64; bins]);
+        let mut outcome_counts = [(); 3].map(|()| vec![0u64; bins]);
         for completion in completions(recorded) {
             let outcome = match completion.phase {
                 Phase::Invoke => continue,
@@ -47,7 +47,7 @@ impl Series {
                 Phase::Info(_) => 2,
             };
             if let Some(bin) = time.bin_of(completion.at) {
-                ends[outcome][bin] += 1;
+                outcome_counts[outcome][bin] += 1;
                 if outcome == 0 {
                     latencies[bin].push(completion.latency);
                 }
@@ -57,9 +57,9 @@ impl Series {
             bin.sort_unstable();
         }
         let quantile = |quantile: f64| -> Vec<Option<f64>> {
-            let of =
-                |bin: &Vec<u64>| nearest_rank(bin, quantile).map(|ns: u64| short(ns as f64 / 1e6));
-            latencies.iter().map(of).collect()
+            let bin_quantile =
+                |bin: &Vec<u64>| nearest_rank(bin, quantile).map(|ns: u64| round_significant(ns as f64 / 1e6));
+            latencies.iter().map(bin_quantile).collect()
         };
         let probes = time.served(recorded, |_| true);
         let per_second = 1e9 / time.bin() as f64;
@@ -67,7 +67,7 @@ impl Series {
             let rate = |n| (n as f64 * per_second).round();
             counts.into_iter().map(rate).collect()
         };
-        let [ok, fail, unknown] = ends.map(rates);
+        let [ok, fail, unknown] = outcome_counts.map(rates);
         let frame = Timeline::frame(0, 0);
         Self {
             from_s: seconds(time.from),
@@ -114,7 +114,7 @@ fn seconds(nanoseconds: u64) -> f64 {
 
 /// Rounds to three significant digits, with a minimum of one microsecond. The plots show no more, and it keeps the page
 /// small.
-fn short(ms: f64) -> f64 {
+fn round_significant(ms: f64) -> f64 {
     let ms = ms.max(0.001);
     let unit = 10f64.powf(2.0 - ms.log10().floor());
     (ms * unit).round() / unit
@@ -126,9 +126,9 @@ mod tests {
 
     #[test]
     fn latencies_keep_three_digits() {
-        assert_eq!(short(1.23456), 1.23);
-        assert_eq!(short(987.6), 988.0);
-        assert_eq!(short(0.0), 0.001);
-        assert_eq!(short(12_345.0), 12_300.0);
+        assert_eq!(round_significant(1.23456), 1.23);
+        assert_eq!(round_significant(987.6), 988.0);
+        assert_eq!(round_significant(0.0), 0.001);
+        assert_eq!(round_significant(12_345.0), 12_300.0);
     }
 }

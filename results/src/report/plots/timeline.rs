@@ -25,16 +25,16 @@ pub(super) struct Band {
 impl Timeline {
     pub fn new(recorded: &Recorded) -> Self {
         let marks = &recorded.marks;
-        let faults = lifecycles(recorded).into_iter().filter_map(|life| {
-            let from = life.effective?;
-            let to = life.healed.or(life.heal).unwrap_or(life.window_end);
+        let faults = lifecycles(recorded).into_iter().filter_map(|lifecycle| {
+            let from = lifecycle.effective?;
+            let to = lifecycle.healed.or(lifecycle.heal).unwrap_or(lifecycle.window_end);
             Some(Band {
-                id: life.id,
+                id: lifecycle.id,
                 from,
                 to: to.max(from),
-                targets: life.targets.join(" "),
-                kind: life.kind,
-                color: life.traits.color.into(),
+                targets: lifecycle.targets.join(" "),
+                kind: lifecycle.kind,
+                color: lifecycle.traits.color.into(),
             })
         });
         Self {
@@ -83,9 +83,9 @@ impl Timeline {
     }
 
     /// Returns, for each bin, how many of the selected probes were served and how many there were.
-    pub fn served(&self, recorded: &Recorded, wanted: impl Fn(&Probe) -> bool) -> Vec<(u32, u32)> {
+    pub fn served(&self, recorded: &Recorded, is_selected: impl Fn(&Probe) -> bool) -> Vec<(u32, u32)> {
         let mut counts = vec![(0, 0); self.bins()];
-        for probe in recorded.probes.iter().filter(|probe| wanted(probe)) {
+        for probe in recorded.probes.iter().filter(|probe| is_selected(probe)) {
             if let Some(bin) = self.bin_of(probe.intended) {
                 counts[bin].0 += u32::from(served(probe, &recorded.method));
                 counts[bin].1 += 1;

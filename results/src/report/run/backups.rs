@@ -5,7 +5,8 @@ use crate::analysis::measure::Results;
 use crate::records::backups::{BackupMetrics, LossMetrics};
 use crate::report::document::{Rows, Section, Text, link};
 
-/// Returns the RPO of a run in which restores explain all that was lost. The span of all lost writes would reach across them.
+/// Describes the RPO of a run in which restores explain every lost write. It reports the longest single loss, because
+/// the time from the first lost write to the last could span several restores.
 pub(super) fn rpo_sentence(results: &Results) -> Option<String> {
     let losses = BackupMetrics::from_checks(&results.checks)?.losses;
     let longest = losses

@@ -47,14 +47,14 @@ pub(super) fn suspect(results: &Results) -> Option<Section> {
         .with("faults between", faults.unwrap_or("none".into()));
     let method = "Look for the cause between the node's last good and first bad state. Log lines are timed by when the log grew, \
                   to about 0.1 s. For a long log, only the first occurrence of each error and the lines around the faults are shown.";
-    let whole = timeline(suspect.timeline.iter().collect(), usize::MAX);
+    let full_timeline = timeline(suspect.timeline.iter().collect(), usize::MAX);
     let section = Section::new("first-wrong-node", "First node seen to be wrong")
         .push(facts)
         .push(timeline(summary(&suspect), TERMINAL_CHARS))
         .explain(method)
         .push_detail(Block::folded(
             format!("The log of {node} with the faults"),
-            vec![whole.into()],
+            vec![full_timeline.into()],
         ));
     Some(section)
 }

@@ -100,7 +100,7 @@ fn facts(results: &Results) -> Facts {
         format!(", {}", crate::amounts::rate(ok))
     });
     let effective = results.faults.iter().filter(|fault| fault.effective);
-    let whole = format!(
+    let description = format!(
         "{} on {} ({}), workload {}, seed {}",
         results.system,
         run.environment,
@@ -122,7 +122,7 @@ fn facts(results: &Results) -> Facts {
         results.rto.due
     );
     Facts::default()
-        .with("run", whole)
+        .with("run", description)
         .with("operations", operations)
         .with("faults", faults)
 }
@@ -132,7 +132,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
     let first = &rto.all.first_success;
     let service = &results.availability.service;
-    let closed = results.latency.operations.get("all");
+    let client_latency = results.latency.operations.get("all");
     let not_measured = || "not measured".to_owned();
     vec![
         KeyMetric {
@@ -155,7 +155,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                     pluralize(due as usize, "fault"),
                     match rto.all.censored {
                         0 => String::new(),
-                        open => format!("; {open} not recovered before the next fault"),
+                        censored_count => format!("; {censored_count} not recovered before the next fault"),
                     },
                     duration(rto.resolution_ms)
                 ),
@@ -192,10 +192,10 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
         },
         KeyMetric {
             name: "latency",
-            value: closed
+            value: client_latency
                 .map_or("none".into(), |all| format!("p99 {}", duration(all.p99_ms)))
                 .into(),
-            said: closed.map_or("no operation succeeded".to_owned(), |all| {
+            said: client_latency.map_or("no operation succeeded".to_owned(), |all| {
                 format!(
                     "p50 {}, p99 {}, p99.9 {}, max {} (closed loop)",
                     duration(all.p50_ms),
@@ -222,8 +222,8 @@ fn timeline(plots: &Plots) -> Section {
 
 fn latency(results: &Results) -> Section {
     let latency = &results.latency;
-    let clients = latency.operations.iter().map(|of| ("clients", of));
-    let probes = latency.probes.iter().map(|of| ("probes", of));
+    let clients = latency.operations.iter().map(|entry| ("clients", entry));
+    let probes = latency.probes.iter().map(|entry| ("probes", entry));
     type LatencyRow<'a> = (&'static str, (&'a String, &'a Quantiles));
     let rows = Rows::new(clients.chain(probes))
         .text("sent by", |(by, _): &LatencyRow| *by)

@@ -56,13 +56,13 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
         Some(explanation) => {
             details.remove(checker::explain::DETAIL);
             let nodes = process_nodes(verdict, &explanation, &results.run);
-            let requested = servers(&nodes);
-            let requested =
-                requested.map(|servers| explained(format!("Nodes contacted: {servers}.")));
+            let contacted = servers(&nodes);
+            let contacted =
+                contacted.map(|servers| explained(format!("Nodes contacted: {servers}.")));
             let found = Block::folded("Checker details", pairs(&details));
             [explanation::block(&explanation, &nodes)]
                 .into_iter()
-                .chain(requested)
+                .chain(contacted)
                 .chain([found])
                 .collect()
         }
@@ -90,7 +90,7 @@ fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTr
     if !recorded.is_empty() {
         return recorded;
     }
-    let processes = explanation.operations.iter().map(|one| one.process);
+    let processes = explanation.operations.iter().map(|operation| operation.process);
     processes
         .filter_map(|process| Some((process, run.node_of_process(process)?.to_owned())))
         .collect()
@@ -98,11 +98,11 @@ fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTr
 
 /// Describes which node each process in the diagram contacted: `n2 by processes 17, 24; n3 by process 5`.
 fn servers(nodes: &BTreeMap<u64, String>) -> Option<String> {
-    let mut requested: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
+    let mut contacted: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
     for (process, node) in nodes {
-        requested.entry(node).or_default().insert(*process);
+        contacted.entry(node).or_default().insert(*process);
     }
-    let mut formatted = requested.iter().map(|(node, processes)| {
+    let mut formatted = contacted.iter().map(|(node, processes)| {
         let word = if processes.len() == 1 {
             "process"
         } else {
@@ -162,8 +162,8 @@ fn rows(value: &Value) -> Option<Vec<(&String, &Map<String, Value>)>> {
         .map(|(name, row)| Some((name, row.as_object()?)))
         .collect::<Option<_>>()?;
     let plain = |value: &Value| !value.is_object() && !value.is_array();
-    let is_same = rows.iter().all(|(_, row)| row.values().all(plain));
-    (is_same && !rows.is_empty()).then_some(rows)
+    let is_flat = rows.iter().all(|(_, row)| row.values().all(plain));
+    (is_flat && !rows.is_empty()).then_some(rows)
 }
 
 /// Formats a named value. A name that ends in `_at` denotes a time in nanoseconds, as in `faults.jsonl`.
@@ -190,7 +190,7 @@ fn text(value: &Value) -> String {
 }
 
 /// Returns the faults whose recovery plots are embedded in the page.
-fn drawn(results: &Results) -> BTreeSet<u32> {
+fn embedded_faults(results: &Results) -> BTreeSet<u32> {
     let faults = results.faults.iter();
     let mut slowest: Vec<(u32, f64)> = faults
         .filter_map(|fault| Some((fault.id, fault.rto.as_ref()?.downtime_ms())))
@@ -208,7 +208,7 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
     if results.faults.is_empty() {
         return section.push_detail("No fault was injected.");
     }
-    let drawn = drawn(results);
+    let embedded_faults = embedded_faults(results);
     let onsets = Rows::new(&results.onset)
         .text("time to take effect", |(kind, _)| *kind)
         .number("faults", |(_, onset)| onset.cells()[0].clone())
@@ -226,7 +226,7 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
         .push_details(results.faults.iter().map(|fault| {
             let mut blocks = proof(fault);
             for (_, plot) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
-                blocks.extend(if drawn.contains(&fault.id) {
+                blocks.extend(if embedded_faults.contains(&fault.id) {
                     vec![Block::Picture(plot.clone(), false)]
                 } else {
                     let file = format!("plots/{}.svg", plot.name);
@@ -234,7 +234,7 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
                     vec![explained(Text::from("Timeline: ") + link(&file, &file) + why)]
                 });
             }
-            blocks.extend(moments(fault));
+            blocks.extend(milestone_table(fault));
             Folded {
                 id: Some(format!("fault-{}", fault.id)),
                 summary: Text::from(fault.id) + " " + strong(fault.title()) + format!(" {}, {}", fault.targets.join(" "), when(fault)) + super::recovery::together(fault),
@@ -272,7 +272,7 @@ fn proof(fault: &FaultSummary) -> Vec<Block> {
         fault
             .returns
             .iter()
-            .map(|way| Text::from(way.sentence()).into()),
+            .map(|catch_up| Text::from(catch_up.sentence()).into()),
     );
     if let Some(rto) = &fault.rto {
         if !rto.recovery.is_empty() {
@@ -291,46 +291,46 @@ fn restarts(rto: &Rto) -> Rows<(&String, &Recovery)> {
     let formatted = rto.recovery.values();
     let counts: BTreeSet<&String> = formatted
         .clone()
-        .flat_map(|one| one.counts.keys())
+        .flat_map(|recovery| recovery.counts.keys())
         .collect();
     let phases = formatted.flat_map(Recovery::phases).map(|(phase, _)| phase);
     let mut rows = Rows::new(&rto.recovery).text("restarted", |(node, _)| *node);
     for name in counts {
-        rows = rows.number(name.replace('_', " "), |(_, one)| {
-            one.counts.get(name).copied().map(count)
+        rows = rows.number(name.replace('_', " "), |(_, recovery)| {
+            recovery.counts.get(name).copied().map(count)
         });
     }
     for name in phases.unique() {
-        let whole = Recovery::part_of(name).map_or(String::new(), |whole| format!("{whole}: "));
-        rows = rows.number(format!("{whole}{name}"), |(_, one)| {
-            optional(one.phases_ms.get(name).copied())
+        let parent = Recovery::part_of(name).map_or(String::new(), |parent| format!("{parent}: "));
+        rows = rows.number(format!("{parent}{name}"), |(_, recovery)| {
+            optional(recovery.phases_ms.get(name).copied())
         });
     }
     rows
 }
 
 /// Returns the timeline of one fault as a table, which is a copyable and accessible alternative to its plot.
-fn moments(fault: &FaultSummary) -> Option<Block> {
+fn milestone_table(fault: &FaultSummary) -> Option<Block> {
     let timeline = &fault.rto.as_ref()?.timeline;
-    let meaning = |one: &&Milestone| {
-        let text = Text::from(format!("{}.", one.moment.meaning()));
-        match &one.reason {
+    let meaning = |milestone: &&Milestone| {
+        let text = Text::from(format!("{}.", milestone.moment.meaning()));
+        match &milestone.reason {
             Some(reason) => text + strong(format!(" In this run: {reason}.")),
             None => text,
         }
     };
     let rows = Rows::new(timeline)
-        .text("milestone", |one| one.moment.name())
-        .number("after t0", |one| one.format_at())
-        .number("resolution", |one| {
-            if one.resolution_ms > 0.0 {
-                duration(one.resolution_ms)
+        .text("milestone", |milestone| milestone.moment.name())
+        .number("after t0", |milestone| milestone.format_at())
+        .number("resolution", |milestone| {
+            if milestone.resolution_ms > 0.0 {
+                duration(milestone.resolution_ms)
             } else {
                 "exact".to_owned()
             }
         })
         .text("description", meaning)
-        .faint(|one| one.at_ms.is_none());
+        .faint(|milestone| milestone.at_ms.is_none());
     let folded = Block::folded("Milestones and their definitions", vec![rows.into()]);
     (!timeline.is_empty()).then_some(folded)
 }

@@ -57,24 +57,24 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     let kinds = results.rto.by_kind.iter();
     let kinds = kinds.map(|(name, kind)| (name.as_str(), kind, due(name)));
     let all = [("all", &results.rto.all, results.rto.due)];
-    let served = |reading: Option<Reading>| results.format_probed_reading(reading);
+    let format_first_success = |reading: Option<Reading>| results.format_probed_reading(reading);
     let format_sampled = |reading: Option<Reading>| results.format_sampled_reading(reading);
     Rows::new(kinds.chain(all))
         .text("after", |(name, ..)| *name)
         .number("faults", |(_, kind, _)| kind.effective)
         .number("with RTO", |(_, kind, due)| match kind.censored {
             0 => due.to_string(),
-            open => format!("{due}, {open} censored"),
+            censored_count => format!("{due}, {censored_count} censored"),
         })
         .meaning("Faults that hit the leader or a majority; censored: no probe succeeded before the next fault or the end of the run")
         .group("first success")
-        .number("p50", |(_, kind, _)| served(kind.first_success.p50()))
+        .number("p50", |(_, kind, _)| format_first_success(kind.first_success.p50()))
         .wide(true)
-        .number("p95", |(_, kind, _)| served(kind.first_success.p95()))
+        .number("p95", |(_, kind, _)| format_first_success(kind.first_success.p95()))
         .wide(false)
-        .number("max", |(_, kind, _)| served(kind.first_success.max()))
+        .number("max", |(_, kind, _)| format_first_success(kind.first_success.max()))
         .group("")
-        .number("first write p50", |(_, kind, _)| served(kind.first_write.p50()))
+        .number("first write p50", |(_, kind, _)| format_first_success(kind.first_write.p50()))
         .number("steady p50", |(_, kind, _)| format_reading(0.0, kind.steady.p50()))
         .group("caught up")
         .number("p50", |(_, kind, _)| match kind.rejoin.p50() {
@@ -97,7 +97,7 @@ pub(super) fn together(fault: &FaultSummary) -> String {
 
 pub fn fault_by_fault(results: &Results) -> Table {
     let due = |fault: &FaultSummary| fault.rto.as_ref().is_some_and(|rto| rto.due);
-    let served = |fault: &FaultSummary, name: &str| {
+    let format_first_success = |fault: &FaultSummary, name: &str| {
         let Some(rto) = &fault.rto else {
             return String::new();
         };
@@ -106,29 +106,29 @@ pub fn fault_by_fault(results: &Results) -> Table {
             "first_success_new" => rto.first_success_new_ms,
             _ => rto.first_write_ms,
         };
-        if let Some(later) = rto.measured_from {
-            return format!("see {later}");
+        if let Some(later_fault) = rto.measured_from {
+            return format!("see {later_fault}");
         }
         match ms {
             None if rto.cut_off(name) => format_censored(rto.window_ms),
             ms => results.format_probed(ms),
         }
     };
-    let later = |fault: &FaultSummary, step: RecoveryStep| -> Text {
+    let format_step = |fault: &FaultSummary, step: RecoveryStep| -> Text {
         let Some(rto) = &fault.rto else {
             return "".into();
         };
-        let (ended, reason) = match step {
+        let (exact_text, reason) = match step {
             RecoveryStep::Steady => (optional(rto.steady_ms), &rto.steady_reason),
             _ => (results.format_sampled(rto.rejoin_ms), &rto.rejoin_reason),
         };
         let cell = match results.observed().reading(fault, step) {
             Some(Reading::AtLeast(ms)) => format_censored(ms),
-            _ => ended,
+            _ => exact_text,
         };
         Text::from(cell).hint(reason.as_deref())
     };
-    let seen = |ms: Option<f64>| results.format_sampled(ms);
+    let format_observed = |ms: Option<f64>| results.format_sampled(ms);
     Rows::new(&results.faults)
         .number("#", |fault| link(fault.id, format!("#fault-{}", fault.id)))
         .text("fault", |fault| fault.title() + &together(fault))
@@ -139,24 +139,24 @@ pub fn fault_by_fault(results: &Results) -> Table {
         })
         .group("first success")
         .number("kept", |fault| match &fault.rto {
-            Some(_) => served(fault, "first_success_kept"),
+            Some(_) => format_first_success(fault, "first_success_kept"),
             None => "no effect".to_owned(),
         })
         .meaning("On connections that were open before the fault")
-        .number("new", |fault| served(fault, "first_success_new"))
+        .number("new", |fault| format_first_success(fault, "first_success_new"))
         .meaning("On connections that were opened after the fault")
         .group("")
-        .number("first write", |fault| served(fault, "first_write"))
+        .number("first write", |fault| format_first_success(fault, "first_write"))
         .wide(true)
         .number("detected", |fault| {
-            seen(fault.rto.as_ref().and_then(|rto| rto.detect_ms))
+            format_observed(fault.rto.as_ref().and_then(|rto| rto.detect_ms))
         })
         .number("new leader", |fault| {
-            seen(fault.rto.as_ref().and_then(|rto| rto.elect_ms))
+            format_observed(fault.rto.as_ref().and_then(|rto| rto.elect_ms))
         })
         .wide(false)
-        .number("steady", |fault| later(fault, RecoveryStep::Steady))
-        .number("caught up", |fault| later(fault, RecoveryStep::Rejoin))
+        .number("steady", |fault| format_step(fault, RecoveryStep::Steady))
+        .number("caught up", |fault| format_step(fault, RecoveryStep::Rejoin))
         .text("by", |fault| {
             let mut catch_ups = fault.returns.iter().map(|catch_up| match catch_up.ratio {
                 Some(part) if catch_up.by == CatchUpMethod::Delta => {

@@ -13,8 +13,8 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
     ]
     .into_iter()
     .filter_map(|by| {
-        let of = || catch_ups().filter(|catch_up| catch_up.by == by);
-        let sum = |bytes: fn(&CatchUp) -> u64| of().map(bytes).sum::<u64>();
+        let matching = || catch_ups().filter(|catch_up| catch_up.by == by);
+        let sum = |bytes: fn(&CatchUp) -> u64| matching().map(bytes).sum::<u64>();
         let (bytes, full) = (
             sum(|catch_up| catch_up.bytes),
             sum(|catch_up| catch_up.full_bytes),
@@ -34,7 +34,7 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
             ),
             (_, bytes, _) => format!(" ({} transferred)", size(bytes)),
         };
-        let n = of().count();
+        let n = matching().count();
         (n > 0).then(|| format!("{n} {name}{cost}"))
     })
     .collect();

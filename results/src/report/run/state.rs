@@ -81,13 +81,13 @@ fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointMetrics)> {
     let all = (found.by_node.len() > 1).then_some(("all", &found.all));
     Rows::new(nodes.chain(all))
         .text("server", |(name, _)| *name)
-        .number("write amplification", |(_, of)| {
-            amplification(of.write_amplification)
+        .number("write amplification", |(_, stats)| {
+            amplification(stats.write_amplification)
         })
-        .number("longest chain", |(_, of)| of.chain_longest.to_string())
-        .number("at the end", |(_, of)| of.chain_last.to_string())
-        .number("longest pause", |(_, of)| micros(of.longest_pause_us))
-        .number("checkpoints", |(_, of)| count(of.written))
-        .number("written", |(_, of)| size(of.bytes_written))
-        .number("changed", |(_, of)| size(of.bytes_changed))
+        .number("longest chain", |(_, stats)| stats.chain_longest.to_string())
+        .number("at the end", |(_, stats)| stats.chain_last.to_string())
+        .number("longest pause", |(_, stats)| micros(stats.longest_pause_us))
+        .number("checkpoints", |(_, stats)| count(stats.written))
+        .number("written", |(_, stats)| size(stats.bytes_written))
+        .number("changed", |(_, stats)| size(stats.bytes_changed))
 }

@@ -54,6 +54,6 @@ fn format_time(resolution_ms: f64, value_ms: Option<f64>) -> String {
 }
 
 /// Formats a duration that had not ended when observation stopped.
-pub(super) fn format_censored(than_ms: f64) -> String {
-    format!("> {}", duration(than_ms))
+pub(super) fn format_censored(lower_bound_ms: f64) -> String {
+    format!("> {}", duration(lower_bound_ms))
 }

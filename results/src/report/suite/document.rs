@@ -49,13 +49,13 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         .with_any("program", summary.program.as_ref());
     let can_resume = !summary.finished && !summary.resume.is_empty();
     let failures = summary.failures();
-    let of = |outcome| {
+    let failures_with = |outcome| {
         failures
             .iter()
             .filter(move |failure| failure.outcome == outcome)
     };
     let listed = |id, title, outcome| {
-        let lines = of(outcome).map(|failure| match failure.run {
+        let lines = failures_with(outcome).map(|failure| match failure.run {
             Some(run) => {
                 strong(failure.test)
                     + format!(", seed {}: {failure} ", run.seed)
@@ -67,7 +67,7 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
     };
     let sections = [
         Section::new("violations", "Violations")
-            .push_all(of(Outcome::Invalid).map(|failure| card(summary, failure, links))),
+            .push_all(failures_with(Outcome::Invalid).map(|failure| card(summary, failure, links))),
         listed("missed", "Thresholds missed", Outcome::Missed),
         listed("broken", "Could not be executed", Outcome::Broken),
         listed("unknown", "Inconclusive", Outcome::Unknown),
@@ -229,10 +229,10 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
         return section;
     };
     let plot = |trend: &Trend| Block::Picture(plots::trend(trend), false);
-    let (changed, same): (Vec<&Trend>, Vec<&Trend>) =
+    let (changed, unchanged): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| !trend.changes.is_empty());
-    let same = summary.tests.iter().filter_map(|test| {
-        let test_trends = same.iter().filter(|trend| trend.test == test.name);
+    let unchanged = summary.tests.iter().filter_map(|test| {
+        let test_trends = unchanged.iter().filter(|trend| trend.test == test.name);
         let plots: Vec<Block> = test_trends.map(|trend| plot(trend)).collect();
         let title = format!("{}: metrics without a change point", test.name);
         (!plots.is_empty()).then(|| Block::folded(title, plots))
@@ -245,7 +245,7 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
     section
         .push_details(remark)
         .push_details(changed.into_iter().map(plot))
-        .push_details(same)
+        .push_details(unchanged)
 }
 
 fn runs(summary: &Summary, links: Links) -> Section {

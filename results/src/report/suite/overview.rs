@@ -1,5 +1,5 @@
-//! The overview of a suite's recent suite runs ("nights"): which tests are failing, since when, why, and how to
-//! reproduce them.
+//! The overview of a suite's recent suite runs: which tests are failing, since when, why, and how to reproduce the
+//! failures.
 
 use super::Links;
 use super::document::{card, verdict};
@@ -46,7 +46,7 @@ impl<'a> SuiteRun<'a> {
 
     fn has_run(&self, test: &str) -> bool {
         let mut tests = self.summary.tests.iter();
-        self.failure(test).is_some() || tests.any(|one| one.name == test && one.runs > 0)
+        self.failure(test).is_some() || tests.any(|candidate| candidate.name == test && candidate.runs > 0)
     }
 
     /// Formats the start time, to the minute.
@@ -58,7 +58,7 @@ impl<'a> SuiteRun<'a> {
         )
     }
 
-    fn named(&self, links: Links) -> Text {
+    fn linked_start_time(&self, links: Links) -> Text {
         links.suite_run(self.summary, self.start_time().into())
     }
 }
@@ -90,7 +90,7 @@ pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
                 .into(),
         ],
         facts: Facts::default()
-            .with("started, UTC", last.named(links))
+            .with("started, UTC", last.linked_start_time(links))
             .with("executed", summary.size())
             .with_any("program", summary.program.as_ref()),
         commands: Vec::from_iter(
@@ -113,13 +113,13 @@ fn failing(suite_runs: &[SuiteRun], links: Links) -> Section {
             .filter(|suite_run| suite_run.has_run(&test.name))
             .collect();
         let failure = ran.first()?.failure(&test.name)?;
-        let is_red = |suite_run: &&&SuiteRun| suite_run.failure(&test.name).is_some();
+        let has_failed = |suite_run: &&&SuiteRun| suite_run.failure(&test.name).is_some();
         let (streak, all) = (
-            ran.iter().take_while(is_red).count(),
-            ran.iter().filter(is_red).count(),
+            ran.iter().take_while(has_failed).count(),
+            ran.iter().filter(has_failed).count(),
         );
         let since = Text::from("Failing since ")
-            + ran[streak - 1].named(links)
+            + ran[streak - 1].linked_start_time(links)
             + format!(", {}. ", pluralize(streak, "suite run"));
         let passed = match ran.get(streak) {
             None => "It did not pass in any suite run on this page.".into(),
@@ -132,7 +132,7 @@ fn failing(suite_runs: &[SuiteRun], links: Links) -> Section {
                 let other = programs.filter(|(then, next)| !then.is_same(next));
                 let other = other.map(|(then, _)| format!(", with program {}", then.short()));
                 Text::from("It last passed ")
-                    + passed.named(links)
+                    + passed.linked_start_time(links)
                     + other.unwrap_or_default()
                     + format!("; it failed in {all} of {} suite runs.", ran.len())
             }
@@ -184,15 +184,15 @@ fn grid(suite_runs: &[SuiteRun], links: Links) -> Section {
 fn list(suite_runs: &[SuiteRun], links: Links) -> Section {
     let lines = suite_runs.iter().map(|suite_run| {
         let (tone, word) = verdict(suite_run.summary);
-        let cut = if suite_run.summary.finished {
+        let unfinished_note = if suite_run.summary.finished {
             ""
         } else {
             "; not finished"
         };
-        let head = suite_run.named(links)
+        let head = suite_run.linked_start_time(links)
             + " "
             + badged(tone, word)
-            + format!(" {}{cut}", suite_run.summary.size());
+            + format!(" {}{unfinished_note}", suite_run.summary.size());
         let reasons = suite_run.failures.iter().take(MAX_REASONS);
         let reasons =
             reasons.map(|failure| format!("{}: {}", failure.test, truncated(failure.to_string())));

@@ -20,7 +20,7 @@ pub fn plan(plan: &Plan) -> String {
         .number("runs", |test| seeds(test).len())
         .number("each", |test| format!("{:.0} s", test.takes_s))
         .text("faults", |test| faults(&test.spec))
-        .text("seeds", |test| few(&seeds(test)))
+        .text("seeds", |test| format_seeds(&seeds(test)))
         .text("expected", |test| expected(test))
         .into();
     table.terminal()
@@ -43,7 +43,7 @@ fn faults(spec: &Value) -> String {
     crate::amounts::or_else(kinds.iter().unique().join("+"), "none")
 }
 
-fn few(seeds: &[u64]) -> String {
+fn format_seeds(seeds: &[u64]) -> String {
     match seeds {
         [first, _, .., last]
             if seeds
@@ -59,21 +59,21 @@ fn few(seeds: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{faults, few};
+    use super::{faults, format_seeds};
     use serde_json::json;
 
     #[test]
     fn only_seeds_that_count_up_are_a_range() {
-        assert_eq!(few(&[1, 2, 3]), "1 to 3");
-        assert_eq!(few(&[42, 7, 3]), "42, 7, 3");
-        assert_eq!(few(&[1, 5, 6, 7, 8]), "1, 5, 6 and 2 more");
+        assert_eq!(format_seeds(&[1, 2, 3]), "1 to 3");
+        assert_eq!(format_seeds(&[42, 7, 3]), "42, 7, 3");
+        assert_eq!(format_seeds(&[1, 5, 6, 7, 8]), "1, 5, 6 and 2 more");
     }
 
     #[test]
     fn a_schedule_takes_precedence_over_nemesis() {
         let kill = json!({"kind": "kill", "start_ms": 1000});
-        let cut = json!({"kind": "partition", "start_ms": 9000});
-        let scheduled = json!({"nemesis": [], "schedule": [kill, cut, kill]});
+        let partition = json!({"kind": "partition", "start_ms": 9000});
+        let scheduled = json!({"nemesis": [], "schedule": [kill, partition, kill]});
         assert_eq!(faults(&scheduled), "kill+partition");
         assert_eq!(faults(&json!({"nemesis": ["lag", "pause"]})), "lag+pause");
         assert_eq!(faults(&json!({"nemesis": [], "schedule": []})), "none");

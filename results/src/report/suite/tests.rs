@@ -93,27 +93,27 @@ fn a_report_with_many_failures_stays_short() {
 
 #[test]
 fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
-    let mut quick = run(1, "a", 1, RunOutcome::Invalid);
-    quick.metrics.insert("rto.first_success_p50".into(), 0.0);
-    quick.resolution.probes_ms = 20.0;
-    let again = Run {
+    let mut below_resolution = run(1, "a", 1, RunOutcome::Invalid);
+    below_resolution.metrics.insert("rto.first_success_p50".into(), 0.0);
+    below_resolution.resolution.probes_ms = 20.0;
+    let rerun = Run {
         because: crate::suite::RunReason::Rerun,
-        ..quick.clone()
+        ..below_resolution.clone()
     };
-    let page = suite_run(vec![quick, again]);
+    let page = suite_run(vec![below_resolution, rerun]);
     assert!(page.contains(">&lt; 20 ms<") && !page.contains(">0 ms<"));
     assert!(page.contains("1 test, 1 run and 1 rerun"));
 }
 
 #[test]
 fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
-    let (failure, green) = (Some(RunOutcome::Invalid), Some(RunOutcome::Valid));
+    let (failure, success) = (Some(RunOutcome::Invalid), Some(RunOutcome::Valid));
     let suite_runs = [
         (6, None),
         (5, failure),
         (4, None),
         (3, failure),
-        (2, green),
+        (2, success),
         (1, failure),
     ]
     .map(|(day, ended)| {

@@ -25,8 +25,8 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
             .chosen()
             .is_some_and(|chosen| chosen.settings == settings(cell))
     };
-    let mean_lost = |cell: &BackupCell, of: fn(&(u64, f64)) -> f64| {
-        mean(&cell.lost.iter().map(of).collect_vec())
+    let mean_lost = |cell: &BackupCell, metric: fn(&(u64, f64)) -> f64| {
+        mean(&cell.lost.iter().map(metric).collect_vec())
     };
     let rows = Rows::new(cells)
         .text("settings", |cell| code(settings(cell)))
@@ -60,14 +60,14 @@ fn recovery(cells: &[BackupCell], findings: &Findings) -> Section {
          backup has finished: the interval plus the mean duration of a backup. The RPO target applies to that case. RTO runs from the \
          loss to the first successful write, and includes the planned wait before the restore.",
     );
-    let others = |cell: &&BackupCell| {
+    let other_settings = |cell: &&BackupCell| {
         let mut settings = cell.cell.settings.clone();
         settings.remove(BACKUP_INTERVAL);
         assigned(&settings, " ")
     };
     let curves = cells
         .iter()
-        .into_group_map_by(others)
+        .into_group_map_by(other_settings)
         .into_iter()
         .sorted_by(|a, b| a.0.cmp(&b.0));
     for (number, (name, cells)) in curves.enumerate() {

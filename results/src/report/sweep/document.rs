@@ -73,18 +73,18 @@ fn violations(sweep: &Sweep, findings: &Findings) -> impl Iterator<Item = Card> 
 }
 
 fn changes(findings: &Findings) -> Section {
-    let rows = Rows::new(&findings.effects).text("after", |one| one.scenario.name());
+    let rows = Rows::new(&findings.effects).text("after", |row| row.scenario.name());
     let rows =
-        effects::columns(rows, |one| &one.effect).text("with", |one| assigned(&one.held, " "));
-    let how = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
+        effects::columns(rows, |row| &row.effect).text("with", |row| assigned(&row.held, " "));
+    let explanation = (!findings.effects.is_empty()).then(|| explained(effects::HOW_TO_READ));
     Section::new("effects", "Effects on recovery time")
         .push_detail(rows)
-        .push_details(how)
+        .push_details(explanation)
 }
 
 fn recommendation(findings: &Findings) -> Section {
     let found = &findings.recommendation;
-    type One<'a> = (usize, &'a CheckedCandidate);
+    type CandidateRow<'a> = (usize, &'a CheckedCandidate);
     let rows = Rows::new(found.judged.iter().enumerate())
         .text("", |(at, _)| {
             if found.chosen == Some(*at) {
@@ -93,39 +93,39 @@ fn recommendation(findings: &Findings) -> Section {
                 "".into()
             }
         })
-        .text("settings", |(_, one)| code(wording::named(one)))
-        .number("throughput lost", |(_, one): &One| {
-            one.lost_share.map(|lost| match lost {
+        .text("settings", |(_, row)| code(wording::named(row)))
+        .number("throughput lost", |(_, row): &CandidateRow| {
+            row.lost_share.map(|lost| match lost {
                 0.0 => "none seen".to_owned(),
                 lost => format!("at least {}", percent(lost)),
             })
         })
-        .number("bytes per entry", |(_, one)| {
-            wording::bytes(one.bytes_per_entry)
+        .number("bytes per entry", |(_, row)| {
+            wording::bytes(row.bytes_per_entry)
         })
         .group("slowest recovery")
-        .number("p95", |(_, one)| {
-            one.slowest
+        .number("p95", |(_, row)| {
+            row.slowest
                 .map(|slowest| wording::quantile(Some(slowest.p95)))
         })
         .wide(true)
-        .number("p95 upper bound", |(_, one)| {
-            optional(one.slowest.and_then(|slowest| slowest.p95.high_ms))
+        .number("p95 upper bound", |(_, row)| {
+            optional(row.slowest.and_then(|slowest| slowest.p95.high_ms))
         })
         .wide(false)
-        .text("scenario", |(_, one)| {
-            one.slowest
+        .text("scenario", |(_, row)| {
+            row.slowest
                 .map(|slowest| format!("{} after {}", slowest.measure.name(), slowest.scenario))
         })
         .group("")
-        .number("n", |(_, one)| one.least_n)
+        .number("n", |(_, row)| row.least_n)
         .meaning("The smallest number of recoveries in any scenario")
-        .text("lost", |(_, one)| match one.lost_s {
+        .text("lost", |(_, row)| match row.lost_s {
             None => "not measured".to_owned(),
             Some(0.0) => "nothing".to_owned(),
             Some(seconds) => format!("up to {}", duration(seconds * 1e3)),
         })
-        .text("misses", |(_, one)| one.misses.join("; "));
+        .text("misses", |(_, row)| row.misses.join("; "));
     Section::new("recommendation", "Settings by cost").push(rows).explain(format!(
             "Settings are ordered from the cheapest. The cost is the throughput lost relative to the best setting, in steps of \
             {} (smaller differences are noise). Ties are ordered by checkpoint bytes per entry.",
@@ -147,21 +147,21 @@ fn recoveries(findings: &Findings) -> Section {
         return section;
     }
     let rows = Rows::new(&findings.unplaced)
-        .text("recovery", |one| {
-            format!("{} after {}", one.measure.name(), one.scenario)
+        .text("recovery", |row| {
+            format!("{} after {}", row.measure.name(), row.scenario)
         })
-        .text("settings", |one| code(&one.settings));
+        .text("settings", |row| code(&row.settings));
     section
         .push(heading("By setting"))
         .explain(
             "The checkpoint interval of these settings is unknown, so they have no prediction.",
         )
         .push(
-            rows.number("n", |one| one.summary.n)
-                .number("unfinished", |one| one.summary.censored)
-                .number("mean (95 %)", |one| wording::mean(&one.summary))
-                .number("p50", |one| wording::quantile(one.summary.p50))
-                .number("p95", |one| wording::quantile(one.summary.p95)),
+            rows.number("n", |row| row.summary.n)
+                .number("unfinished", |row| row.summary.censored)
+                .number("mean (95 %)", |row| wording::mean(&row.summary))
+                .number("p50", |row| wording::quantile(row.summary.p50))
+                .number("p95", |row| wording::quantile(row.summary.p95)),
         )
 }
 
@@ -236,8 +236,8 @@ fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
     }
     // Marks for every setting would hide the curves, so only the first in the table gets them.
     let first = findings.optima.first();
-    let of_first = |optimum: &&Optimum| first.is_some_and(|one| one.settings == optimum.settings);
-    let optima = findings.optima.iter().filter(of_first);
+    let has_first_settings = |optimum: &&Optimum| first.is_some_and(|row| row.settings == optimum.settings);
+    let optima = findings.optima.iter().filter(has_first_settings);
     let marked = optima.filter_map(|optimum| {
         let bound = if optimum.at_most { "≤ " } else { "" };
         Some(Mark {
@@ -332,20 +332,20 @@ fn optimum(findings: &Findings) -> Vec<Block> {
         bound the recovery time.",
         wording::overheads(findings)
     );
-    let time = |one: &&Optimum, seconds: f64| wording::interval(seconds, one.at_most);
+    let time = |row: &&Optimum, seconds: f64| wording::interval(seconds, row.at_most);
     let rows = Rows::new(&findings.optima)
-        .text("settings", |one| match one.settings.as_str() {
+        .text("settings", |row| match row.settings.as_str() {
             "" => "all".into(),
             settings => code(settings),
         })
-        .text("a failure every", |one| wording::long(one.failures_s))
-        .number("Young", |one| time(one, one.young_s))
-        .number("Daly", |one| time(one, one.daly_s))
-        .number("exact", |one| time(one, one.exact_s))
-        .number("T*", |one| one.replay_s.map(|seconds| time(one, seconds)))
-        .number("T* in entries", |one| {
-            let bound = if one.at_most { "≤ " } else { "" };
-            one.replay_entries
+        .text("a failure every", |row| wording::long(row.failures_s))
+        .number("Young", |row| time(row, row.young_s))
+        .number("Daly", |row| time(row, row.daly_s))
+        .number("exact", |row| time(row, row.exact_s))
+        .number("T*", |row| row.replay_s.map(|seconds| time(row, seconds)))
+        .number("T* in entries", |row| {
+            let bound = if row.at_most { "≤ " } else { "" };
+            row.replay_entries
                 .map(|entries| format!("{bound}{}", count(entries.round() as u64)))
         });
     vec![explained(method), rows.into()]

@@ -38,7 +38,7 @@ fn durations_that_follow_the_model_have_a_good_fit() {
     let warnings = findings
         .remarks
         .iter()
-        .filter(|one| one.contains("Prediction"));
+        .filter(|remark| remark.contains("Prediction"));
     assert_eq!(warnings.collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
@@ -51,15 +51,15 @@ fn durations_that_deviate_from_the_model_cause_a_warning() {
     let findings = findings(&synthetic, Target::default());
     let fit = &chart(&findings, Scenario::KillFollower, Measure::Restart).fit;
     assert!(fit.replay_r_squared.unwrap() < 0.5, "{fit:?}");
-    let has_remark = |one: &String| one.starts_with("Prediction of restart of kill-follower: R²");
+    let has_remark = |remark: &String| remark.starts_with("Prediction of restart of kill-follower: R²");
     assert!(
         findings.remarks.iter().any(has_remark),
         "{:?}",
         findings.remarks
     );
-    let why =
-        |one: &String| one.contains("replayed 33,333 entries/s in the runs of the cells, 100,000");
-    assert!(findings.remarks.iter().any(why), "{:?}", findings.remarks);
+    let has_speed_warning =
+        |remark: &String| remark.contains("replayed 33,333 entries/s in the runs of the cells, 100,000");
+    assert!(findings.remarks.iter().any(has_speed_warning), "{:?}", findings.remarks);
 }
 
 #[test]
@@ -91,14 +91,14 @@ fn settings_without_an_interval_have_their_recoveries_in_a_table() {
     let recovered = |cell: &&Cell| {
         !sweep
             .repeats_of(cell.number)
-            .all(|one| one.recoveries.is_empty())
+            .all(|repeat| repeat.recoveries.is_empty())
     };
     assert!(found.unplaced.len() >= sweep.cells.iter().filter(recovered).count());
-    let one = &found.unplaced[0];
-    assert_eq!(one.summary.n, 20);
+    let unplaced = &found.unplaced[0];
+    assert_eq!(unplaced.summary.n, 20);
     for text in [text(&sweep, &found), page(&sweep, &found)] {
-        assert!(text.contains(&one.settings), "{text}");
-        assert!(text.contains(&format!("{} after {}", one.measure.name(), one.scenario)));
+        assert!(text.contains(&unplaced.settings), "{text}");
+        assert!(text.contains(&format!("{} after {}", unplaced.measure.name(), unplaced.scenario)));
     }
 }
 
@@ -149,7 +149,7 @@ fn a_target_that_nothing_meets_has_no_recommendation_but_a_closest() {
 #[test]
 fn lossy_durability_is_not_recommended_for_an_rpo_of_zero() {
     let recommendation = findings(&Synthetic::default(), rto(1e9)).recommendation;
-    let lossy = |one: &&CheckedCandidate| one.settings.contains("sync=never");
+    let lossy = |candidate: &&CheckedCandidate| candidate.settings.contains("sync=never");
     let lossy = recommendation.judged.iter().find(lossy).unwrap();
     assert!(lossy.misses[0].contains("of writes lost"), "{lossy:?}");
 }
@@ -160,7 +160,7 @@ fn an_incomplete_sweep_reports_missing_data() {
     sweep.repeats.retain(|repeat| repeat.cell < 10);
     sweep.calibration = Calibration::default();
     let findings = analyse(&sweep, rto(500.0));
-    let has_remark = |text: &str| findings.remarks.iter().any(|one| one.contains(text));
+    let has_remark = |text: &str| findings.remarks.iter().any(|remark| remark.contains(text));
     assert!(
         has_remark("No recovery has been measured yet")
             && has_remark("Not calibrated: replay rate")
@@ -183,11 +183,11 @@ fn a_censored_recovery_is_counted_and_leaves_no_mean() {
         .find(|cell| cell.scenario == Scenario::KillAll)
         .unwrap()
         .number;
-    let mut of_cell = sweep
+    let mut cell_runs = sweep
         .repeats
         .iter_mut()
         .filter(|repeat| repeat.cell == cell);
-    of_cell.next().unwrap().recoveries[0].service = Some(WaitTime::LongerThanMs(60_000.0));
+    cell_runs.next().unwrap().recoveries[0].service = Some(WaitTime::LongerThanMs(60_000.0));
     let findings = analyse(&sweep, rto(1e6));
     let chart = chart(&findings, Scenario::KillAll, Measure::Service);
     let curve_cell = &chart.curves[0].places[0];
@@ -213,8 +213,8 @@ fn all_formats_state_the_recommendation_and_html_is_escaped() {
         "{page}"
     );
     assert!(!page.contains("<b>night") && !page.contains("http://") && !page.contains("<script"));
-    for has_remark in [text(&sweep, &findings), markdown(&sweep, &findings)] {
-        assert!(has_remark.contains(conclusion), "{has_remark}");
+    for output in [text(&sweep, &findings), markdown(&sweep, &findings)] {
+        assert!(output.contains(conclusion), "{output}");
     }
 }
 
@@ -237,11 +237,11 @@ fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
     let is_checkpointed = |cell: &&Cell| matches!(cell.interval, Some(Interval::Entries(_)));
     let control = sweep.cells.iter().filter(is_control).find(is_checkpointed);
     let control = control.unwrap().clone();
-    let none = |repeat: &mut Repeat| {
+    let clear_checkpoints = |repeat: &mut Repeat| {
         repeat.cost.checkpoints = 0;
         repeat.cost.checkpoint_bytes = 0;
     };
-    let own = |sweep: &Sweep| {
+    let control_cost = |sweep: &Sweep| {
         let findings = analyse(sweep, Target::default());
         let mut costs = findings.costs.into_iter();
         let cost = costs.find(|cost| cost.cell == control.number).unwrap();
@@ -251,25 +251,25 @@ fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
             findings.remarks,
         )
     };
-    let (before, of_all, _) = own(&sweep);
-    assert!(before.unwrap() > 0.0 && !of_all);
+    let (before, from_all_runs, _) = control_cost(&sweep);
+    assert!(before.unwrap() > 0.0 && !from_all_runs);
     let controls = |repeat: &&mut Repeat| repeat.cell == control.number;
-    sweep.repeats.iter_mut().filter(controls).for_each(none);
-    let (bytes, of_all, remarks) = own(&sweep);
-    assert!(bytes.unwrap() > 0.0 && of_all);
+    sweep.repeats.iter_mut().filter(controls).for_each(clear_checkpoints);
+    let (bytes, from_all_runs, remarks) = control_cost(&sweep);
+    assert!(bytes.unwrap() > 0.0 && from_all_runs);
     assert!(
         remarks
             .iter()
-            .any(|one| one.contains("checkpoint bytes come from all runs")),
+            .any(|remark| remark.contains("checkpoint bytes come from all runs")),
         "{remarks:?}"
     );
-    sweep.repeats.iter_mut().for_each(none);
-    let (bytes, _, remarks) = own(&sweep);
+    sweep.repeats.iter_mut().for_each(clear_checkpoints);
+    let (bytes, _, remarks) = control_cost(&sweep);
     assert_eq!(bytes, None);
     assert!(
         remarks
             .iter()
-            .any(|one| one.contains("the cost of checkpoints is unknown")),
+            .any(|remark| remark.contains("the cost of checkpoints is unknown")),
         "{remarks:?}"
     );
 }

@@ -61,8 +61,8 @@ fn evidence(recommendation: &Recommendation, chosen: &CheckedCandidate) -> Vec<S
     lines
 }
 
-pub fn named(one: &CheckedCandidate) -> String {
-    or_else(&one.settings, "the base settings")
+pub fn named(candidate: &CheckedCandidate) -> String {
+    or_else(&candidate.settings, "the base settings")
 }
 
 pub fn target(target: Target) -> String {
@@ -77,7 +77,7 @@ pub fn target(target: Target) -> String {
 }
 
 pub fn quantile(quantile: Option<Quantile>) -> String {
-    quantile.map_or("-".to_owned(), |one| reading(one.reading(), Unit::Time))
+    quantile.map_or("-".to_owned(), |quantile| reading(quantile.reading(), Unit::Time))
 }
 
 /// Formats a duration with three digits, in seconds, minutes, hours, days or years.
@@ -122,7 +122,7 @@ pub fn spread(spread: Option<Spread>, text: impl Fn(f64) -> String) -> Option<St
     spread.map(|spread| ranged(spread.mean, spread.low.zip(spread.high), text))
 }
 
-/// Formats a share as a whole percentage. A few runs are no more precise.
+/// Formats a fraction as a whole percentage, because a few runs do not justify more digits.
 pub fn percent(share: f64) -> String {
     format!("{:.0} %", share * 100.0)
 }
@@ -190,10 +190,10 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     let size = |bytes: f64| amounts::size(bytes.round() as u64);
     let speed = |bytes: f64| format!("{}/s", amounts::size(bytes.round() as u64));
     let row = |name, measured: Option<Measured>, text: &dyn Fn(f64) -> String| {
-        let text = measured.map_or("not measured".to_owned(), |one| {
-            ranged(one.mean, Some((one.least, one.most)), text)
+        let text = measured.map_or("not measured".to_owned(), |parameter| {
+            ranged(parameter.mean, Some((parameter.least, parameter.most)), text)
         });
-        (name, text, measured.map_or(0, |one| one.n))
+        (name, text, measured.map_or(0, |parameter| parameter.n))
     };
     vec![
         row(
@@ -251,14 +251,14 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
 
 /// Formats the overhead of a checkpoint for each combination of settings.
 pub fn overheads(findings: &Findings) -> String {
-    let mut phrases = findings.overheads.iter().map(|one| {
-        let bound = if one.at_most { "at most " } else { "" };
-        let settings = if one.settings.is_empty() {
+    let mut phrases = findings.overheads.iter().map(|overhead| {
+        let bound = if overhead.at_most { "at most " } else { "" };
+        let settings = if overhead.settings.is_empty() {
             String::new()
         } else {
-            format!(" with {}", one.settings)
+            format!(" with {}", overhead.settings)
         };
-        format!("{bound}{}{settings}", amounts::duration(one.ms))
+        format!("{bound}{}{settings}", amounts::duration(overhead.ms))
     });
     phrases.join(", ")
 }

@@ -43,27 +43,27 @@ pub(super) fn targets(tuning: &Tuning) -> String {
 }
 
 impl Wording<VariantResult> for DesignReport<'_> {
-    fn name(&self, one: &VariantResult) -> String {
-        one.name.clone()
+    fn name(&self, variant_result: &VariantResult) -> String {
+        variant_result.name.clone()
     }
 
-    fn misses(&self, one: &VariantResult) -> String {
-        let mut misses = one.misses.iter().map(|miss| match miss {
-            Miss::Rto => format!("recovery takes {}", estimate(one)),
+    fn misses(&self, variant_result: &VariantResult) -> String {
+        let mut misses = variant_result.misses.iter().map(|miss| match miss {
+            Miss::Rto => format!("recovery takes {}", estimate(variant_result)),
             Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
             Miss::Rpo => "the writes between two checkpoints exceed the RPO".to_owned(),
-            Miss::Memory => format!("memory is {}", bytes(one.memory_bytes)),
-            Miss::P99 => format!("p99 is {}", optional(one.p99_ms)),
-            Miss::Disk => format!("disk usage is {}", bytes(one.disk_bytes)),
+            Miss::Memory => format!("memory is {}", bytes(variant_result.memory_bytes)),
+            Miss::P99 => format!("p99 is {}", optional(variant_result.p99_ms)),
+            Miss::Disk => format!("disk usage is {}", bytes(variant_result.disk_bytes)),
         });
         misses.join("; ")
     }
 
-    fn evidence(&self, one: &VariantResult) -> Vec<String> {
+    fn evidence(&self, variant_result: &VariantResult) -> Vec<String> {
         let fault = fault_name(self.tuning.after);
         vec![format!(
             "95 of 100 recoveries from {fault} end within {}.",
-            estimate(one)
+            estimate(variant_result)
         )]
     }
 }
@@ -113,7 +113,7 @@ impl<'a> DesignReport<'a> {
             )
         }));
         lines.extend(self.tradeoff().iter().flat_map(TradeoffReport::sentences));
-        lines.extend(self.unchecked());
+        lines.extend(self.consistency_warning());
         lines
     }
 
@@ -160,14 +160,14 @@ impl<'a> DesignReport<'a> {
             .next_cheaper()
             .filter(|_| found.outcome == Outcome::Found);
         let fastest = ranking.fastest().filter(|_| found.matters);
-        let named = [chosen.or(fastest).or(Some(current)), next];
+        let mentioned = [chosen.or(fastest).or(Some(current)), next];
         lines.extend(
-            named
+            mentioned
                 .iter()
                 .flatten()
-                .filter_map(|one| self.close_call(one)),
+                .filter_map(|variant_result| self.borderline_warning(variant_result)),
         );
-        if !named.iter().flatten().any(|one| one.variant == BASELINE) {
+        if !mentioned.iter().flatten().any(|variant_result| variant_result.variant == BASELINE) {
             lines.push(if current.misses.is_empty() {
                 format!(
                     "The current {} also meets the target, at {}.",
@@ -185,12 +185,12 @@ impl<'a> DesignReport<'a> {
         Some(lines)
     }
 
-    fn close_call(&self, one: &VariantResult) -> Option<String> {
-        let is_close = (one.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * one.p95_error_ms;
+    fn borderline_warning(&self, variant_result: &VariantResult) -> Option<String> {
+        let is_close = (variant_result.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * variant_result.p95_error_ms;
         is_close.then(|| {
             format!(
                 "{} is so close to the RTO that another tuning may decide differently.",
-                one.name
+                variant_result.name
             )
         })
     }
@@ -209,7 +209,7 @@ impl<'a> DesignReport<'a> {
             let (level, tested) = levels.iter().find(|(level, _)| level.value == value)?;
             Some((tested.log.is_some(), level.log?))
         };
-        // The log of a follower that was away says little about its catch-up time.
+        // The log length of a lagging follower is a poor predictor of its catch-up time.
         let is_replay = self.found.factor(self.design) == Some(factor)
             && self.tuning.after != crate::sweep::Scenario::Lag;
         let slope = self.found.ms_per_entry.filter(|_| is_replay);
@@ -235,7 +235,7 @@ impl<'a> DesignReport<'a> {
     }
 
     /// Returns a warning if no run has checked the recommended setting for consistency. Restarts record no history.
-    fn unchecked(&self) -> Option<String> {
+    fn consistency_warning(&self) -> Option<String> {
         let variant = self
             .found
             .chosen
@@ -275,36 +275,36 @@ impl<'a> DesignReport<'a> {
         let tested = &self.found.tested;
         let rows = Rows::new(tested)
             .stacked()
-            .text("setting", |one| {
-                code(&one.name)
-                    + if one.variant == BASELINE {
+            .text("setting", |variant_result| {
+                code(&variant_result.name)
+                    + if variant_result.variant == BASELINE {
                         " (current)"
                     } else {
                         ""
                     }
             })
-            .text("target", |one| self.verdict(one))
+            .text("target", |variant_result| self.verdict(variant_result))
             .group("recovery")
-            .number("p95", |one| p95(one))
-            .number("median", |one| duration(one.median_ms))
-            .number("n", |one| one.recoveries.len())
+            .number("p95", |variant_result| p95(variant_result))
+            .number("median", |variant_result| duration(variant_result.median_ms))
+            .number("n", |variant_result| variant_result.recoveries.len())
             .group("")
-            .number("memory", |one| bytes(one.memory_bytes))
-            .number("p99", |one| optional(one.p99_ms))
-            .number("writes/s", |one| {
-                one.writes_per_s.map(|rate| count(rate.round() as u64))
+            .number("memory", |variant_result| bytes(variant_result.memory_bytes))
+            .number("p99", |variant_result| optional(variant_result.p99_ms))
+            .number("writes/s", |variant_result| {
+                variant_result.writes_per_s.map(|rate| count(rate.round() as u64))
             })
-            .number("disk", |one| bytes(one.disk_bytes))
-            .number("written", |one| bytes(one.written_bytes))
+            .number("disk", |variant_result| bytes(variant_result.disk_bytes))
+            .number("written", |variant_result| bytes(variant_result.written_bytes))
             .wide(true)
-            .number("log entries", |one| one.log.map(count));
+            .number("log entries", |variant_result| variant_result.log.map(count));
         let source = match self.design.method {
             Method::Restarts => {
                 "These costs were measured once, while the state was written: small differences may be chance."
             }
             Method::Runs => "These costs are medians over the runs, faults included.",
         };
-        let extrapolated = tested.iter().filter(|one| one.is_extrapolated());
+        let extrapolated = tested.iter().filter(|variant_result| variant_result.is_extrapolated());
         Section::new("tried", "Settings that were tried")
             .push(rows)
             .push_all(extrapolated.map(extrapolation_note))
@@ -314,8 +314,8 @@ impl<'a> DesignReport<'a> {
             ))
     }
 
-    pub fn verdict(&self, one: &VariantResult) -> Text {
-        let names = one.misses.iter().filter_map(|miss| match miss {
+    pub fn verdict(&self, variant_result: &VariantResult) -> Text {
+        let names = variant_result.misses.iter().filter_map(|miss| match miss {
             Miss::Rto => Some("RTO"),
             Miss::Unbounded => None,
             Miss::Rpo => Some("RPO"),
@@ -323,13 +323,13 @@ impl<'a> DesignReport<'a> {
             Miss::P99 => Some("p99"),
             Miss::Disk => Some("disk"),
         });
-        let is_open = self
+        let is_unpredictable_state = self
             .sized
             .is_some_and(|(_, tradeoff)| tradeoff.is_unpredictable);
         match Vec::from_iter(names) {
-            _ if self.found.chosen == Some(one.variant) => badged(Tone::Good, "recommended"),
-            _ if one.misses == [Miss::Unbounded] => "unknown".into(),
-            names if names.is_empty() && is_open => "unknown".into(),
+            _ if self.found.chosen == Some(variant_result.variant) => badged(Tone::Good, "recommended"),
+            _ if variant_result.misses == [Miss::Unbounded] => "unknown".into(),
+            names if names.is_empty() && is_unpredictable_state => "unknown".into(),
             names if names.is_empty() => "met".into(),
             names => bad(format!("misses {}", names.join(", "))),
         }
@@ -397,27 +397,27 @@ fn bytes(bytes: Option<f64>) -> String {
     bytes.map_or("-".to_owned(), |bytes| size(bytes as u64))
 }
 
-pub(super) fn p95(one: &VariantResult) -> String {
-    let is_lower_bound = one.is_censored() || one.misses.contains(&Miss::Unbounded);
+pub(super) fn p95(variant_result: &VariantResult) -> String {
+    let is_lower_bound = variant_result.is_censored() || variant_result.misses.contains(&Miss::Unbounded);
     let bound = if is_lower_bound { "≥ " } else { "" };
-    format!("{bound}{}", duration(one.p95_ms))
+    format!("{bound}{}", duration(variant_result.p95_ms))
 }
 
-pub(super) fn extrapolation_note(one: &VariantResult) -> Text {
+pub(super) fn extrapolation_note(variant_result: &VariantResult) -> Text {
     Text::from(format!(
         "{}: {} of its {} are extrapolated, because its log can grow longer than it was.",
-        one.name,
-        duration(one.computed_ms),
-        p95(one)
+        variant_result.name,
+        duration(variant_result.computed_ms),
+        p95(variant_result)
     ))
 }
 
 /// Formats the 95th percentile with its uncertainty and the sample size.
-fn estimate(one: &VariantResult) -> String {
+fn estimate(variant_result: &VariantResult) -> String {
     format!(
         "{} (± {}, from {} recoveries)",
-        p95(one),
-        duration(2.0 * one.p95_error_ms),
-        one.recoveries.len()
+        p95(variant_result),
+        duration(2.0 * variant_result.p95_error_ms),
+        variant_result.recoveries.len()
     )
 }

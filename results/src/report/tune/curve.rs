@@ -11,10 +11,10 @@ const RIGHT: i32 = 466;
 /// Distance between the outermost points and the edge of a panel.
 const INSET: i32 = 28;
 /// Heights of a panel's title, of the recovery panel, of the other panels, and of the axis labels.
-const TITLE: i32 = 34;
-const TALL: i32 = 150;
-const SHORT: i32 = 56;
-const LABELS: i32 = 22;
+const TITLE_HEIGHT: i32 = 34;
+const RECOVERY_PANEL_HEIGHT: i32 = 150;
+const PANEL_HEIGHT: i32 = 56;
+const LABELS_HEIGHT: i32 = 22;
 
 /// One measured interval.
 struct Column<'a> {
@@ -43,12 +43,12 @@ enum Unit {
 pub(super) fn plot(
     tuning: &Tuning,
     tradeoff: &Tradeoff,
-    found: &ControlledExperiment,
+    experiment: &ControlledExperiment,
     factor: &Factor,
 ) -> Option<Plot> {
     let measured = Vec::from_iter(tradeoff.points.iter().filter_map(|point| {
         let number = factor.level_of(point.variant)?.number?;
-        Some((number, point, found.variant(point.variant)?))
+        Some((number, point, experiment.variant(point.variant)?))
     }));
     let [(shortest, ..), .., (longest, ..)] = measured[..] else {
         return None;
@@ -70,7 +70,7 @@ pub(super) fn plot(
             .iter()
             .any(|column| (cost.value)(column.point).is_some())
     });
-    let height = TITLE + TALL + 2 * LABELS + (1 + costs.len() as i32) * (TITLE + SHORT) + 40;
+    let height = TITLE_HEIGHT + RECOVERY_PANEL_HEIGHT + 2 * LABELS_HEIGHT + (1 + costs.len() as i32) * (TITLE_HEIGHT + PANEL_HEIGHT) + 40;
     let frame = Frame {
         width: WIDTH,
         height,
@@ -84,11 +84,11 @@ pub(super) fn plot(
         let mut panels = Panels {
             canvas,
             columns: &columns,
-            recommended: found.chosen,
+            recommended: experiment.chosen,
         };
         panels.recovery_time(tuning);
         panels.label_axis();
-        panels.canvas.frame.bottom += LABELS;
+        panels.canvas.frame.bottom += LABELS_HEIGHT;
         panels.recovery_point(tuning, tradeoff);
         costs.iter().for_each(|cost| panels.cost(cost));
         panels.label_axis();
@@ -155,12 +155,12 @@ impl Panels<'_> {
         target: Option<f64>,
     ) -> Axis {
         let canvas = &mut *self.canvas;
-        let top = canvas.frame.bottom + TITLE;
+        let top = canvas.frame.bottom + TITLE_HEIGHT;
         (canvas.frame.top, canvas.frame.bottom) = (top, top + height);
         canvas.label(title, (LEFT, top - 11), Font::NAME.bold(), Side::Left);
         let max = values.chain(target).fold(0.0, f64::max);
         let y = canvas.frame.y(0.0, 1.1 * max.max(1.0));
-        let parts = if height == TALL { 5 } else { 3 };
+        let parts = if height == RECOVERY_PANEL_HEIGHT { 5 } else { 3 };
         match unit {
             _ if max == 0.0 => canvas.rows(&y, vec![0.0], |_| "0".into()),
             Unit::Milliseconds => canvas.rows(&y, y.steps(parts), duration),
@@ -215,7 +215,7 @@ impl Panels<'_> {
                 .tested
                 .recoveries
                 .iter()
-                .map(|one| one.reading().known());
+                .map(|recovery| recovery.reading().known());
             recoveries
                 .chain([column.tested.p95_ms])
                 .chain(column.point.warm_ms)
@@ -226,12 +226,12 @@ impl Panels<'_> {
             "Cold recovery time (RTO)"
         };
         let y = self.begin(
-            (title, TALL, Unit::Milliseconds),
+            (title, RECOVERY_PANEL_HEIGHT, Unit::Milliseconds),
             times,
             tuning.target.rto_ms,
         );
         for column in columns {
-            for reading in column.tested.recoveries.iter().map(|one| one.reading()) {
+            for reading in column.tested.recoveries.iter().map(|recovery| recovery.reading()) {
                 let at = (column.x, y.at(reading.known()));
                 if reading.is_exact() {
                     self.canvas.dot(at, 2, Color::Muted, 0.7);
@@ -250,7 +250,7 @@ impl Panels<'_> {
         let y = self.begin(
             (
                 "Writes at risk in a power loss (RPO)",
-                SHORT,
+                PANEL_HEIGHT,
                 Unit::Milliseconds,
             ),
             self.columns.iter().filter_map(declared).chain(measured),
@@ -265,7 +265,7 @@ impl Panels<'_> {
         if let Some((column, ms)) = tested.zip(measured) {
             self.canvas.cross((column.x, y.at(ms)), 4, Color::Ink);
         } else if self.columns.iter().all(|column| declared(column).is_none()) {
-            let center = ((LEFT + RIGHT) / 2, self.canvas.frame.top + SHORT / 2);
+            let center = ((LEFT + RIGHT) / 2, self.canvas.frame.top + PANEL_HEIGHT / 2);
             let text = "unknown; --rpo tests a power loss";
             self.canvas.label(text, center, Font::SMALL, Side::Center);
         }
@@ -275,7 +275,7 @@ impl Panels<'_> {
         let spread = |column: &Column| (cost.value)(column.point);
         let values = self.columns.iter().filter_map(spread);
         let highs = values.map(|spread| spread.high.unwrap_or(spread.mean));
-        let y = self.begin((cost.title, SHORT, cost.unit), highs, cost.limit);
+        let y = self.begin((cost.title, PANEL_HEIGHT, cost.unit), highs, cost.limit);
         for column in self.columns {
             if let Some((low, high)) = spread(column).and_then(|spread| spread.low.zip(spread.high))
             {

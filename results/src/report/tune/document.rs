@@ -40,7 +40,7 @@ pub(super) fn build(
         .map_or_else(|| vec![tried(result)], DesignReport::results);
     sections.extend(sized.is_none().then(|| curve(tuning, result)));
     sections.extend(report.as_ref().map(DesignReport::conditions));
-    sections.extend(result.beyond.as_ref().map(further));
+    sections.extend(result.beyond.as_ref().map(extrapolation_section));
     sections.push(runs(tuning));
     let method = report.as_ref().map_or(
         "The first run had no checkpoints, so that its log kept growing. Later runs tested the resulting setting and one with a \
@@ -98,9 +98,9 @@ fn curve(tuning: &Tuning, result: &TuningResult) -> Section {
 
 /// Renders the slider, which is hidden until the script runs.
 fn slider(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Markup {
-    let entries: Vec<_> = result.choices.iter().map(|one| entry(scale, one)).collect();
+    let entries: Vec<_> = result.choices.iter().map(|row| entry(scale, row)).collect();
     let target = tuning.target.rto_ms.unwrap_or_default();
-    let within = result.choices.iter().filter(|one| one.target_ms <= target);
+    let within = result.choices.iter().filter(|row| row.target_ms <= target);
     let at = within.count().saturating_sub(1);
     html! {
         @if !entries.is_empty() {
@@ -130,21 +130,21 @@ fn tried(result: &TuningResult) -> Section {
                 "".into()
             }
         })
-        .text("setting", |(_, one)| code(&one.assignment))
-        .number("recoveries", |(_, one)| one.waited.n)
-        .number("in time", |(_, one)| one.within)
-        .number("median", |(_, one)| wording::quantile(one.waited.p50))
-        .number("p95", |(_, one)| wording::quantile(one.waited.p95))
-        .number("p95, computed", |(_, one)| optional(one.likely_ms))
-        .number("checkpoints/h", |(_, one)| one.per_hour.map(rate))
-        .number("bytes/entry", |(_, one)| {
-            wording::bytes(one.bytes_per_entry)
+        .text("setting", |(_, row)| code(&row.assignment))
+        .number("recoveries", |(_, row)| row.waited.n)
+        .number("in time", |(_, row)| row.within)
+        .number("median", |(_, row)| wording::quantile(row.waited.p50))
+        .number("p95", |(_, row)| wording::quantile(row.waited.p95))
+        .number("p95, computed", |(_, row)| optional(row.likely_ms))
+        .number("checkpoints/h", |(_, row)| row.per_hour.map(rate))
+        .number("bytes/entry", |(_, row)| {
+            wording::bytes(row.bytes_per_entry)
         })
         .meaning("Checkpoint bytes written by all servers per log entry");
     section.push(rows)
 }
 
-fn further(beyond: &Extrapolation) -> Section {
+fn extrapolation_section(beyond: &Extrapolation) -> Section {
     let speed = if beyond.states.is_empty() {
         "The store loads lazily, so with a larger state it waits only for the parts that its log \
                  touches."
@@ -156,16 +156,16 @@ fn further(beyond: &Extrapolation) -> Section {
         )
     };
     let states = Rows::new(&beyond.states)
-        .number("state", |one| size(one.bytes))
-        .number("load time", |one| duration(one.load_ms))
-        .number("recovery", |one| duration(one.recovery_ms));
+        .number("state", |row| size(row.bytes))
+        .number("load time", |row| duration(row.load_ms))
+        .number("recovery", |row| duration(row.recovery_ms));
     let failures = Rows::new(&beyond.failures)
-        .text("a failure every", |one| wording::long(one.apart_s))
-        .number("downtime per year", |one| {
-            duration(one.away_in_a_year_s * 1e3)
+        .text("a failure every", |row| wording::long(row.apart_s))
+        .number("downtime per year", |row| {
+            duration(row.away_in_a_year_s * 1e3)
         })
-        .number("optimum interval, at most", |one| {
-            wording::long(one.optimum_s)
+        .number("optimum interval, at most", |row| {
+            wording::long(row.optimum_s)
         });
     Section::new("beyond", "Larger states: extrapolated and untested")
         .explain(format!("These values are extrapolated from the measured speeds, for the recommended setting and faults at random times. {speed}"))

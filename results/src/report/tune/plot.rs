@@ -24,15 +24,15 @@ pub(super) struct Scale {
 impl Scale {
     /// Returns `None` if there is nothing to plot.
     pub fn new(tuning: &Tuning, result: &TuningResult) -> Option<Self> {
-        let tried = result.tried.iter().filter_map(|one| one.per_hour);
-        let computed = result.choices.iter().map(|one| one.per_hour);
+        let tried = result.tried.iter().filter_map(|setting| setting.per_hour);
+        let computed = result.choices.iter().map(|choice| choice.per_hour);
         let rates = tried.chain(computed).filter(|rate| *rate > 0.0);
         rates.clone().next()?;
-        let times = result.choices.iter().map(|one| one.target_ms);
-        let seen = points(tuning, result).into_iter().map(|(_, ms)| ms);
+        let times = result.choices.iter().map(|choice| choice.target_ms);
+        let measured = points(tuning, result).into_iter().map(|(_, ms)| ms);
         let max = times
-            .chain(seen)
-            .chain(result.tried.iter().filter_map(|one| one.likely_ms))
+            .chain(measured)
+            .chain(result.tried.iter().filter_map(|setting| setting.likely_ms))
             .chain(tuning.target.rto_ms)
             .fold(1.0, f64::max);
         Some(Self {
@@ -44,30 +44,30 @@ impl Scale {
 
 /// Returns the checkpoints per hour and the duration of every recovery.
 fn points(tuning: &Tuning, result: &TuningResult) -> Vec<(f64, f64)> {
-    if let (Some(found), Some(design)) = (&result.controlled, &tuning.design) {
-        let levels = found.tuned_levels(design);
-        let of_levels = levels
+    if let (Some(experiment), Some(design)) = (&result.controlled, &tuning.design) {
+        let levels = experiment.tuned_levels(design);
+        let level_points = levels
             .iter()
             .zip(&result.tried)
-            .flat_map(|((_, one), tried)| {
-                one.recoveries
+            .flat_map(|((_, tested), tried)| {
+                tested.recoveries
                     .iter()
-                    .filter_map(|one| Some((tried.per_hour?, one.reading().known())))
+                    .filter_map(|recovery| Some((tried.per_hour?, recovery.reading().known())))
             });
-        return of_levels.collect();
+        return level_points.collect();
     }
     let measure = tuning.measure();
-    let of = |number: u64| {
-        let tried = result.tried.iter().find(|one| one.number == number);
-        tried.and_then(|one| one.per_hour)
+    let checkpoints_per_hour = |number: u64| {
+        let tried = result.tried.iter().find(|setting| setting.number == number);
+        tried.and_then(|setting| setting.per_hour)
     };
     tuning
         .trials_of_target()
-        .filter_map(|trial| Some((trial, of(trial.number?)?)))
+        .filter_map(|trial| Some((trial, checkpoints_per_hour(trial.number?)?)))
         .flat_map(|(trial, per_hour)| {
             let recoveries = trial.repeat.recoveries.iter();
             recoveries
-                .filter_map(move |one| Some((per_hour, measure.value_in(one)?.reading().known())))
+                .filter_map(move |recovery| Some((per_hour, measure.value_in(recovery)?.reading().known())))
         })
         .collect()
 }
@@ -85,7 +85,7 @@ pub(super) fn plot(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Plo
             Some(_) => result
                 .tried
                 .iter()
-                .filter_map(|one| one.per_hour.zip(one.likely_ms))
+                .filter_map(|setting| setting.per_hour.zip(setting.likely_ms))
                 .collect(),
             None => {
                 // Using every choice would show the rounding of the settings as steps.
@@ -94,7 +94,7 @@ pub(super) fn plot(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Plo
                     .iter()
                     .step_by(5)
                     .chain(result.choices.last());
-                choices.map(|one| (one.per_hour, one.target_ms)).collect()
+                choices.map(|choice| (choice.per_hour, choice.target_ms)).collect()
             }
         };
         let line = line
@@ -111,7 +111,7 @@ pub(super) fn plot(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Plo
         canvas.path(line, Color::Red, Line::Dashed(2));
         let font = Font::NAME.color(Color::Red);
         canvas.label("target", (right, target - 9), font, Side::Right);
-        if let Some(chosen) = result.chosen().and_then(|one| one.per_hour) {
+        if let Some(chosen) = result.chosen().and_then(|setting| setting.per_hour) {
             let chosen = x.at(chosen);
             let line = [(chosen, target), (chosen, bottom)];
             canvas.path(line, Color::Green, Line::Solid(2));
@@ -127,12 +127,12 @@ pub(super) fn plot(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Plo
 }
 
 /// Returns the slider's data for a choice, including its position in the plot.
-pub(super) fn entry(scale: &Scale, one: &Choice) -> serde_json::Value {
+pub(super) fn entry(scale: &Scale, choice: &Choice) -> serde_json::Value {
     serde_json::json!({
-        "target": duration(one.target_ms),
-        "setting": one.assignment,
-        "rate": rate(one.per_hour),
-        "x": scale.per_hour.at(one.per_hour),
-        "y": scale.ms.at(one.target_ms),
+        "target": duration(choice.target_ms),
+        "setting": choice.assignment,
+        "rate": rate(choice.per_hour),
+        "x": scale.per_hour.at(choice.per_hour),
+        "y": scale.ms.at(choice.target_ms),
     })
 }

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 /// Returns a recovery that takes 500 ms plus 10 ms per thousand entries, with 20 ms of noise.
 fn recovery(fault: u32, entries: u64) -> Recovered {
-    let off = if fault.is_multiple_of(2) { 20.0 } else { -20.0 };
+    let noise = if fault.is_multiple_of(2) { 20.0 } else { -20.0 };
     Recovered {
         fault,
-        service: Some(WaitTime::Ms(500.0 + entries as f64 / 100.0 + off)),
+        service: Some(WaitTime::Ms(500.0 + entries as f64 / 100.0 + noise)),
         replayed_entries: Some(entries),
         ..Recovered::default()
     }
@@ -93,10 +93,10 @@ fn the_model_is_fitted_and_the_longest_interval_that_meets_the_target_is_chosen(
 fn a_borderline_setting_is_distinguished_from_one_that_misses_the_target() {
     let mut tuning = tuning();
     let ages = [5_000, 15_000, 25_000, 35_000, 45_000, 58_000];
-    let mostly = trial(Some(60_000), Scenario::KillAll, &ages);
-    tuning.trials.push(mostly);
+    let borderline = trial(Some(60_000), Scenario::KillAll, &ages);
+    tuning.trials.push(borderline);
     let result = TuningResult::explained(&tuning);
-    let number = |one: Option<&SettingRuns>| one.map(|one| one.number);
+    let number = |candidate: Option<&SettingRuns>| candidate.map(|candidate| candidate.number);
     assert_eq!(number(result.chosen()), Some(40_000));
     assert_eq!(number(result.cheaper()), Some(100_000));
     assert_eq!(number(result.unconfirmed().first()), Some(60_000));
@@ -116,8 +116,8 @@ fn a_setting_is_not_chosen_if_a_shorter_interval_missed_the_target() {
         .trials
         .push(trial(Some(38_000), Scenario::KillAll, &slow));
     let result = TuningResult::explained(&tuning);
-    let lucky = result.tried.iter().find(|one| one.number == 40_000);
-    assert!(lucky.is_some_and(|one| one.seems_to_meet() && result.contradicts(one)));
+    let lucky = result.tried.iter().find(|candidate| candidate.number == 40_000);
+    assert!(lucky.is_some_and(|candidate| candidate.seems_to_meet() && result.contradicts(candidate)));
     assert_eq!(result.chosen(), None);
 }
 

@@ -84,15 +84,15 @@ impl TradeoffReport<'_> {
         let predicted = prediction
             .recoveries
             .iter()
-            .filter(|one| one.variant == variant);
+            .filter(|row| row.variant == variant);
         let predicted = Vec::from_iter(
             predicted
-                .map(|one| format!("{} for {}", duration(one.median_ms), size(one.state_bytes))),
+                .map(|row| format!("{} for {}", duration(row.median_ms), size(row.state_bytes))),
         );
         match worst {
             Some(worst) if !predicted.is_empty() => lines.push(format!(
                 "Predicted median recovery with {}: {}. On measurements that it had not seen, the fit was off by at most {}.",
-                self.base.found.variant(variant).map_or("", |one| &one.name),
+                self.base.found.variant(variant).map_or("", |row| &row.name),
                 predicted.join(", "),
                 percent(worst.error.abs())
             )),
@@ -127,9 +127,9 @@ impl TradeoffReport<'_> {
     }
 
     fn recoveries(&self) -> Section {
-        let point = |one: &VariantResult| {
+        let point = |row: &VariantResult| {
             let mut points = self.tradeoff.points.iter();
-            points.find(|point| point.variant == one.variant)
+            points.find(|point| point.variant == row.variant)
         };
         let on_curve = self
             .tradeoff
@@ -139,33 +139,33 @@ impl TradeoffReport<'_> {
         let tested = Vec::from_iter(on_curve);
         let rows = Rows::new(tested.iter().copied())
             .stacked()
-            .text("setting", |one| self.label(one))
-            .text("target", |one| self.base.verdict(one))
+            .text("setting", |row| self.label(row))
+            .text("target", |row| self.base.verdict(row))
             .group(if self.is_lag() { "catch-up" } else { "cold" })
-            .number("p95", |one| p95(one))
-            .number("median", |one| duration(one.median_ms))
-            .number("n", |one| one.recoveries.len())
+            .number("p95", |row| p95(row))
+            .number("median", |row| duration(row.median_ms))
+            .number("n", |row| row.recoveries.len())
             .group("");
         let rows = if self.is_lag() {
-            rows.number("snapshot transfers", |one| {
-                let (transfers, known) = point(one)?.snapshot_transfers?;
+            rows.number("snapshot transfers", |row| {
+                let (transfers, known) = point(row)?.snapshot_transfers?;
                 Some(format!("{transfers} of {known}"))
             })
         } else {
-            rows.number("warm", |one| {
-                optional(point(one).and_then(|point| point.warm_ms))
+            rows.number("warm", |row| {
+                optional(point(row).and_then(|point| point.warm_ms))
             })
-            .number("log at the crash", |one| {
-                let bytes = point(one).and_then(|point| point.log_bytes).map(size);
-                bytes.or(one.log.map(count))
+            .number("log at the crash", |row| {
+                let bytes = point(row).and_then(|point| point.log_bytes).map(size);
+                bytes.or(row.log.map(count))
             })
         };
         let extrapolated = tested
             .iter()
-            .filter(|one| one.is_extrapolated() && !self.is_reduced());
+            .filter(|row| row.is_extrapolated() && !self.is_reduced());
         Section::new("tried", "Recovery")
             .push(rows)
-            .push_all(extrapolated.map(|one| super::controlled::extrapolation_note(one)))
+            .push_all(extrapolated.map(|row| super::controlled::extrapolation_note(row)))
             .explain(if self.is_lag() {
                 "The time runs from the start of the follower until it has applied every write that it missed."
             } else {
@@ -175,15 +175,15 @@ impl TradeoffReport<'_> {
             })
     }
 
-    fn label(&self, one: &VariantResult) -> Text {
+    fn label(&self, row: &VariantResult) -> Text {
         let factor = self.base.found.factor(self.base.design);
         let level = factor
             .filter(|factor| factor.unit.is_some())
-            .and_then(|factor| factor.level_of(one.variant));
+            .and_then(|factor| factor.level_of(row.variant));
         let is_default =
             level.is_some_and(|level| Some(&level.value) == self.sizing.store_default.as_ref());
         let tags = [
-            (one.variant == crate::tune::BASELINE, "current"),
+            (row.variant == crate::tune::BASELINE, "current"),
             (is_default, "store default"),
         ];
         let tags = tags
@@ -192,9 +192,9 @@ impl TradeoffReport<'_> {
             .map(|(_, tag)| tag)
             .join(", ");
         if tags.is_empty() {
-            code(&one.name)
+            code(&row.name)
         } else {
-            code(&one.name) + format!(" ({tags})").as_str()
+            code(&row.name) + format!(" ({tags})").as_str()
         }
     }
 
@@ -275,10 +275,10 @@ impl TradeoffReport<'_> {
             });
         let recoveries = Rows::new(&prediction.recoveries)
             .stacked()
-            .text("setting", |one| code(&one.setting))
-            .number("state", |one| size(one.state_bytes))
-            .number("predicted median", |one| {
-                crate::amounts::ranged(one.median_ms, Some((one.low_ms, one.high_ms)), duration)
+            .text("setting", |row| code(&row.setting))
+            .number("state", |row| size(row.state_bytes))
+            .number("predicted median", |row| {
+                crate::amounts::ranged(row.median_ms, Some((row.low_ms, row.high_ms)), duration)
             });
         section
             .explain(format!(
@@ -321,7 +321,8 @@ impl TradeoffReport<'_> {
     }
 }
 
-/// Formats a value with its range, as in `147 ms (78.6–262)`. An end of the range repeats the unit only if it has another one.
+/// Formats a value with its range, as in `147 ms (78.6–262)`. A bound shows its unit only if that differs from the
+/// value's.
 fn spread(spread: Option<Spread>, format: impl Fn(f64) -> String) -> Option<String> {
     let Spread { mean, low, high } = spread?;
     let value = format(mean);

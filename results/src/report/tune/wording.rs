@@ -1,4 +1,4 @@
-//! The answer of a tuning in sentences.
+//! Formats the result of a tuning as sentences.
 
 use super::controlled::DesignReport;
 use crate::amounts::{count, duration};
@@ -41,15 +41,15 @@ pub(super) fn sentences(
         (Outcome::Found, Some(chosen)) => {
             lines.push(format!("{} meets {target}.", chosen.assignment));
             lines.push(evidence(tuning, chosen, after));
-            lines.push(next(tuning, result, chosen));
+            lines.push(cheaper_sentence(tuning, result, chosen));
         }
         (Outcome::Impossible, _) => {
             let min = result.tried.first();
-            let min = min.map_or(String::new(), |one| {
+            let min = min.map_or(String::new(), |candidate| {
                 format!(
                     " The fastest recovery takes about {}, with {}. That time is spent on startup, loading and leader election.",
-                    wording::quantile(one.waited.p95),
-                    one.assignment
+                    wording::quantile(candidate.waited.p95),
+                    candidate.assignment
                 )
             });
             lines.push(format!("No value of {} meets {target}.{min}", tuning.setting));
@@ -89,7 +89,7 @@ fn evidence(tuning: &Tuning, chosen: &SettingRuns, after: &str) -> String {
     )
 }
 
-fn next(tuning: &Tuning, result: &TuningResult, chosen: &SettingRuns) -> String {
+fn cheaper_sentence(tuning: &Tuning, result: &TuningResult, chosen: &SettingRuns) -> String {
     match result.cheaper() {
         Some(cheaper) if cheaper.within == cheaper.waited.n => format!(
             "A longer interval might also meet the target: with {}, {} of {} recoveries finished in time. Resume with --for to confirm it.",
@@ -102,11 +102,11 @@ fn next(tuning: &Tuning, result: &TuningResult, chosen: &SettingRuns) -> String 
                 cheaper.waited.n - cheaper.within,
                 cheaper.waited.n
             );
-            let between = result.unconfirmed().iter().map(|one| {
-                let (within, n) = (one.within, one.waited.n);
+            let between = result.unconfirmed().iter().map(|candidate| {
+                let (within, n) = (candidate.within, candidate.waited.n);
                 format!(
                     " {} met it in {within} of {n}, too few to be sure.",
-                    one.assignment
+                    candidate.assignment
                 )
             });
             missed + &between.collect::<String>()
@@ -135,7 +135,7 @@ fn loss(tuning: &Tuning, result: &TuningResult) -> Vec<String> {
         }
         None => "The settings of this system do not declare what a power loss may lose.",
     };
-    let seen = match result.loss {
+    let observed = match result.loss {
         None => "No power loss was tested.".to_owned(),
         Some(loss) if loss.lost == 0 => format!(
             "A power loss was tested {}: none of {} acknowledged writes was lost.",
@@ -150,7 +150,7 @@ fn loss(tuning: &Tuning, result: &TuningResult) -> Vec<String> {
             duration(loss.seconds * 1e3)
         ),
     };
-    vec![format!("{promised} {seen}")]
+    vec![format!("{promised} {observed}")]
 }
 
 fn times(n: u64) -> String {

@@ -26,12 +26,12 @@ pub struct Follow {
     pub newest: u64,
     pub faults: Vec<FaultRecord>,
     seconds: Vec<Second>,
-    open: HashMap<u64, u64>,
+    pending: HashMap<u64, u64>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Second {
-    ends: [u64; 3],
+    outcome_counts: [u64; 3],
     /// Latencies of the successful operations, in microseconds.
     latencies: Option<Histogram<u32>>,
     longest: u64,
@@ -65,17 +65,17 @@ impl Follow {
         let Process::Client(process) = line.process else {
             return;
         };
-        let end = match line.kind {
+        let outcome = match line.kind {
             "ok" => 0,
             "fail" => 1,
             "info" => 2,
             _ => {
-                self.open.insert(process, line.time);
+                self.pending.insert(process, line.time);
                 return;
             }
         };
-        *[&mut self.ok, &mut self.fail, &mut self.unknown][end] += 1;
-        let started_at = self.open.remove(&process);
+        *[&mut self.ok, &mut self.fail, &mut self.unknown][outcome] += 1;
+        let started_at = self.pending.remove(&process);
         let at = (line.time / 1_000_000_000) as usize;
         if at >= SECONDS_MAX {
             return;
@@ -84,8 +84,8 @@ impl Follow {
             self.seconds.resize_with(at + 1, Second::default);
         }
         let second = &mut self.seconds[at];
-        second.ends[end] += 1;
-        if let (0, Some(started_at)) = (end, started_at) {
+        second.outcome_counts[outcome] += 1;
+        if let (0, Some(started_at)) = (outcome, started_at) {
             let latency = line.time.saturating_sub(started_at);
             second.longest = second.longest.max(latency);
             let latencies = second.latencies.get_or_insert_with(latencies);
@@ -105,9 +105,9 @@ impl Follow {
 
     /// Returns the mean number of successful operations per second over the last five complete seconds.
     pub fn rate(&self) -> f64 {
-        let whole = self.seconds.len().saturating_sub(1);
-        let last = &self.seconds[whole.saturating_sub(5)..whole];
-        let ok: u64 = last.iter().map(|second| second.ends[0]).sum();
+        let complete_seconds = self.seconds.len().saturating_sub(1);
+        let last = &self.seconds[complete_seconds.saturating_sub(5)..complete_seconds];
+        let ok: u64 = last.iter().map(|second| second.outcome_counts[0]).sum();
         ok as f64 / last.len().max(1) as f64
     }
 
@@ -120,16 +120,16 @@ impl Follow {
             ..Series::default()
         };
         for bin in self.seconds.chunks(length) {
-            let of = |end: usize| -> f64 {
-                let sum: u64 = bin.iter().map(|second| second.ends[end]).sum();
+            let mean_rate = |outcome: usize| -> f64 {
+                let sum: u64 = bin.iter().map(|second| second.outcome_counts[outcome]).sum();
                 sum as f64 / bin.len() as f64
             };
-            series.ok.push(of(0));
-            series.fail.push(of(1));
-            series.unknown.push(of(2));
+            series.ok.push(mean_rate(0));
+            series.fail.push(mean_rate(1));
+            series.unknown.push(mean_rate(2));
             let mut all = latencies();
-            for own in bin.iter().filter_map(|second| second.latencies.as_ref()) {
-                all.add(own).expect("both have the same bounds");
+            for histogram in bin.iter().filter_map(|second| second.latencies.as_ref()) {
+                all.add(histogram).expect("both have the same bounds");
             }
             let quantile = |part: f64| {
                 let found = all.median_equivalent(all.value_at_quantile(part));

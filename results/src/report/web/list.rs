@@ -47,10 +47,10 @@ impl Filter {
     }
 
     fn accepts(&self, row: &Row) -> bool {
-        let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
-        is(&self.verdict, row.word())
-            && is(&self.system, &row.system)
-            && is(&self.name, &row.name)
+        let field_matches = |expected: &str, value: &str| expected.is_empty() || expected == value;
+        field_matches(&self.verdict, row.word())
+            && field_matches(&self.system, &row.system)
+            && field_matches(&self.name, &row.name)
             && self
                 .search
                 .split_whitespace()
@@ -78,7 +78,7 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
     shown.sort_by_cached_key(|row| std::cmp::Reverse(row.moment()));
     let pages = shown.len().div_ceil(ROWS).max(1);
     let number = filter.page.min(pages);
-    let here = &shown[(number - 1) * ROWS..(number * ROWS).min(shown.len())];
+    let page_rows = &shown[(number - 1) * ROWS..(number * ROWS).min(shown.len())];
     let reruns = shown.iter().filter(|row| row.is_rerun).count();
     let content = html! {
         h1 { "Runs" }
@@ -93,17 +93,17 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
                 @if reruns > 0 { " and " (pluralize(reruns, "rerun")) }
                 @if pages > 1 { ", page " (number) " of " (pages) }
             }
-            @if here.is_empty() { p { "No run matches the filter. " a href="/" { "Show all" } } }
-            @else { (table(here)) (pagination(filter, number, pages)) }
+            @if page_rows.is_empty() { p { "No run matches the filter. " a href="/" { "Show all" } } }
+            @else { (table(page_rows)) (pagination(filter, number, pages)) }
         }
     };
     page("Runs", Section::Runs, content)
 }
 
 fn form(rows: &[Row], filter: &Filter) -> Markup {
-    let different = |of: fn(&Row) -> &str| -> BTreeSet<&str> {
+    let distinct_values = |column: fn(&Row) -> &str| -> BTreeSet<&str> {
         rows.iter()
-            .map(of)
+            .map(column)
             .filter(|text| !text.is_empty())
             .collect()
     };
@@ -111,8 +111,8 @@ fn form(rows: &[Row], filter: &Filter) -> Markup {
         form.filter method="get" action="/" role="search" {
             label { "Search" input #search type="search" name="q" value=(filter.search) placeholder="name, seed, fault ..."; }
             (choice("verdict", "Verdict", State::NAMES.into_iter().chain([Row::MISSED]), &filter.verdict))
-            (choice("system", "System", different(|row| &row.system), &filter.system))
-            (choice("name", "Name", different(|row| &row.name), &filter.name))
+            (choice("system", "System", distinct_values(|row| &row.system), &filter.system))
+            (choice("name", "Name", distinct_values(|row| &row.name), &filter.name))
             button { "Show" }
             @if filter.is_set() { a href="/" { "Clear" } }
         }
@@ -154,11 +154,11 @@ fn table(rows: &[&Row]) -> Markup {
 }
 
 fn line(row: &Row) -> Markup {
-    let whole = matches!(row.state, State::Judged(_));
+    let is_checked = matches!(row.state, State::Judged(_));
     let metrics = row.measured.as_ref();
     html! {
         tr data-run {
-            (checkboxes(&row.id, whole))
+            (checkboxes(&row.id, is_checked))
             td { (row.badge()) }
             td.title { a href={ "/run/" (row.id) } { (row.name) } @if let Some(seed) = row.seed { small { " seed " (seed) @if row.is_rerun { ", rerun" } } } }
             td { (row.began()) }

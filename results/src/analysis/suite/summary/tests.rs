@@ -48,27 +48,27 @@ fn outcome(runs: Vec<Run>) -> Outcome {
 }
 
 #[test]
-fn the_worst_run_decides_in_the_order_of_the_contract() {
-    let of = |ended| run(1, "a", 1, ended);
+fn the_worst_run_determines_the_outcome() {
+    let run_with = |ended| run(1, "a", 1, ended);
     let missed = Run {
         gates: vec![missed()],
         ..of(RunOutcome::Valid)
     };
-    assert_eq!(outcome(vec![of(RunOutcome::Valid)]), Outcome::Valid);
+    assert_eq!(outcome(vec![run_with(RunOutcome::Valid)]), Outcome::Valid);
     assert_eq!(
-        outcome(vec![of(RunOutcome::Valid), of(RunOutcome::Unknown)]),
+        outcome(vec![run_with(RunOutcome::Valid), run_with(RunOutcome::Unknown)]),
         Outcome::Unknown
     );
     assert_eq!(
-        outcome(vec![of(RunOutcome::Unknown), missed.clone()]),
+        outcome(vec![run_with(RunOutcome::Unknown), missed.clone()]),
         Outcome::Missed
     );
     assert_eq!(
-        outcome(vec![missed.clone(), of(RunOutcome::Invalid)]),
+        outcome(vec![missed.clone(), run_with(RunOutcome::Invalid)]),
         Outcome::Invalid
     );
     assert_eq!(
-        outcome(vec![of(RunOutcome::Invalid), of(RunOutcome::Broken)]),
+        outcome(vec![run_with(RunOutcome::Invalid), run_with(RunOutcome::Broken)]),
         Outcome::Broken
     );
     assert_eq!(outcome(Vec::new()), Outcome::Unknown);
@@ -138,22 +138,22 @@ fn a_median_on_a_censored_value_is_a_lower_bound() {
         at_least: BTreeMap::from([("rto.steady_p95".to_owned(), ms)]),
         ..run(1, "a", seed, RunOutcome::Valid)
     };
-    let of = |runs: Vec<Run>| {
+    let steady_median = |runs: Vec<Run>| {
         let summary = Summary::new(&plan(&[("a", &[1, 2, 3])]), runs, false, Vec::new());
         summary.tests[0].median("rto.steady_p95")
     };
-    let one = of(vec![
+    let one_censored = steady_median(vec![
         steady(1, 900.0),
         censored(2, 500.0),
         steady(3, 1_000.0),
     ]);
-    assert_eq!(one, Some(Reading::Exactly(1_000.0)));
-    let two = of(vec![
+    assert_eq!(one_censored, Some(Reading::Exactly(1_000.0)));
+    let two_censored = steady_median(vec![
         steady(1, 900.0),
         censored(2, 500.0),
         censored(3, 1_400.0),
     ]);
-    assert_eq!(two, Some(Reading::AtLeast(900.0)));
+    assert_eq!(two_censored, Some(Reading::AtLeast(900.0)));
 }
 
 #[test]

@@ -35,14 +35,14 @@ const PANELS: [Panel; 4] = [
     Panel {
         name: "cost-bytes",
         title: "Checkpoint bytes written by all servers per committed entry",
-        value: |cost| alone(cost.bytes_per_entry),
+        value: |cost| without_interval(cost.bytes_per_entry),
         text: bytes,
         bytes: true,
     },
     Panel {
         name: "cost-disk",
         title: "Final size of the largest data directory",
-        value: |cost| alone(cost.disk_bytes),
+        value: |cost| without_interval(cost.disk_bytes),
         text: bytes,
         bytes: true,
     },
@@ -52,7 +52,7 @@ fn bytes(value: f64) -> String {
     size(value.round() as u64)
 }
 
-fn alone(value: Option<f64>) -> Option<Spread> {
+fn without_interval(value: Option<f64>) -> Option<Spread> {
     value.map(|mean| Spread::new(mean, None))
 }
 
@@ -85,8 +85,8 @@ fn draw(panel: &Panel, costs: &[Costs]) -> Option<Plot> {
         canvas.rows(&y, steps, panel.text);
         scale.draw(canvas);
         for (at, name) in curves.iter().enumerate() {
-            let own = shown.iter().filter(|(of, ..)| of == name);
-            let mut points: Vec<(i32, Spread)> = own
+            let curve_points = shown.iter().filter(|(curve_name, ..)| curve_name == name);
+            let mut points: Vec<(i32, Spread)> = curve_points
                 .map(|(_, interval, spread)| (scale.x(*interval), *spread))
                 .collect();
             points.sort_by_key(|(x, _)| *x);

@@ -84,7 +84,7 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         Color::Pink,
     ];
     let curve_cells = || chart.curves.iter().flat_map(|curve| &curve.places);
-    let order = Vec::from_iter(curve_cells().flat_map(own).map(|(name, _)| name).unique());
+    let order = Vec::from_iter(curve_cells().flat_map(reported_phases).map(|(name, _)| name).unique());
     if order.is_empty() {
         return None;
     }
@@ -94,7 +94,7 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         .zip(COLORS.into_iter().cycle())
         .collect();
     let scale = Scale::new(curve_cells().map(|curve_cell| curve_cell.interval));
-    let total = |curve_cell: &CurveCell| own(curve_cell).iter().map(|(_, ms)| ms).sum::<f64>();
+    let total = |curve_cell: &CurveCell| reported_phases(curve_cell).iter().map(|(_, ms)| ms).sum::<f64>();
     let y = up_to(curve_cells().map(total));
     let several = chart.curves.len() > 1;
     let title = format!(
@@ -114,7 +114,7 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
             for curve_cell in &curve.places {
                 let x = scale.x(curve_cell.interval) + x_offset(chart, at);
                 let mut below = 0.0;
-                for (name, ms) in own(curve_cell) {
+                for (name, ms) in reported_phases(curve_cell) {
                     let extent = (y.at(below + ms), y.at(below));
                     let color = key.iter().find(|(known, _)| *known == name);
                     let color = color.map_or(Color::Muted, |(_, color)| *color);
@@ -134,21 +134,21 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
 }
 
 /// Returns the top-level phases that the servers report.
-fn own(curve_cell: &CurveCell) -> Vec<(String, f64)> {
-    let account = Recovery {
+fn reported_phases(curve_cell: &CurveCell) -> Vec<(String, f64)> {
+    let recovery = Recovery {
         phases_ms: curve_cell.phases_ms.clone(),
         ..Recovery::default()
     };
-    let own = account.phases().filter(|(name, _)| {
+    let reported_phases = recovery.phases().filter(|(name, _)| {
         Recovery::part_of(name).is_none() && !matches!(*name, "detect" | "elect")
     });
-    own.map(|(name, ms)| (name.to_owned(), ms)).collect()
+    reported_phases.map(|(name, ms)| (name.to_owned(), ms)).collect()
 }
 
 fn curve_names(chart: &Chart) -> String {
     let curves = chart.curves.iter().enumerate();
-    let mut named = curves.map(|(at, curve)| format!("{}: {}", letter(at), curve.name));
-    format!("; in the order of the curves ({})", named.join("; "))
+    let mut labels = curves.map(|(at, curve)| format!("{}: {}", letter(at), curve.name));
+    format!("; in the order of the curves ({})", labels.join("; "))
 }
 
 fn letter(at: usize) -> String {

@@ -5,14 +5,14 @@ use crate::report::draw::{Axis, Canvas, Color, Font, Side, width};
 use crate::sweep::Interval;
 
 /// Pixels between the longest interval and "never".
-const BREAK: i32 = 90;
+const NEVER_GAP: i32 = 90;
 /// Pixels before the first position and after the last.
 const MARGIN: i32 = 44;
 
 /// A labelled vertical line.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mark {
-    /// In the unit of the intervals.
+    /// Position on the scale, in the unit of the intervals.
     pub at: f64,
     pub name: String,
 }
@@ -49,9 +49,9 @@ impl Scale {
 
     /// Returns the position of an interval, clamped to the scale.
     fn at(&self, amount: f64) -> i32 {
-        let never = if self.never { BREAK } else { 0 };
+        let never = if self.never { NEVER_GAP } else { 0 };
         let (left, right) = (FRAME.left + MARGIN, FRAME.right - MARGIN - never);
-        match self.ends() {
+        match self.bounds() {
             Some((low, high)) if high > low => {
                 Axis::new((low, high), (left, right)).by(f64::ln).at(amount)
             }
@@ -60,7 +60,7 @@ impl Scale {
         }
     }
 
-    fn ends(&self) -> Option<(f64, f64)> {
+    fn bounds(&self) -> Option<(f64, f64)> {
         Some((self.intervals.first()?.0, self.intervals.last()?.0))
     }
 
@@ -69,13 +69,13 @@ impl Scale {
         let ticks = self.intervals.iter();
         let ticks = ticks.map(|(amount, text)| (self.at(*amount), text.as_str()));
         let bottom = FRAME.bottom;
-        let mut free = i32::MIN;
+        let mut next_free_x = i32::MIN;
         for (x, text) in ticks.chain(never) {
             canvas.line((x, bottom), (x, bottom + 4), Color::Muted);
             let half = width(text) / 2;
             // A label that would overlap the previous one moves down a line.
-            let below = if x - half < free { 28 } else { 14 };
-            free = x + half + 6;
+            let below = if x - half < next_free_x { 28 } else { 14 };
+            next_free_x = x + half + 6;
             canvas.label(text, (x, bottom + below), Font::SMALL, Side::Center);
         }
     }
@@ -83,8 +83,8 @@ impl Scale {
     /// Draws the marks that lie within the scale.
     pub fn marks(&self, canvas: &mut Canvas, marks: &[Mark]) {
         let shown = |mark: &&Mark| {
-            let ends = self.ends();
-            ends.is_some_and(|(low, high)| (low..=high).contains(&mark.at))
+            let bounds = self.bounds();
+            bounds.is_some_and(|(low, high)| (low..=high).contains(&mark.at))
         };
         for (row, mark) in marks.iter().filter(shown).enumerate() {
             let x = self.at(mark.at);
