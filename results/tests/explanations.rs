@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 use violations::Case;
 
-fn page_of(case: &Case) -> String {
+fn render_page(case: &Case) -> String {
     let source = Source {
         file: case.name,
         model: case.model,
@@ -66,7 +66,7 @@ fn every_violation_has_a_minimal_confirmed_explanation() {
         assert!(explanation.core.minimal, "{}", case.name);
         let shown = explanation.operations.len();
         assert!((1..=9).contains(&shown), "{}: {shown}", case.name);
-        let stuck = explanation.operations.iter().any(|one| one.stuck);
+        let stuck = explanation.operations.iter().any(|operation| operation.stuck);
         assert_eq!(stuck, explanation.anomalies.is_empty(), "{}", case.name);
     }
 }
@@ -133,7 +133,7 @@ fn a_page_describes_its_diagram_in_text() {
             vec!["write 1 (unknown)", "the state here can only be 2"],
         ),
     ] {
-        let page = page_of(&case);
+        let page = render_page(&case);
         for text in texts {
             assert!(page.contains(text), "{}: {text}", case.name);
         }
@@ -143,11 +143,11 @@ fn a_page_describes_its_diagram_in_text() {
 #[test]
 fn pages_load_nothing_run_nothing_and_stay_small() {
     for case in violations::all() {
-        let page = page_of(&case);
-        for outside in [
+        let page = render_page(&case);
+        for forbidden in [
             "http://", "https://", "src=", "url(", "@import", "<script", "<link",
         ] {
-            assert!(!page.contains(outside), "{}: {outside}", case.name);
+            assert!(!page.contains(forbidden), "{}: {forbidden}", case.name);
         }
         assert!(page.len() < 100_000, "{}: {} bytes", case.name, page.len());
     }
@@ -163,7 +163,7 @@ fn texts_of_a_history_are_shown_and_not_interpreted() {
         .details
         .insert(DETAIL.into(), serde_json::from_str(&evil).unwrap());
     verdict.reason = "</style><script>".to_owned();
-    let page = page_of(&case);
+    let page = render_page(&case);
     assert!(!page.contains("<img") && !page.contains("<script"));
     assert!(page.contains("&lt;img"));
 }

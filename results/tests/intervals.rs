@@ -63,10 +63,10 @@ fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
         halves
             .iter()
             .map(bytes)
-            .all(|bytes| bytes < bytes_of(&whole))
+            .all(|bytes| bytes < checkpoint_bytes(&whole))
     );
 }
 
-fn bytes_of(results: &results::Results) -> u64 {
+fn checkpoint_bytes(results: &results::Results) -> u64 {
     results.checkpoints.all.bytes_written
 }

@@ -24,7 +24,7 @@ fn rto(results: &Results, id: u32) -> &Rto {
 }
 
 /// Asserts that a value was measured and is within `tolerance` of the expected one.
-fn near(found: Option<f64>, expected: f64, tolerance: f64) {
+fn assert_near(found: Option<f64>, expected: f64, tolerance: f64) {
     let found = found.unwrap_or_else(|| panic!("nothing measured, {expected} expected"));
     assert!(
         (found - expected).abs() <= tolerance,
@@ -42,10 +42,10 @@ fn first_success_is_the_known_end_of_each_outage() {
     ] {
         let rto = rto(results, id);
         assert!(rto.due && !rto.below_resolution, "fault {id}");
-        near(rto.first_success_kept_ms, persistent, 0.001);
-        near(rto.first_success_new_ms, new, 0.001);
-        near(rto.first_success_ms, new.min(persistent), 0.001);
-        near(rto.first_write_ms, new.min(persistent), 0.001);
+        assert_near(rto.first_success_kept_ms, persistent, 0.001);
+        assert_near(rto.first_success_new_ms, new, 0.001);
+        assert_near(rto.first_success_ms, new.min(persistent), 0.001);
+        assert_near(rto.first_write_ms, new.min(persistent), 0.001);
         assert!(rto.censored.is_empty());
     }
 }
@@ -64,8 +64,8 @@ fn an_outage_that_only_delays_requests_lasts_until_the_first_response() {
     let results = measure(&recorded);
     let rto = rto(&results, 1);
     assert!(!rto.below_resolution);
-    near(rto.first_success_ms, 190.0, 0.001);
-    near(rto.first_write_ms, 190.0, 0.001);
+    assert_near(rto.first_success_ms, 190.0, 0.001);
+    assert_near(rto.first_write_ms, 190.0, 0.001);
 }
 
 #[test]
@@ -83,8 +83,8 @@ fn a_fault_that_broke_nothing_is_below_the_resolution() {
 fn election_phases_come_from_the_samples() {
     let results = clean();
     for (id, detect) in [(1, 800.0), (3, 1_100.0), (5, 3_600.0)] {
-        near(rto(results, id).detect_ms, detect, 50.0);
-        near(rto(results, id).elect_ms, 400.0, 50.0);
+        assert_near(rto(results, id).detect_ms, detect, 50.0);
+        assert_near(rto(results, id).elect_ms, 400.0, 50.0);
     }
     assert_eq!(rto(results, 2).detect_ms, None);
 }
@@ -93,7 +93,7 @@ fn election_phases_come_from_the_samples() {
 fn steady_state_comes_after_the_slow_period_that_follows_an_outage() {
     let results = clean();
     for (id, steady) in [(1, 2_000.0), (3, 2_300.0), (5, 4_800.0)] {
-        near(rto(results, id).steady_ms, steady, 200.0);
+        assert_near(rto(results, id).steady_ms, steady, 200.0);
         assert_eq!(rto(results, id).steady_reason, None);
     }
 }
@@ -108,7 +108,7 @@ fn rejoin_counts_from_the_heal_until_the_slowest_hit_node_caught_up() {
         (4, 1_000.0),
         (5, 1_200.0),
     ] {
-        near(rto(results, id).rejoin_ms, rejoin, 50.0);
+        assert_near(rto(results, id).rejoin_ms, rejoin, 50.0);
     }
 }
 
@@ -209,12 +209,12 @@ fn a_wiped_server_counts_its_snapshots_from_zero() {
 #[test]
 fn a_per_process_counter_is_not_offset_by_an_earlier_process() {
     let mut recorded = specimen::recorded();
-    let cut = recorded.faults.iter().find(|record| record.fault == 4);
-    let cut = cut.unwrap().time;
+    let cutoff = recorded.faults.iter().find(|record| record.fault == 4);
+    let cutoff = cutoff.unwrap().time;
     for sample in &mut recorded.samples {
         let counted = sample.status.snapshots_installed_total.unwrap_or_default();
         // An earlier process of this server also received one. The current process reports no count before its first.
-        sample.status.snapshots_installed = if sample.time < cut / 2 {
+        sample.status.snapshots_installed = if sample.time < cutoff / 2 {
             Some(1)
         } else {
             Some(counted).filter(|counted| *counted > 0)
@@ -339,8 +339,8 @@ fn distributions_cover_the_faults_that_count_toward_the_rto() {
     let results = clean();
     assert_eq!((results.rto.due, results.rto.measured), (3, 3));
     assert_eq!(results.rto.all.first_success.n, 3);
-    near(results.rto.all.first_success.p50_ms, 1_501.0, 0.001);
-    near(results.rto.all.first_success.max_ms, 4_001.0, 0.001);
+    assert_near(results.rto.all.first_success.p50_ms, 1_501.0, 0.001);
+    assert_near(results.rto.all.first_success.max_ms, 4_001.0, 0.001);
     assert_eq!(results.rto.by_kind["kill"].first_success.n, 2);
     assert_eq!(results.rto.by_kind["pause"].first_success.n, 0);
     assert_eq!(results.rto.all.rejoin.n, 5);
@@ -359,7 +359,7 @@ fn the_clean_run_passes_every_gate_and_is_valid() {
 }
 
 /// Modifies the run, and asserts that this gate fails and that the verdict is unknown.
-fn stopped_by(gate: &str, change: impl FnOnce(&mut Recorded)) -> Gate {
+fn assert_gate_fails(gate: &str, change: impl FnOnce(&mut Recorded)) -> Gate {
     let mut recorded = specimen::recorded();
     change(&mut recorded);
     let results = measure(&recorded);
@@ -371,18 +371,18 @@ fn stopped_by(gate: &str, change: impl FnOnce(&mut Recorded)) -> Gate {
 
 #[test]
 fn too_few_operations_are_unknown() {
-    let gate = stopped_by("enough-operations", |run| run.history.events.clear());
+    let gate = assert_gate_fails("enough-operations", |run| run.history.events.clear());
     assert!(gate.reason.contains("0 operations"), "{}", gate.reason);
 }
 
 #[test]
 fn a_run_without_its_requested_faults_is_unknown() {
-    let gate = stopped_by("faults-injected", |run| run.faults.clear());
+    let gate = assert_gate_fails("faults-injected", |run| run.faults.clear());
     assert_eq!(gate.reason, "0 of 5 faults asked for took effect");
 }
 
 /// Makes the injection of the second fault fail with this error.
-fn fails(run: &mut Recorded, error: &str) {
+fn fail_second_fault(run: &mut Recorded, error: &str) {
     run.faults
         .retain(|r| r.fault != 2 || r.step == Step::Intend);
     let mut failed = run.faults.iter().find(|r| r.fault == 2).unwrap().clone();
@@ -394,15 +394,15 @@ fn fails(run: &mut Recorded, error: &str) {
 #[test]
 fn a_fault_cancelled_by_the_end_of_the_run_does_not_fail_the_gate() {
     let mut run = specimen::recorded();
-    fails(&mut run, RUN_STOPPED);
+    fail_second_fault(&mut run, RUN_STOPPED);
     let gate = &measure(&run).gates["every-fault-effective"];
     assert!(gate.passed, "{}", gate.reason);
 }
 
 #[test]
 fn a_fault_without_effect_is_unknown_and_named() {
-    let gate = stopped_by("every-fault-effective", |run| {
-        fails(run, "the process still runs");
+    let gate = assert_gate_fails("every-fault-effective", |run| {
+        fail_second_fault(run, "the process still runs");
     });
     assert_eq!(
         gate.reason,
@@ -412,7 +412,7 @@ fn a_fault_without_effect_is_unknown_and_named() {
 
 #[test]
 fn a_fault_that_was_not_healed_is_unknown() {
-    stopped_by("every-fault-healed", |run| {
+    assert_gate_fails("every-fault-healed", |run| {
         run.faults
             .retain(|r| r.fault != 5 || r.step != Step::Healed);
     });
@@ -420,7 +420,7 @@ fn a_fault_that_was_not_healed_is_unknown() {
 
 #[test]
 fn a_lag_that_ended_without_a_snapshot_is_unknown() {
-    stopped_by("lag-installs-snapshot", |run| {
+    assert_gate_fails("lag-installs-snapshot", |run| {
         for sample in &mut run.samples {
             sample.status.snapshots_installed = Some(0);
             sample.status.snapshots_installed_total = Some(0);
@@ -430,11 +430,11 @@ fn a_lag_that_ended_without_a_snapshot_is_unknown() {
 
 #[test]
 fn a_checker_that_did_not_run_is_unknown() {
-    let gate = stopped_by("checkers-ran", |run| {
+    let gate = assert_gate_fails("checkers-ran", |run| {
         run.verdicts.remove("ledger");
     });
     assert_eq!(gate.reason, "ledger did not run");
-    let gate = stopped_by("checkers-ran", |run| {
+    let gate = assert_gate_fails("checkers-ran", |run| {
         run.verdicts.clear();
         run.run.expected_checks.clear();
     });
@@ -443,12 +443,12 @@ fn a_checker_that_did_not_run_is_unknown() {
 
 #[test]
 fn a_run_without_probes_is_unknown() {
-    stopped_by("probes-recorded", |run| run.probes.clear());
+    assert_gate_fails("probes-recorded", |run| run.probes.clear());
 }
 
 #[test]
 fn an_unobserved_recovery_is_unknown() {
-    stopped_by("recovery-observed", |run| {
+    assert_gate_fails("recovery-observed", |run| {
         run.probes.retain(|probe| probe.intended < 50_000 * MS);
     });
 }
@@ -516,15 +516,15 @@ fn the_timeline_of_a_fault_has_every_milestone_with_a_time_or_a_reason() {
         }
     }
     assert_eq!(at(1, MilestoneKind::Effective).at_ms, Some(0.0));
-    near(at(1, MilestoneKind::FirstFailed).at_ms, 0.0, 25.0);
-    near(at(1, MilestoneKind::Detected).at_ms, 800.0, 50.0);
-    near(at(1, MilestoneKind::Elected).at_ms, 1_200.0, 50.0);
-    near(at(3, MilestoneKind::FirstOkNew).at_ms, 1_501.0, 0.001);
-    near(at(3, MilestoneKind::FirstOkKept).at_ms, 1_701.0, 0.001);
-    near(at(1, MilestoneKind::Healed).at_ms, 4_300.0, 0.001);
-    near(at(1, MilestoneKind::Rejoined).at_ms, 5_000.0, 50.0);
+    assert_near(at(1, MilestoneKind::FirstFailed).at_ms, 0.0, 25.0);
+    assert_near(at(1, MilestoneKind::Detected).at_ms, 800.0, 50.0);
+    assert_near(at(1, MilestoneKind::Elected).at_ms, 1_200.0, 50.0);
+    assert_near(at(3, MilestoneKind::FirstOkNew).at_ms, 1_501.0, 0.001);
+    assert_near(at(3, MilestoneKind::FirstOkKept).at_ms, 1_701.0, 0.001);
+    assert_near(at(1, MilestoneKind::Healed).at_ms, 4_300.0, 0.001);
+    assert_near(at(1, MilestoneKind::Rejoined).at_ms, 5_000.0, 50.0);
     // Requests are slower for 800 ms after the outage, which delays the recovery of throughput and p99.
-    near(at(1, MilestoneKind::ThroughputBack).at_ms, 1_950.0, 150.0);
+    assert_near(at(1, MilestoneKind::ThroughputBack).at_ms, 1_950.0, 150.0);
     let ordered = |id| {
         let time = |moment| at(id, moment).at_ms.unwrap();
         time(MilestoneKind::ThroughputBack) <= time(MilestoneKind::P99Back)
@@ -562,14 +562,14 @@ fn a_burst_after_an_outage_does_not_mask_it() {
     recorded.history.events.extend(added);
     recorded.history.events.sort_by_key(|event| event.time);
     let results = measure(&recorded);
-    let served = (outage.end - outage.start) as f64 / 1e6;
+    let outage_ms = (outage.end - outage.start) as f64 / 1e6;
     let timeline = &rto(&results, 1).timeline;
-    let back = timeline
+    let recovered_ms = timeline
         .iter()
         .find(|m| m.moment == MilestoneKind::ThroughputBack);
-    let back = back.and_then(|milestone| milestone.at_ms).unwrap();
-    assert!(back >= served && back < served + 150.0, "{back}");
-    assert!(rto(&results, 1).steady_ms.unwrap() >= served);
+    let recovered_ms = recovered_ms.and_then(|milestone| milestone.at_ms).unwrap();
+    assert!(recovered_ms >= outage_ms && recovered_ms < outage_ms + 150.0, "{recovered_ms}");
+    assert!(rto(&results, 1).steady_ms.unwrap() >= outage_ms);
 }
 
 #[test]
@@ -577,10 +577,10 @@ fn a_censored_recovery_counts_as_longer_than_completed_ones() {
     let results = measure(&with_an_early_fault());
     let first = &results.rto.all.first_success;
     assert_eq!((first.n, first.cut_off), (3, 1));
-    near(first.p50_ms, 4_001.0, 0.001);
+    assert_near(first.p50_ms, 4_001.0, 0.001);
     assert_eq!((first.p95_ms, first.max_ms), (None, None));
     // One recovery took 4 s, which is a lower bound on the longest.
-    near(first.p95_at_least_ms, 4_001.0, 0.001);
+    assert_near(first.p95_at_least_ms, 4_001.0, 0.001);
     // The time to steady state after the first fault is censored too.
     assert_eq!(results.rto.all.steady.cut_off, 1);
     assert_eq!(results.rto.all.steady.p95_ms, None);
@@ -629,7 +629,7 @@ fn a_node_that_had_not_caught_up_is_not_left_out() {
     let rejoin = measure(&recorded).rto.all.rejoin;
     assert_eq!((rejoin.n, rejoin.cut_off, rejoin.max_ms), (5, 1, None));
     // The bound extends to the end of the run, at 63 s.
-    near(rejoin.max_at_least_ms, 17_000.0, 0.001);
+    assert_near(rejoin.max_at_least_ms, 17_000.0, 0.001);
 }
 
 #[test]
@@ -649,7 +649,7 @@ fn operations_per_second_are_those_of_the_load_alone() {
     let mut recorded = specimen::recorded();
     let before = recorded.history.events.len();
     // Add as many final reads as there were operations under load, all within one second.
-    let late = recorded
+    let final_reads = recorded
         .history
         .events
         .clone()
@@ -659,7 +659,7 @@ fn operations_per_second_are_those_of_the_load_alone() {
             event.time = recorded.marks.finale_start + event.time / 100;
             event
         });
-    recorded.history.events.extend(late.collect::<Vec<_>>());
+    recorded.history.events.extend(final_reads.collect::<Vec<_>>());
     let results = measure(&recorded);
     assert_eq!(recorded.history.events.len(), 2 * before);
     assert_eq!(results.ops.ok, 2 * clean().ops.ok);
@@ -682,11 +682,11 @@ fn latencies_of_probes_are_those_of_the_load_alone() {
 #[test]
 fn an_interrupted_run_is_measured_up_to_its_last_record() {
     let mut recorded = specimen::recorded();
-    let cut = 31_000 * MS;
-    recorded.history.events.retain(|event| event.time < cut);
-    recorded.probes.retain(|probe| probe.done < cut);
-    recorded.samples.retain(|sample| sample.time < cut);
-    recorded.faults.retain(|record| record.time < cut);
+    let cutoff = 31_000 * MS;
+    recorded.history.events.retain(|event| event.time < cutoff);
+    recorded.probes.retain(|probe| probe.done < cutoff);
+    recorded.samples.retain(|sample| sample.time < cutoff);
+    recorded.faults.retain(|record| record.time < cutoff);
     let start = recorded.marks.load_start;
     for load_start in [start, 0] {
         recorded.marks = results::Marks {
@@ -694,11 +694,11 @@ fn an_interrupted_run_is_measured_up_to_its_last_record() {
             ..results::Marks::default()
         };
         recorded.complete_marks();
-        assert!(recorded.marks.end > 30_900 * MS && recorded.marks.end < cut);
+        assert!(recorded.marks.end > 30_900 * MS && recorded.marks.end < cutoff);
         assert_eq!(recorded.marks.load_end, recorded.marks.end);
         let results = measure(&recorded);
         assert!(results.availability.service.probes > 10_000);
-        near(rto(&results, 1).first_success_ms, 1_201.0, 0.001);
+        assert_near(rto(&results, 1).first_success_ms, 1_201.0, 0.001);
         assert_eq!(results.rto.all.first_success.n, 2);
     }
     // Existing marks are preserved, even if later ones are missing.
@@ -761,11 +761,11 @@ fn service_is_restored_when_the_only_serving_node_recovers() {
     }
     let results = measure(&recorded);
     let kill = &results.faults[0];
-    let down = kill.heal_ms.unwrap() - kill.effective_ms.unwrap();
+    let downtime_ms = kill.heal_ms.unwrap() - kill.effective_ms.unwrap();
     let rto = rto(&results, 1);
-    near(
+    assert_near(
         rto.first_success_new_ms,
-        down + rto.reconnect_new_ms.unwrap(),
+        downtime_ms + rto.reconnect_new_ms.unwrap(),
         1.0,
     );
 }
@@ -775,7 +775,7 @@ fn an_outage_is_measured_from_the_last_overlapping_fault_that_hit_the_service() 
     for hits_service in [false, true] {
         let mut recorded = specimen::recorded();
         let first = recorded.faults.iter().filter(|record| record.fault == 1);
-        let joining = Vec::from_iter(first.map(|record| FaultRecord {
+        let overlapping = Vec::from_iter(first.map(|record| FaultRecord {
             fault: 6,
             time: record.time + 400 * MS,
             targets: vec!["n5".into()],
@@ -783,7 +783,7 @@ fn an_outage_is_measured_from_the_last_overlapping_fault_that_hit_the_service() 
             hit_majority: hits_service,
             ..record.clone()
         }));
-        recorded.faults.extend(joining);
+        recorded.faults.extend(overlapping);
         recorded.faults.sort_by_key(|record| record.time);
         let results = measure(&recorded);
         assert_eq!(fault(&results, 1).together, [6]);
@@ -795,6 +795,6 @@ fn an_outage_is_measured_from_the_last_overlapping_fault_that_hit_the_service() 
         } else {
             (1, 1_201.0)
         };
-        near(rto(&results, id).first_success_ms, ms, 0.001);
+        assert_near(rto(&results, id).first_success_ms, ms, 0.001);
     }
 }

@@ -9,13 +9,13 @@ use specimen::MS;
 #[test]
 fn onset_is_reported_by_kind_of_fault() {
     let mut recorded = specimen::recorded();
-    let ordered = |records: &mut Vec<FaultRecord>, id: u32, earlier_ms: u64| {
+    let move_intent_earlier = |records: &mut Vec<FaultRecord>, id: u32, earlier_ms: u64| {
         let mut steps = records.iter_mut();
-        let order = steps.find(|record| record.fault == id && record.step == Step::Intend);
-        order.unwrap().time -= earlier_ms * MS;
+        let intent = steps.find(|record| record.fault == id && record.step == Step::Intend);
+        intent.unwrap().time -= earlier_ms * MS;
     };
     // Every fault takes 12 ms. Make the second kill take 30 ms longer.
-    ordered(&mut recorded.faults, 5, 30);
+    move_intent_earlier(&mut recorded.faults, 5, 30);
     let results = measure(&recorded);
     let kill = &results.onset["kill"];
     assert_eq!((kill.took.n, kill.unknown), (2, 0));
@@ -30,10 +30,10 @@ fn onset_is_reported_by_kind_of_fault() {
 #[test]
 fn onset_is_unknown_not_zero_without_an_intent_record() {
     let mut recorded = specimen::recorded();
-    let orders = |record: &FaultRecord| record.step == Step::Intend;
+    let is_intent = |record: &FaultRecord| record.step == Step::Intend;
     recorded
         .faults
-        .retain(|record| !orders(record) || ![1, 2].contains(&record.fault));
+        .retain(|record| !is_intent(record) || ![1, 2].contains(&record.fault));
     let results = measure(&recorded);
     let (kill, pause) = (&results.onset["kill"], &results.onset["pause"]);
     assert_eq!((kill.took.n, kill.unknown), (1, 1));

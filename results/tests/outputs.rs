@@ -103,8 +103,8 @@ fn colour_is_used_only_when_asked_for() {
 #[test]
 fn the_page_loads_nothing_from_anywhere_and_stays_small() {
     let page = page(&specimen::recorded());
-    for outside in ["http://", "https://", "src=", "url(", "@import", "<link"] {
-        assert!(!page.contains(outside), "{outside}");
+    for forbidden in ["http://", "https://", "src=", "url(", "@import", "<link"] {
+        assert!(!page.contains(forbidden), "{forbidden}");
     }
     assert!(page.len() < 1_000_000, "{} bytes", page.len());
     assert!(page.contains("default-src 'none'"));

@@ -36,31 +36,31 @@ pub fn repeated(short: &Recorded, times: u64) -> Recorded {
     long.run.faults_asked = (u64::from(short.run.faults_asked) * times) as u32;
     long.history.header = short.history.header.clone();
     for n in 0..times {
-        let later = n * length;
-        let within = |time: &u64| *time < short.marks.load_end || n + 1 == times;
-        for event in short.history.events.iter().filter(|e| within(&e.time)) {
+        let time_offset = n * length;
+        let is_included = |time: &u64| *time < short.marks.load_end || n + 1 == times;
+        for event in short.history.events.iter().filter(|e| is_included(&e.time)) {
             let mut event = event.clone();
             event.index = long.history.events.len() as u64;
-            event.time += later;
+            event.time += time_offset;
             event.process = ProcessId(event.process.0 + n * 1_000_000);
             long.history.events.push(event);
         }
         for record in &short.faults {
             let mut record = record.clone();
-            record.time += later;
+            record.time += time_offset;
             record.fault += n as u32 * faults;
             long.faults.push(record);
         }
-        for probe in short.probes.iter().filter(|probe| within(&probe.intended)) {
+        for probe in short.probes.iter().filter(|probe| is_included(&probe.intended)) {
             let mut probe = probe.clone();
-            probe.intended += later;
-            probe.sent += later;
-            probe.done += later;
+            probe.intended += time_offset;
+            probe.sent += time_offset;
+            probe.done += time_offset;
             long.probes.push(probe);
         }
-        for sample in short.samples.iter().filter(|sample| within(&sample.time)) {
+        for sample in short.samples.iter().filter(|sample| is_included(&sample.time)) {
             let mut sample = sample.clone();
-            sample.time += later;
+            sample.time += time_offset;
             let status = &mut sample.status;
             status.term += n * term;
             status.commit = status.commit.map(|commit| commit + n * index);

@@ -21,14 +21,14 @@ use std::collections::BTreeMap;
 pub const MS: u64 = 1_000_000;
 const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
 
-struct Known {
+struct FaultSpec {
     kind: &'static str,
     variant: &'static str,
     targets: &'static [&'static str],
     leader: &'static str,
     hit: (bool, bool),
     t0: u64,
-    /// Length of the outage on new and on kept connections. 0 means no outage.
+    /// Length of the outage in milliseconds, on new and on persistent connections. 0 means no outage.
     back: (u64, u64),
     heal: u64,
     /// Time from the start of the heal until it is confirmed.
@@ -37,8 +37,8 @@ struct Known {
     proof: &'static str,
 }
 
-const FAULTS: [Known; 5] = [
-    Known {
+const FAULTS: [FaultSpec; 5] = [
+    FaultSpec {
         kind: "kill",
         variant: "leader",
         targets: &["n1"],
@@ -51,7 +51,7 @@ const FAULTS: [Known; 5] = [
         caught_up: 1_000,
         proof: r#"{"pid":4711,"gone":true}"#,
     },
-    Known {
+    FaultSpec {
         kind: "pause",
         variant: "follower",
         targets: &["n3"],
@@ -64,7 +64,7 @@ const FAULTS: [Known; 5] = [
         caught_up: 400,
         proof: r#"{"pid":4713,"state":"stopped"}"#,
     },
-    Known {
+    FaultSpec {
         kind: "partition",
         variant: "leader-alone",
         targets: &["n2"],
@@ -77,7 +77,7 @@ const FAULTS: [Known; 5] = [
         caught_up: 600,
         proof: r#"{"links_cut":8,"packets_dropped":412,"probe_passed":false}"#,
     },
-    Known {
+    FaultSpec {
         kind: "lag",
         variant: "",
         targets: &["n5"],
@@ -90,7 +90,7 @@ const FAULTS: [Known; 5] = [
         caught_up: 1_000,
         proof: r#"{"follower_last_index":76000,"leader_first_index":77501}"#,
     },
-    Known {
+    FaultSpec {
         kind: "kill",
         variant: "majority",
         targets: &["n1", "n2", "n3"],
@@ -212,28 +212,28 @@ fn run() -> Run {
 
 fn faults() -> Vec<FaultRecord> {
     let mut records = Vec::new();
-    for (n, known) in FAULTS.iter().enumerate() {
-        let heal = known.t0 + known.heal;
+    for (n, spec) in FAULTS.iter().enumerate() {
+        let heal = spec.t0 + spec.heal;
         let steps = [
-            (Step::Intend, known.t0 - 12),
-            (Step::Effective, known.t0),
+            (Step::Intend, spec.t0 - 12),
+            (Step::Effective, spec.t0),
             (Step::Heal, heal),
-            (Step::Healed, heal + known.healed),
+            (Step::Healed, heal + spec.healed),
         ];
         for (step, time) in steps {
             records.push(FaultRecord {
                 fault: n as u32 + 1,
                 step,
                 time: time * MS,
-                kind: known.kind.into(),
+                kind: spec.kind.into(),
                 traits: None,
-                variant: known.variant.into(),
-                targets: known.targets.iter().map(|t| t.to_string()).collect(),
-                leader: Some(known.leader.into()),
-                hit_leader: step == Step::Effective && known.hit.0,
-                hit_majority: step == Step::Effective && known.hit.1,
+                variant: spec.variant.into(),
+                targets: spec.targets.iter().map(|t| t.to_string()).collect(),
+                leader: Some(spec.leader.into()),
+                hit_leader: step == Step::Effective && spec.hit.0,
+                hit_majority: step == Step::Effective && spec.hit.1,
                 proof: match step {
-                    Step::Effective => serde_json::from_str(known.proof).unwrap(),
+                    Step::Effective => serde_json::from_str(spec.proof).unwrap(),
                     _ => Default::default(),
                 },
                 error: None,
@@ -245,22 +245,22 @@ fn faults() -> Vec<FaultRecord> {
 
 /// Returns the end of the outage, if this kind of connection has one at this time.
 fn outage_end(time: u64, connection: Connection) -> Option<u64> {
-    FAULTS.iter().find_map(|known| {
+    FAULTS.iter().find_map(|spec| {
         let back = match connection {
-            Connection::New => known.back.0,
-            Connection::Kept => known.back.1,
+            Connection::New => spec.back.0,
+            Connection::Kept => spec.back.1,
         };
-        (known.t0..known.t0 + back)
+        (spec.t0..spec.t0 + back)
             .contains(&time)
-            .then_some(known.t0 + back)
+            .then_some(spec.t0 + back)
     })
 }
 
 /// Returns the fault that keeps this node from responding at this time.
-fn hit_by(node: &str, time: u64) -> Option<&'static Known> {
-    FAULTS.iter().find(|known| {
-        let until = known.t0 + known.heal + known.healed;
-        known.kind != "lag" && known.targets.contains(&node) && (known.t0..until).contains(&time)
+fn hit_by(node: &str, time: u64) -> Option<&'static FaultSpec> {
+    FAULTS.iter().find(|spec| {
+        let until = spec.t0 + spec.heal + spec.healed;
+        spec.kind != "lag" && spec.targets.contains(&node) && (spec.t0..until).contains(&time)
     })
 }
 
@@ -271,7 +271,7 @@ fn probes() -> Vec<Probe> {
             for (count, time) in (1_000..62_000).step_by(20).enumerate() {
                 let at = time + 2 * n as u64 + offset;
                 let (took, error) = match (hit_by(node, at), outage_end(at, connection)) {
-                    (Some(known), _) if known.kind == "kill" => (1, Some("connect: refused")),
+                    (Some(spec), _) if spec.kind == "kill" => (1, Some("connect: refused")),
                     (Some(_), _) => (300, Some("timeout")),
                     (None, Some(back)) if back - at < 300 => (back - at + 1, None),
                     (None, Some(_)) => (300, Some("timeout")),
@@ -315,13 +315,13 @@ fn samples() -> Vec<Sample> {
                 continue;
             }
             // The fault is detected 400 ms before the outage ends. Until then, all servers report the old leader.
-            let noticed = outage.is_some_and(|back| time + 400 >= back);
-            let lagging = FAULTS.iter().rev().find(|known| {
-                known.targets.contains(&node)
-                    && (known.t0..known.t0 + known.heal + known.caught_up).contains(&time)
+            let is_detected = outage.is_some_and(|back| time + 400 >= back);
+            let lagging = FAULTS.iter().rev().find(|spec| {
+                spec.targets.contains(&node)
+                    && (spec.t0..spec.t0 + spec.heal + spec.caught_up).contains(&time)
             });
             let applied = match lagging {
-                Some(known) => 2 * known.t0,
+                Some(spec) => 2 * spec.t0,
                 None => commit,
             };
             let restarted = FAULTS
@@ -329,18 +329,18 @@ fn samples() -> Vec<Sample> {
                 .rev()
                 .find(|k| k.kind == "kill" && k.targets.contains(&node) && time >= k.t0 + k.heal);
             // Counters reset when the server restarts.
-            let own = restarted.map_or(time, |k| time - k.t0 - k.heal);
+            let since_start_ms = restarted.map_or(time, |k| time - k.t0 - k.heal);
             let lag = &FAULTS[3];
             let installed =
                 u64::from(node == "n5" && time >= lag.t0 + lag.heal + lag.caught_up / 2);
             let status = ServerStatus {
                 role: match () {
-                    () if noticed && node == "n4" => "candidate".into(),
+                    () if is_detected && node == "n4" => "candidate".into(),
                     () if outage.is_none() && node == leader => "leader".into(),
                     () => "follower".into(),
                 },
-                term: if noticed { term + 1 } else { term },
-                leader: (!noticed).then(|| leader.to_owned()),
+                term: if is_detected { term + 1 } else { term },
+                leader: (!is_detected).then(|| leader.to_owned()),
                 commit: Some(applied),
                 applied: Some(applied),
                 first_index: Some(commit.saturating_sub(2_000)),
@@ -355,9 +355,9 @@ fn samples() -> Vec<Sample> {
                 // There is a checkpoint every 1,000 entries. Ten small files are merged into one, and ten of those into
                 // a full one.
                 checkpoint_chain: 1 + commit / 1_000 % 10 + commit / 10_000 % 10,
-                checkpoints_written: Some(own / 500),
-                checkpoint_bytes_written: own / 500 * 1_540_000,
-                checkpoint_bytes_changed: own / 500 * 700_000,
+                checkpoints_written: Some(since_start_ms / 500),
+                checkpoint_bytes_written: since_start_ms / 500 * 1_540_000,
+                checkpoint_bytes_changed: since_start_ms / 500 * 700_000,
                 checkpoint_longest_pause_us: 31.5,
                 voters: NODES.map(str::to_owned).to_vec(),
                 recovery_ms: match restarted {
@@ -379,7 +379,7 @@ fn samples() -> Vec<Sample> {
                     ]),
                     None => BTreeMap::new(),
                 },
-                uptime_ms: own,
+                uptime_ms: since_start_ms,
                 ..ServerStatus::default()
             };
             samples.push(Sample {
@@ -403,12 +403,12 @@ fn sample(time: u64, node: &str) -> Sample {
 /// Returns the events of twenty clients with about 130 operations/s each, which slow down for a while after an outage.
 fn events() -> Vec<Event> {
     let mut events: Vec<(u64, u64, Phase, Op)> = Vec::new();
-    let mut noise = Noise(7);
+    let mut rng = Lcg(7);
     for client in 0..20u64 {
         let mut process = client;
         let mut at = 1_000 * MS + client * 300_000;
         while at < 60_000 * MS {
-            let op = match noise.below(4) {
+            let op = match rng.below(4) {
                 0 | 1 => Op::Read { key: 1.into() },
                 2 => Op::Write {
                     key: 1.into(),
@@ -420,22 +420,22 @@ fn events() -> Vec<Event> {
                     to: 6.into(),
                 },
             };
-            let settle = FAULTS
+            let is_settling = FAULTS
                 .iter()
                 .filter(|k| k.back.0 > 0)
                 .any(|k| (k.t0 + k.back.0..k.t0 + k.back.0 + 800).contains(&(at / MS)));
-            let tail = if noise.below(30) == 0 { 4_000_000 } else { 0 };
-            let usual =
-                1_200_000 + noise.below(1_500_000) + tail + if settle { 9_000_000 } else { 0 };
+            let tail = if rng.below(30) == 0 { 4_000_000 } else { 0 };
+            let latency =
+                1_200_000 + rng.below(1_500_000) + tail + if is_settling { 9_000_000 } else { 0 };
             let outage = outage_end(at / MS, Connection::New);
             let done = match outage {
                 Some(back) if back * MS - at >= 300 * MS => at + 300 * MS,
-                Some(back) => back * MS + usual,
-                None => at + usual,
+                Some(back) => back * MS + latency,
+                None => at + latency,
             };
             let phase = match outage {
                 Some(back) if back * MS - at >= 300 * MS => Phase::Info(Reason::new("timeout")),
-                _ if matches!(op, Op::Cas { .. }) && noise.below(3) == 0 => {
+                _ if matches!(op, Op::Cas { .. }) && rng.below(3) == 0 => {
                     Phase::Fail(Reason::new("cas-mismatch"))
                 }
                 _ => Phase::Ok(match op {
@@ -449,7 +449,7 @@ fn events() -> Vec<Event> {
             if crashed {
                 process += 20;
             }
-            at = done + 5_000_000 + noise.below(1_000_000);
+            at = done + 5_000_000 + rng.below(1_000_000);
         }
     }
     events.sort_by_key(|(time, ..)| *time);
@@ -467,9 +467,9 @@ fn events() -> Vec<Event> {
 }
 
 /// A small deterministic random number generator, so that the run is the same on every machine.
-struct Noise(u64);
+struct Lcg(u64);
 
-impl Noise {
+impl Lcg {
     fn below(&mut self, limit: u64) -> u64 {
         self.0 = self
             .0

@@ -179,7 +179,7 @@ pub fn lost_element() -> Case {
     present.retain(|n| *n != 6);
     script.at(300, 2, Phase::Invoke, all());
     script.at(305, 2, Phase::Ok(Ret::List(present)), all());
-    script.checked_by("lost-element", "set-full", vec![Box::new(Lost)])
+    script.checked_by("lost-element", "set-full", vec![Box::new(LostElementChecker)])
 }
 
 pub fn unbalanced_bank() -> Case {
@@ -204,7 +204,7 @@ pub fn unbalanced_bank() -> Case {
     script.at(29, 2, done(), transfer(0, 1, 5));
     script.at(40, 3, Phase::Invoke, all());
     script.at(41, 3, balances([45, 35, 20]), all());
-    script.checked_by("unbalanced-bank", "bank", vec![Box::new(Total)])
+    script.checked_by("unbalanced-bank", "bank", vec![Box::new(BankTotalChecker)])
 }
 
 /// A builder for a history, which keeps events in the order in which they are added.
@@ -262,7 +262,7 @@ impl Script {
     }
 
     fn transactions(self, name: &'static str, anomaly: Json) -> Case {
-        let checker = Cycle(anomaly);
+        let checker = FixedAnomalyChecker(anomaly);
         self.checked_by(name, "list-append", vec![Box::new(checker)])
     }
 
@@ -286,9 +286,9 @@ impl Script {
 }
 
 /// A checker that reports an added element that is missing from a later read.
-struct Lost;
+struct LostElementChecker;
 
-impl Checker for Lost {
+impl Checker for LostElementChecker {
     fn name(&self) -> &'static str {
         "set-full"
     }
@@ -318,9 +318,9 @@ impl Checker for Lost {
 }
 
 /// A checker that requires the balances to add up to 100.
-struct Total;
+struct BankTotalChecker;
 
-impl Checker for Total {
+impl Checker for BankTotalChecker {
     fn name(&self) -> &'static str {
         "bank"
     }
@@ -351,9 +351,9 @@ impl Checker for Total {
 }
 
 /// A checker that reports one fixed anomaly if the history contains it.
-struct Cycle(Json);
+struct FixedAnomalyChecker(Json);
 
-impl Checker for Cycle {
+impl Checker for FixedAnomalyChecker {
     fn name(&self) -> &'static str {
         "list-append"
     }

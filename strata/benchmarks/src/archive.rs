@@ -52,8 +52,8 @@ impl Archive {
             "archive": self.archive.as_deref().unwrap_or("a folder"),
         };
         let mut report = Report::new("archive", facts);
-        let own = scratch.path().join("archive").display().to_string();
-        let url = self.archive.as_deref().unwrap_or(&own);
+        let default_url = scratch.path().join("archive").display().to_string();
+        let url = self.archive.as_deref().unwrap_or(&default_url);
         let objects = location::open(url, true)?;
         let changed = self.fill(objects.clone(), &mut report)?;
         report.result("bytes archived per changed page byte", changed);
@@ -65,12 +65,12 @@ impl Archive {
             for at in if repeat % 2 == 0 { [0, 1] } else { [1, 0] } {
                 let what = ["download", "restore"][at];
                 let dir = scratch.path().join(format!("{what}-{repeat}"));
-                let began = Instant::now();
+                let started_at = Instant::now();
                 match at {
                     0 => download(objects.as_ref(), &dir)?,
                     _ => restore(objects.as_ref(), &dir)?,
                 }
-                let seconds = began.elapsed().as_secs_f64();
+                let seconds = started_at.elapsed().as_secs_f64();
                 let bytes = read_all(&dir)?;
                 std::fs::remove_dir_all(&dir)?;
                 // The first repetition only warms the cache.
@@ -111,11 +111,11 @@ impl Archive {
                 capture: Box::new(engine.machine.capture()),
                 missing: None,
             };
-            let began = Instant::now();
-            let done = writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
-            let seconds = began.elapsed().as_secs_f64();
-            let ArchiveOutcome::Checkpointed { bytes, .. } = done.outcome else {
-                return Err(unexpected("archive", format!("{:?}", done.outcome)));
+            let started_at = Instant::now();
+            let job_report = writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
+            let seconds = started_at.elapsed().as_secs_f64();
+            let ArchiveOutcome::Checkpointed { bytes, .. } = job_report.outcome else {
+                return Err(unexpected("archive", format!("{:?}", job_report.outcome)));
             };
             record_rate(report, what, bytes, seconds);
             Ok(bytes)
@@ -154,11 +154,11 @@ fn download(objects: &dyn Objects, dir: &Path) -> Result<()> {
 }
 
 fn restore(objects: &dyn Objects, dir: &Path) -> Result<()> {
-    let wanted = RestoreTarget {
+    let target = RestoreTarget {
         cluster: ClusterSelector::Only,
         point: Point::Latest,
         voters: None,
     };
-    restore_dir(objects, &wanted, dir)?;
+    restore_dir(objects, &target, dir)?;
     Ok(())
 }

@@ -35,21 +35,21 @@ impl Capture {
             let mut engine = Engine::filled(mib, self.value_bytes);
             let (mut pauses, mut writes) = (Histogram::new(3)?, Histogram::new(3)?);
             // Hold the previous capture, as a checkpoint in progress would.
-            let mut held = engine.machine.capture();
+            let mut previous_capture = engine.machine.capture();
             for _ in 0..self.captures {
                 for _ in 0..self.writes {
                     let key = engine.random();
                     let index = engine.machine.applied() + 1;
                     let command = engine.command(key);
-                    let began = Instant::now();
+                    let started_at = Instant::now();
                     engine.machine.apply(index, &command);
-                    record(&mut writes, began);
+                    record(&mut writes, started_at);
                 }
-                let began = Instant::now();
+                let started_at = Instant::now();
                 let capture = engine.machine.capture();
                 engine.machine.mark_captured();
-                record(&mut pauses, began);
-                drop(std::mem::replace(&mut held, capture));
+                record(&mut pauses, started_at);
+                drop(std::mem::replace(&mut previous_capture, capture));
             }
             let us = |ns: u64| ns as f64 / 1e3;
             report.run(named! {
@@ -68,7 +68,7 @@ impl Capture {
     }
 }
 
-fn record(histogram: &mut Histogram<u64>, began: Instant) {
+fn record(histogram: &mut Histogram<u64>, started_at: Instant) {
     // Recording cannot fail, because the histogram resizes itself.
-    let _ = histogram.record(began.elapsed().as_nanos() as u64);
+    let _ = histogram.record(started_at.elapsed().as_nanos() as u64);
 }

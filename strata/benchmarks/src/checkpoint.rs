@@ -190,11 +190,11 @@ impl Checkpoint {
             values: state.values.clone(),
             keys: Keys::Anywhere(state.keys),
         };
-        let undisturbed = Duration::from_secs(self.seconds);
+        let baseline_duration = Duration::from_secs(self.seconds);
         let mut running = load.start(4).await?;
         tokio::time::sleep(WARM_UP).await;
         running.next();
-        tokio::time::sleep(undisturbed).await;
+        tokio::time::sleep(baseline_duration).await;
         running.next();
         let (bytes, pause_us) = match server.protocol {
             Protocol::Redis => save_redis(server).await?,
@@ -209,16 +209,16 @@ impl Checkpoint {
             }
         };
         running.next();
-        tokio::time::sleep(undisturbed).await;
+        tokio::time::sleep(baseline_duration).await;
         let phases: Result<[Phase; 4], _> = running.finish().await?.try_into();
         let Ok([_, before, during, after]) = phases else {
             unreachable!("four phases were configured and started");
         };
-        let without_s = (before.elapsed + after.elapsed).as_secs_f64();
-        let without = (before.puts() + after.puts()) as f64 / without_s;
-        let retained = during.puts_per_s() / without;
+        let baseline_s = (before.elapsed + after.elapsed).as_secs_f64();
+        let baseline_rate = (before.puts() + after.puts()) as f64 / baseline_s;
+        let retained = during.puts_per_s() / baseline_rate;
         Ok(named! {
-            "puts/s without": without,
+            "puts/s without": baseline_rate,
             "puts/s during": during.puts_per_s(),
             "retained %": 100.0 * retained,
             "p99 ms without": before.quantile_ms(0.99).max(after.quantile_ms(0.99)),
@@ -246,8 +246,8 @@ async fn fill(mut server: Server, state: &State) -> Result<()> {
 /// Runs BGSAVE, and returns the size of the RDB file and the fork time in microseconds.
 async fn save_redis(server: &Server) -> Result<(u64, Option<f64>)> {
     let mut connection = server.connect().await?;
-    let (busy, status) = (["rdb_bgsave_in_progress"], "rdb_last_bgsave_status");
-    connection.finish("BGSAVE", &busy, status).await?;
+    let (busy_fields, status) = (["rdb_bgsave_in_progress"], "rdb_last_bgsave_status");
+    connection.finish("BGSAVE", &busy_fields, status).await?;
     let rdb = server.data.join("dump.rdb");
     let rdb = std::fs::metadata(&rdb).with_context(|| rdb.display().to_string())?;
     let fork = connection.info("latest_fork_usec").await?;

@@ -62,11 +62,11 @@ impl Engine {
         self.machine.capture();
         self.machine.mark_captured();
         let pages = self.machine.counters().pages;
-        let wanted = ((pages as f64 * percent / 100.0) as u64).clamp(1, pages.max(1));
+        let pages_to_change = ((pages as f64 * percent / 100.0) as u64).clamp(1, pages.max(1));
         // Aim for the middle of each page, estimated from the keys.
         let middle = self.keys / pages.max(1) / 2;
-        for page in 0..wanted {
-            self.put((page * self.keys / wanted + middle) % self.keys);
+        for page in 0..pages_to_change {
+            self.put((page * self.keys / pages_to_change + middle) % self.keys);
         }
     }
 

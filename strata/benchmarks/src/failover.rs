@@ -72,7 +72,7 @@ impl Failover {
         let shards = Layout::even(self.shards as usize);
         let shards = shards.map_err(|error| usage(error.to_string()))?;
         // One key prefix per shard. The space sorts before the first shard boundary.
-        let begins: Vec<String> = [" ".to_owned()]
+        let prefixes: Vec<String> = [" ".to_owned()]
             .into_iter()
             .chain(shards.bounds().to_vec())
             .collect();
@@ -94,11 +94,11 @@ impl Failover {
                     }
                     sync_all(&dir)?;
                 }
-                let (ms, by) = round(&mut servers, settle, &begins).await?;
+                let (ms, acknowledged_by) = round(&mut servers, settle, &prefixes).await?;
                 drop(servers);
                 std::fs::remove_dir_all(&dir)?;
                 report.run(
-                    named! { "system": name, "run": run, "ms to the first write": ms, "by": by },
+                    named! { "system": name, "run": run, "ms to the first write": ms, "by": acknowledged_by },
                 );
             }
         }
@@ -147,7 +147,7 @@ impl Failover {
 async fn round(
     servers: &mut [Server],
     settle: Duration,
-    begins: &[String],
+    prefixes: &[String],
 ) -> Result<(f64, String)> {
     server::start_all(servers, READY_TIMEOUT).await?;
     for server in servers.iter() {
@@ -158,7 +158,7 @@ async fn round(
     tokio::time::sleep(settle).await;
     let leader = until("a leader", READY_TIMEOUT, WRITE_INTERVAL, async || {
         for (at, server) in servers.iter().enumerate() {
-            if leads(server).await? {
+            if is_leader(server).await? {
                 return Ok(Some(at));
             }
         }
@@ -166,11 +166,11 @@ async fn round(
     })
     .await?;
     let mut survivors: Vec<&mut Server> = servers.iter_mut().collect();
-    let killed = survivors.remove(leader).kill();
-    first_writes(&survivors, killed, begins).await
+    let killed_at = survivors.remove(leader).kill();
+    first_writes(&survivors, killed_at, prefixes).await
 }
 
-async fn leads(server: &Server) -> Result<bool> {
+async fn is_leader(server: &Server) -> Result<bool> {
     if server.protocol == Protocol::Strata {
         return Ok(server.status().await?.role == "leader");
     }
@@ -185,33 +185,33 @@ async fn leads(server: &Server) -> Result<bool> {
 /// the last one.
 async fn first_writes(
     survivors: &[&mut Server],
-    killed: Instant,
-    begins: &[String],
+    killed_at: Instant,
+    prefixes: &[String],
 ) -> Result<(f64, String)> {
-    let (done, mut first) = mpsc::unbounded_channel();
-    let mut begun = 0;
-    let mut waited: BTreeSet<&String> = begins.iter().collect();
-    while killed.elapsed() < TIMEOUT {
-        for (begin, server) in waited
+    let (ack_sender, mut acks) = mpsc::unbounded_channel();
+    let mut attempts = 0;
+    let mut pending_prefixes: BTreeSet<&String> = prefixes.iter().collect();
+    while killed_at.elapsed() < TIMEOUT {
+        for (prefix, server) in pending_prefixes
             .iter()
-            .flat_map(|begin| survivors.iter().map(move |to| (begin, to)))
+            .flat_map(|prefix| survivors.iter().map(move |to| (prefix, to)))
         {
-            let (done, name) = (done.clone(), server.name.clone());
+            let (ack_sender, name) = (ack_sender.clone(), server.name.clone());
             let opening = Client::open(server.protocol, server.addr);
-            begun += 1;
-            let (begin, key) = ((*begin).clone(), format!("{begin}after-{begun}"));
+            attempts += 1;
+            let (prefix, key) = ((*prefix).clone(), format!("{prefix}after-{attempts}"));
             tokio::spawn(async move {
                 if let Ok(mut client) = opening.await
                     && client.put(&key, "yes").await.is_ok()
                 {
                     // The receiver is gone once the measurement is complete.
-                    let _ = done.send((begin, killed.elapsed().as_secs_f64() * 1e3, name));
+                    let _ = ack_sender.send((prefix, killed_at.elapsed().as_secs_f64() * 1e3, name));
                 }
             });
         }
         let next = Instant::now() + WRITE_INTERVAL;
-        while let Ok(Some((begin, ms, name))) = timeout_at(next.into(), first.recv()).await {
-            if waited.remove(&begin) && waited.is_empty() {
+        while let Ok(Some((prefix, ms, name))) = timeout_at(next.into(), acks.recv()).await {
+            if pending_prefixes.remove(&prefix) && pending_prefixes.is_empty() {
                 return Ok((ms, name));
             }
         }

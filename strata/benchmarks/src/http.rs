@@ -24,10 +24,10 @@ impl Connection {
             "{method} {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {}\r\n\r\n{body}",
             body.len()
         )?;
-        within(REQUEST_TIMEOUT, self.addr, self.converse()).await
+        within(REQUEST_TIMEOUT, self.addr, self.round_trip()).await
     }
 
-    async fn converse(&mut self) -> std::io::Result<(u16, Vec<u8>)> {
+    async fn round_trip(&mut self) -> std::io::Result<(u16, Vec<u8>)> {
         self.stream.get_mut().write_all(&self.request).await?;
         let mut line = String::new();
         if self.stream.read_line(&mut line).await? == 0 {

@@ -34,7 +34,7 @@ impl Increment {
             let base = engine.machine.applied();
             engine.change(percent);
             let changed = *engine.machine.counters();
-            let began = Instant::now();
+            let started_at = Instant::now();
             let file = engine.checkpoint(&mut checkpoints, Plan { level: 0, base })?;
             let file = file.context("no checkpoint was written, because nothing had changed")?;
             report.run(named! {
@@ -43,7 +43,7 @@ impl Increment {
                 "page bytes": changed.changed_bytes,
                 "file bytes": file.bytes,
                 "ratio": file.bytes as f64 / changed.changed_bytes as f64,
-                "ms": began.elapsed().as_secs_f64() * 1e3,
+                "ms": started_at.elapsed().as_secs_f64() * 1e3,
             });
         }
         report.summarize("file bytes per changed page byte", "ratio");

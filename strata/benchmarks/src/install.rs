@@ -44,7 +44,7 @@ impl Install {
             "MiB": self.mib, "value bytes": self.value_bytes, "window MiB": 4, "break": "once, in the middle",
         };
         let mut report = Report::new("install", facts);
-        let mut again = Samples::default();
+        let mut resent_mib = Samples::default();
         let mut engine = Engine::filled(self.mib, self.value_bytes);
         for (number, &percent) in self.percent.iter().enumerate() {
             let follower = engine.machine.clone();
@@ -52,11 +52,11 @@ impl Install {
             let changed = engine.machine.counters().changed_bytes;
             let dir = scratch.dir(&format!("install{number}"))?;
             let mut pair = Pair::new(&dir, &mut engine.machine, follower)?;
-            let began = Instant::now();
+            let started_at = Instant::now();
             let (sent, resent) = pair.transfer(changed / 2)?;
-            let ms = began.elapsed().as_secs_f64() * 1e3;
+            let ms = started_at.elapsed().as_secs_f64() * 1e3;
             let full = engine.machine.counters().bytes;
-            again.push(resent as f64 / (1 << 20) as f64);
+            resent_mib.push(resent as f64 / (1 << 20) as f64);
             report.run(named! {
                 "changed %": percent,
                 "page bytes": changed,
@@ -72,7 +72,7 @@ impl Install {
             "bytes sent per changed page byte, without the break",
             "per page byte",
         );
-        report.result("MiB sent again after the break", again);
+        report.result("MiB sent again after the break", resent_mib);
         report.note("time includes applying the pages to the state, verifying its root hash and writing the increment");
         Ok(report)
     }

@@ -166,12 +166,12 @@ async fn until<T>(
     pause: Duration,
     mut done: impl AsyncFnMut() -> Result<Option<T>>,
 ) -> Result<T> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         if let Some(value) = done().await? {
             return Ok(value);
         }
-        if began.elapsed() > limit {
+        if started_at.elapsed() > limit {
             bail!("timed out after {limit:?} waiting for {what}");
         }
         tokio::time::sleep(pause).await;

@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-const OVER: usize = usize::MAX;
+const FINISHED: usize = usize::MAX;
 
 #[derive(Clone)]
 pub struct Load {
@@ -34,7 +34,7 @@ pub struct Load {
 pub enum Keys {
     /// Each client cycles through this many keys of its own.
     OfClient(u64),
-    /// Random keys among this many first keys of a [`State`].
+    /// Each put picks a random key among the first `n` keys of a [`State`].
     Anywhere(u64),
 }
 
@@ -78,7 +78,7 @@ pub struct Running {
     phase: Arc<AtomicUsize>,
     phases: Vec<Phase>,
     /// When the current phase began.
-    began: Instant,
+    phase_started_at: Instant,
 }
 
 impl Load {
@@ -91,9 +91,9 @@ impl Load {
             refused: 0,
         };
         let phases = vec![empty; phases];
-        let mut opened: Vec<Client> = Vec::new();
+        let mut connected_clients: Vec<Client> = Vec::new();
         for client in 0..self.clients {
-            let shared = opened.get((client % self.connections) as usize);
+            let shared = connected_clients.get((client % self.connections) as usize);
             let connection = match shared.and_then(Client::share) {
                 Some(connection) => connection,
                 None => {
@@ -101,9 +101,9 @@ impl Load {
                     Client::open(self.protocol, addr).await?
                 }
             };
-            opened.push(connection);
+            connected_clients.push(connection);
         }
-        let writers = (0..).zip(opened).map(|(client, connection)| {
+        let writers = (0..).zip(connected_clients).map(|(client, connection)| {
             let load = self.clone();
             tokio::spawn(load.write(client, connection, phase.clone(), phases.clone()))
         });
@@ -111,7 +111,7 @@ impl Load {
             writers: writers.collect(),
             phase,
             phases,
-            began: Instant::now(),
+            phase_started_at: Instant::now(),
         })
     }
 
@@ -124,7 +124,7 @@ impl Load {
     ) -> Result<Vec<Phase>> {
         let mut random = rand_pcg::Pcg64Mcg::seed_from_u64(client);
         let mut count = 0;
-        while phase.load(Ordering::Relaxed) != OVER {
+        while phase.load(Ordering::Relaxed) != FINISHED {
             let key = match self.keys {
                 Keys::OfClient(keys) => {
                     format!("{}{}", Keys::client_prefix(client), count % keys)
@@ -136,8 +136,8 @@ impl Load {
             let is_refusal = |error: &Error| matches!(error.downcast_ref(), Some(Answer { .. }));
             match (outcome, measured.get_mut(phase.load(Ordering::Relaxed))) {
                 (Err(error), _) if !is_refusal(&error) => return Err(error),
-                (Err(_), Some(now)) => now.refused += 1,
-                (Ok(()), Some(now)) => now
+                (Err(_), Some(current_phase)) => current_phase.refused += 1,
+                (Ok(()), Some(current_phase)) => current_phase
                     .latency
                     .saturating_record(sent.elapsed().as_micros() as u64),
                 (_, None) => {}
@@ -152,17 +152,17 @@ impl Running {
     /// Ends this phase and begins the next.
     pub fn next(&mut self) {
         let ended = self.phase.fetch_add(1, Ordering::Relaxed);
-        self.phases[ended].elapsed = std::mem::replace(&mut self.began, Instant::now()).elapsed();
+        self.phases[ended].elapsed = std::mem::replace(&mut self.phase_started_at, Instant::now()).elapsed();
     }
 
     pub async fn finish(mut self) -> Result<Vec<Phase>> {
         self.next();
-        self.phase.store(OVER, Ordering::Relaxed);
+        self.phase.store(FINISHED, Ordering::Relaxed);
         for writer in self.writers {
             let measured = writer.await.context("a client task failed")??;
-            for (all, own) in self.phases.iter_mut().zip(measured) {
-                all.latency.add(own.latency)?;
-                all.refused += own.refused;
+            for (total, writer_phase) in self.phases.iter_mut().zip(measured) {
+                total.latency.add(writer_phase.latency)?;
+                total.refused += writer_phase.refused;
             }
         }
         Ok(self.phases)

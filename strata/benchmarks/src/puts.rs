@@ -15,11 +15,11 @@ use strata::shards::MAX_SHARDS;
 
 /// Unmeasured time at the start, in which connections are opened and caches and runtimes warm up.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// The same for both systems. etcd requires an election timeout of at least five heartbeats.
+/// Heartbeat interval of both systems. etcd requires an election timeout of at least five heartbeats.
 const HEARTBEAT_MS: u64 = 50;
 const ELECTION_MS: u64 = 300;
 /// Sorts after all keys that are written.
-const END: &str = "z";
+const AFTER_ALL_KEYS: &str = "z";
 
 #[derive(Debug, Args)]
 pub struct Puts {
@@ -125,8 +125,8 @@ impl Puts {
                 snapshot_every: Some(every),
             };
             systems.push(archived("no snapshot", NEVER));
-            let often = humantime::format_duration(every);
-            systems.push(archived(&format!("one every {often}"), every));
+            let interval = humantime::format_duration(every);
+            systems.push(archived(&format!("one every {interval}"), every));
         }
         if self.against.is_some() {
             if self.sync != "always" {
@@ -215,7 +215,7 @@ impl Puts {
         let mut bounds: Vec<String> = bounds.collect();
         // With more shards than clients, some shards stay empty.
         bounds.dedup();
-        let missing = (bounds.len() + 1..shards).map(|shard| format!("{END}{shard:04}"));
+        let missing = (bounds.len() + 1..shards).map(|shard| format!("{AFTER_ALL_KEYS}{shard:04}"));
         bounds.extend(missing);
         bounds.join(",")
     }

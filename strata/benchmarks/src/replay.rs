@@ -35,11 +35,11 @@ pub struct Replay {
 /// Applies the same entries one at a time, as when serving clients, and returns the elapsed seconds.
 fn one_by_one(recovered: Recovered) -> Result<f64> {
     let mut machine = recovered.loaded.machine;
-    let began = Instant::now();
+    let started_at = Instant::now();
     for entry in recovered.restored.entries {
         machine.apply_entry(entry.index, entry.kind, &entry.data)?;
     }
-    Ok(began.elapsed().as_secs_f64())
+    Ok(started_at.elapsed().as_secs_f64())
 }
 
 impl Replay {
@@ -61,25 +61,25 @@ impl Replay {
         self.fill(open(1)?)?;
         let mut ratios = Samples::default();
         for repeat in 0..=self.repeats {
-            let began = Instant::now();
+            let started_at = Instant::now();
             let recovered = open(self.threads)?;
-            let read = began.elapsed().as_secs_f64();
-            let began = Instant::now();
+            let read_s = started_at.elapsed().as_secs_f64();
+            let started_at = Instant::now();
             let replica = replica(recovered)?;
-            let applied = began.elapsed().as_secs_f64();
+            let apply_s = started_at.elapsed().as_secs_f64();
             let replayed = replica.replayed();
             ensure!(
                 replayed == self.entries,
                 "wrong number of replayed entries: {replayed}"
             );
             drop(replica);
-            let singly = one_by_one(open(self.threads)?)?;
+            let one_by_one_s = one_by_one(open(self.threads)?)?;
             if repeat == 0 {
                 continue;
             }
-            ratios.push((read + singly) / (read + applied));
+            ratios.push((read_s + one_by_one_s) / (read_s + apply_s));
             report.run(named! {
-                "read s": read, "apply s": applied, "entries/s": self.entries as f64 / (read + applied), "one by one s": singly,
+                "read s": read_s, "apply s": apply_s, "entries/s": self.entries as f64 / (read_s + apply_s), "one by one s": one_by_one_s,
             });
         }
         report.summarize("entries per second, reading and applying", "entries/s");

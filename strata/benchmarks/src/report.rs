@@ -81,7 +81,7 @@ impl Report {
 
     /// Records one run, and prints it to standard error immediately, because a benchmark takes minutes.
     pub fn run(&mut self, metrics: Named) {
-        eprintln!("{}", in_line(&metrics));
+        eprintln!("{}", format_inline(&metrics));
         self.runs.push(metrics);
     }
 
@@ -146,12 +146,12 @@ impl Report {
             .iter()
             .map(|note| format!("- {note}\n"))
             .collect();
-        let (command, facts) = (self.command, in_line(&self.facts));
+        let (command, facts) = (self.command, format_inline(&self.facts));
         format!("strata bench {command}\n{facts}\n\n{runs}\n{results}{notes}")
     }
 }
 
-fn in_line(named: &Named) -> String {
+fn format_inline(named: &Named) -> String {
     let named = named
         .iter()
         .map(|(name, value)| format!("{name} {}", cell(value)));

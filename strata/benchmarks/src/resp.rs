@@ -66,19 +66,19 @@ impl Connection {
         };
         let mut fields = text.lines().filter_map(|line| line.split_once(':'));
         let value = fields.find(|(name, _)| *name == field);
-        let begin = || text.chars().take(200).collect::<String>();
+        let excerpt = || text.chars().take(200).collect::<String>();
         let (_, value) =
-            value.ok_or_else(|| unexpected(format!("INFO, field {field}"), begin()))?;
+            value.ok_or_else(|| unexpected(format!("INFO, field {field}"), excerpt()))?;
         Ok(value.trim().to_owned())
     }
 
-    /// Starts a background command, waits until the `busy` fields of INFO are 0, and checks that the field `status` is
-    /// `ok`.
-    pub async fn finish(&mut self, command: &str, busy: &[&str], status: &str) -> Result<()> {
+    /// Starts a background command, waits until the INFO fields in `busy_fields` are 0, and checks that the field
+    /// `status` is `ok`.
+    pub async fn finish(&mut self, command: &str, busy_fields: &[&str], status: &str) -> Result<()> {
         self.expect_ok(&[command]).await?;
         let what = format!("{command} to finish");
         until(&what, TIMEOUT, POLL_INTERVAL, async || {
-            for field in busy {
+            for field in busy_fields {
                 if self.info(field).await? != "0" {
                     return Ok(None);
                 }

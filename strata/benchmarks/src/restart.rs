@@ -114,12 +114,12 @@ impl Restart {
                 let dir = scratch.path().join(variant.name());
                 let bytes = read_all(&dir)?;
                 let mut server = self.server(variant, &dir, &state)?;
-                let began = server.restart(&state, self.shards).await?;
-                let seconds = began.elapsed().as_secs_f64();
+                let started_at = server.restart(&state, self.shards).await?;
+                let seconds = started_at.elapsed().as_secs_f64();
                 let loaded = match server.protocol {
                     Protocol::Strata => {
                         server.until_loaded(TIMEOUT).await?;
-                        began.elapsed().as_secs_f64()
+                        started_at.elapsed().as_secs_f64()
                     }
                     _ => seconds,
                 };

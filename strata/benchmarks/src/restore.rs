@@ -53,9 +53,9 @@ impl Restore {
         drop(engine);
         for repeat in 0..=self.repeats {
             for threads in &self.threads {
-                let began = Instant::now();
+                let started_at = Instant::now();
                 let loaded = checkpoints.load(*threads)?;
-                let seconds = began.elapsed().as_secs_f64();
+                let seconds = started_at.elapsed().as_secs_f64();
                 if repeat == 0 {
                     // The first repetition only warms the cache.
                     continue;

@@ -30,8 +30,8 @@ impl Scratch {
     pub fn new(parent: Option<&Path>) -> Result<Self> {
         let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
         let dir = parent.join(format!("strata-bench-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).with_context(about(&dir))?;
-        let dir = dir.canonicalize().with_context(about(&dir))?;
+        std::fs::create_dir_all(&dir).with_context(path_context(&dir))?;
+        let dir = dir.canonicalize().with_context(path_context(&dir))?;
         let mut remover = Command::new("sh");
         remover.args(["-c", REMOVE, "sh"]).arg(&dir);
         // A separate process group keeps Ctrl-C from reaching it.
@@ -48,7 +48,7 @@ impl Scratch {
     /// Creates an empty subdirectory. `name` must not exist yet.
     pub fn dir(&self, name: &str) -> Result<PathBuf> {
         let dir = self.dir.join(name);
-        std::fs::create_dir(&dir).with_context(about(&dir))?;
+        std::fs::create_dir(&dir).with_context(path_context(&dir))?;
         Ok(dir)
     }
 }
@@ -62,14 +62,14 @@ impl Drop for Scratch {
     }
 }
 
-fn about(path: &Path) -> impl Fn() -> String + '_ {
+fn path_context(path: &Path) -> impl Fn() -> String + '_ {
     || path.display().to_string()
 }
 
 fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(dir).with_context(about(dir))?;
+    let entries = std::fs::read_dir(dir).with_context(path_context(dir))?;
     let paths: std::io::Result<_> = entries.map(|entry| Ok(entry?.path())).collect();
-    paths.with_context(about(dir))
+    paths.with_context(path_context(dir))
 }
 
 /// Opens and visits every file under a directory.
@@ -80,7 +80,7 @@ fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> 
         } else {
             File::open(&path)
                 .and_then(&mut *visit)
-                .with_context(about(&path))?
+                .with_context(path_context(&path))?
         }
     }
     Ok(())
@@ -88,13 +88,13 @@ fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> 
 
 /// Copies a directory recursively, so that many runs can start from the same state.
 pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
-    std::fs::create_dir_all(to).with_context(about(to))?;
+    std::fs::create_dir_all(to).with_context(path_context(to))?;
     for source in entries(from)? {
         let target = to.join(source.file_name().unwrap_or_default());
         if source.is_dir() {
             copy_dir(&source, &target)?;
         } else {
-            std::fs::copy(&source, &target).with_context(about(&source))?;
+            std::fs::copy(&source, &target).with_context(path_context(&source))?;
         }
     }
     Ok(())

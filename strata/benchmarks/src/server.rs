@@ -58,21 +58,21 @@ impl Server {
         let log = File::options().create(true).append(true).open(&path);
         let log = log.with_context(|| path.display().to_string())?;
         let command = self.command.stdout(log.try_clone()?).stderr(log);
-        let began = Instant::now();
+        let started_at = Instant::now();
         let child = command.spawn();
         self.child = Some(child.with_context(|| command.get_program().display().to_string())?);
-        Ok(began)
+        Ok(started_at)
     }
 
     /// Sends SIGKILL and waits for the process to exit. Returns the time at which the signal was sent.
     pub fn kill(&mut self) -> Instant {
-        let killed = Instant::now();
+        let killed_at = Instant::now();
         if let Some(mut child) = self.child.take() {
             // The process may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
-        killed
+        killed_at
     }
 
     /// Stops a strata server gracefully, so that it finishes pending work such as truncating the log after a
@@ -116,10 +116,10 @@ impl Server {
 
     /// Starts a server that holds this state, and waits until it serves reads. Returns the start time.
     pub async fn restart(&mut self, state: &State, shards: u64) -> Result<Instant> {
-        let began = self.spawn()?;
+        let started_at = self.spawn()?;
         let read = async |client: &mut Client| state.check_last(client, shards).await;
         self.until_served("read", TIMEOUT, read).await?;
-        Ok(began)
+        Ok(started_at)
     }
 
     /// Retries a request on new connections until it succeeds.
@@ -184,10 +184,10 @@ impl Server {
     /// Makes strata write a checkpoint, or Redis rewrite its append-only file, and waits until it is durable.
     pub async fn checkpoint(&self) -> Result<()> {
         if self.protocol == Protocol::Redis {
-            let busy = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
+            let busy_fields = ["aof_rewrite_in_progress", "aof_rewrite_scheduled"];
             let status = "aof_last_bgrewrite_status";
             let mut redis = self.connect().await?;
-            return redis.finish("BGREWRITEAOF", &busy, status).await;
+            return redis.finish("BGREWRITEAOF", &busy_fields, status).await;
         }
         let before = self.shards().await?;
         let (status, body) = self.request_once("POST", "/admin/checkpoint", "").await?;

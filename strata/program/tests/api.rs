@@ -49,15 +49,15 @@ fn transactions_scans_and_additions_are_served_and_errors_name_the_field() {
     assert_eq!(index(&read), index(&scanned));
 
     // A repeated transaction returns its original result.
-    let once = json!({
+    let session_txn = json!({
         "session": {"client": 1, "sequence": 1},
         "steps": [{"op": "add", "key": "n", "amount": 1}],
     })
     .to_string();
-    let responses = [(); 2].map(|()| server.post("/v1/txn", &once));
+    let responses = [(); 2].map(|()| server.post("/v1/txn", &session_txn));
     assert_eq!(responses[0], responses[1]);
 
-    for (body, expected, named) in [
+    for (body, expected, expected_message) in [
         (json!({"op": "get"}), 400, "missing field `key`"),
         (
             json!({"op": "get", "key": "a", "stael": true}),
@@ -101,7 +101,7 @@ fn transactions_scans_and_additions_are_served_and_errors_name_the_field() {
         assert_eq!(status, expected, "{error}");
         assert_eq!(error["definite"], true, "{error}");
         let message = error["message"].as_str().unwrap();
-        assert!(message.contains(named), "{message}");
+        assert!(message.contains(expected_message), "{message}");
     }
     let (status, error) = server.post("/v1/txn", "{");
     assert_eq!((status, &error["code"]), (400, &json!("bad-request")));

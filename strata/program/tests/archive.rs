@@ -26,7 +26,7 @@ fn run(code: i32, command: &mut Command) -> String {
     message
 }
 
-/// A set of machines. Dropping it loses all of them.
+/// A set of simulated machines. Dropping it kills their servers and deletes their data.
 struct Site {
     running: BTreeMap<u64, Server>,
     url: String,
@@ -44,7 +44,7 @@ impl Site {
         }
     }
 
-    /// Returns new machines after losing a three-server cluster that had archived the key `old`.
+    /// Runs a three-server cluster until it has archived the key `old`, destroys it, and returns empty machines.
     fn after_loss(url: &str) -> Self {
         let mut lost = Self::new(url, 3);
         lost.start(&[1, 2], &[]);
@@ -67,7 +67,7 @@ impl Site {
     }
 
     fn start(&mut self, ids: &[u64], flags: &[&str]) {
-        let often = [
+        let archive_flags = [
             "--archive",
             &self.url,
             "--archive-every",
@@ -77,7 +77,7 @@ impl Site {
         ];
         for &id in ids {
             let server =
-                Server::start_with(id, &self.data(id), &self.peers, &[&often, flags].concat());
+                Server::start_with(id, &self.data(id), &self.peers, &[&archive_flags, flags].concat());
             self.running.insert(id, server);
         }
     }
@@ -128,7 +128,8 @@ const METHODS: [Method; 5] = [
     Method::Five,
 ];
 
-/// Restores the cluster in the given way. Server 3 ends up as the leader, and it always joins empty if any server does.
+/// Restores the cluster by the given method, and makes server 3 the leader. If any servers join with an empty disk,
+/// server 3 is one of them.
 fn restore_cluster(url: &str, method: Method) -> Site {
     let (servers, restored): (_, &[u64]) = match method {
         Method::One => ("1", &[1]),
@@ -171,10 +172,10 @@ fn lose_repeatedly(url: &str, rounds: usize, mut inject_fault: impl FnMut()) {
     site.start(&[1, 2, 3], &[]);
     let mut written = BTreeMap::new();
     for (round, method) in methods.into_iter().enumerate() {
-        let (waited_for, mut archived) = (rng.next_u64() % 20, 0);
-        for number in 0..=waited_for + rng.next_u64() % 20 {
+        let (durable_write, mut archived) = (rng.next_u64() % 20, 0);
+        for number in 0..=durable_write + rng.next_u64() % 20 {
             let key = format!("{round}-{number}");
-            if number != waited_for {
+            if number != durable_write {
                 written.insert(site.put(&key), key);
                 continue;
             }
@@ -195,16 +196,16 @@ fn lose_repeatedly(url: &str, rounds: usize, mut inject_fault: impl FnMut()) {
             site.running[&3].request_until_ok("POST /v1/scan", json!({"from": "", "limit": 1_000}));
         let acknowledged = written.len();
         written.retain(|index, key| {
-            let is_back = found["entries"]
+            let is_restored = found["entries"]
                 .as_array()
                 .unwrap()
                 .iter()
                 .any(|entry| entry["key"] == **key);
             assert!(
-                is_back || *index > archived,
+                is_restored || *index > archived,
                 "round {round}, {method:?}: {key} is lost"
             );
-            is_back
+            is_restored
         });
         println!(
             "round {round}, {method:?}: {} of {acknowledged} are back",
@@ -323,9 +324,9 @@ fn an_archive_that_fails_is_in_the_log_and_nothing_is_durable_meanwhile() {
     site.put_durably("first");
     let cluster = site.any().cluster();
     site.running.clear();
-    let (there, away) = (Path::new(&url).join(cluster), site.data(9));
-    fs::rename(&there, &away).unwrap();
-    fs::write(&there, "no folder").unwrap();
+    let (cluster_dir, moved_dir) = (Path::new(&url).join(cluster), site.data(9));
+    fs::rename(&cluster_dir, &moved_dir).unwrap();
+    fs::write(&cluster_dir, "no folder").unwrap();
     site.start(&[1], &[]);
     let durable_request = json!({"index": site.put("second"), "timeout_ms": 300});
     site.any().await_log("the archive is failing");
@@ -334,7 +335,7 @@ fn an_archive_that_fails_is_in_the_log_and_nothing_is_durable_meanwhile() {
             .request("POST /admin/durable", &durable_request.to_string()),
         None
     );
-    fs::remove_file(&there).unwrap();
+    fs::remove_file(&cluster_dir).unwrap();
     site.any().await_log("the archive is working again");
     site.any()
         .request_until_ok("POST /admin/durable", durable_request);
@@ -362,11 +363,11 @@ fn a_snapshot_that_was_waited_for_comes_back() {
         .request_until_ok("POST /admin/durable", json!({"snapshot": 1}));
     site.put("0");
     site.put("z");
-    let taken = until("a snapshot", || {
+    let snapshot_response = until("a snapshot", || {
         site.any().request("POST /admin/snapshot", "")
     });
     site.any()
-        .request_until_ok("POST /admin/durable", serde_json::from_str(&taken).unwrap());
+        .request_until_ok("POST /admin/durable", serde_json::from_str(&snapshot_response).unwrap());
     site = Site::new(&url, 1);
     assert!(
         site.restore(0, 1, &["--at", "2999-01-01 00:00:00"])
@@ -387,14 +388,14 @@ fn the_commands_of_the_manual_work_as_they_stand() {
         .skip(1)
         .map(|rest| rest.split("```").next().unwrap().trim());
     let blocks: Vec<&str> = blocks.collect();
-    let [look, restore, serve, check, join, verify, name, wait] = blocks[..] else {
+    let [list, restore, serve, check, join, verify, name, wait] = blocks[..] else {
         panic!("this test must run every block of the page: {blocks:?}");
     };
     let (_dir, url) = temp_archive();
     let site = Site::after_loss(&url);
     let [clients, peers] = [(); 2].map(|()| [(); 5].map(|()| free_address()));
     let programs = Path::new(env!("CARGO_BIN_EXE_strata")).parent().unwrap();
-    let on = |id: usize, block: &str| {
+    let shell_on = |id: usize, block: &str| {
         let mut shell = Command::new("sh");
         shell
             .args(["-ec", block])
@@ -417,34 +418,34 @@ fn the_commands_of_the_manual_work_as_they_stand() {
     // Replace the example's ID and addresses with each machine's own.
     let start = |id: usize, block: &str| {
         let mut args: Vec<String> = block.split(' ').map(str::to_owned).collect();
-        for (flag, own) in [
+        for (flag, value) in [
             ("--id", id.to_string()),
             ("--client-listen", clients[id].to_string()),
             ("--peer-listen", peers[id].to_string()),
         ] {
             let at = args.iter().position(|word| word == flag).unwrap();
-            args[at + 1] = own;
+            args[at + 1] = value;
         }
         Server::spawn(
-            &mut on(id, &format!("exec {}", args.join(" "))),
+            &mut shell_on(id, &format!("exec {}", args.join(" "))),
             &site.data(id as u64),
             clients[id],
         )
     };
-    assert!(run(0, &mut on(1, look)).starts_with("cluster "));
-    let message = [1, 2].map(|id| run(0, &mut on(id, restore)));
+    assert!(run(0, &mut shell_on(1, list)).starts_with("cluster "));
+    let message = [1, 2].map(|id| run(0, &mut shell_on(id, restore)));
     assert_eq!(message[0].lines().next(), message[1].lines().next());
     let servers = [start(1, serve), start(2, serve)];
     assert!(servers.iter().all(|server| server.get("old").is_some()));
     until("a leader is archiving", || {
-        let mut statuses = (1..=2).map(|id| run(0, &mut on(id, check)));
+        let mut statuses = (1..=2).map(|id| run(0, &mut shell_on(id, check)));
         statuses.find(|status| {
             status.contains(r#""role":"leader""#) && status.contains(r#""state":"archiving""#)
         })
     });
     let late = start(3, join);
     assert!(late.get("old").is_some());
-    assert!(run(0, &mut on(3, wait)).starts_with(r#"{"index":"#));
-    assert!(run(0, &mut on(1, verify)).starts_with("ok"));
-    assert!(run(0, &mut on(4, name)).contains("restored index"));
+    assert!(run(0, &mut shell_on(3, wait)).starts_with(r#"{"index":"#));
+    assert!(run(0, &mut shell_on(1, verify)).starts_with("ok"));
+    assert!(run(0, &mut shell_on(4, name)).contains("restored index"));
 }

@@ -133,9 +133,9 @@ fn a_benchmark_that_is_killed_leaves_nothing() {
         .unwrap();
     let entries = |path: &Path| std::fs::read_dir(path).map_or(0, Iterator::count);
     let wait_until = |what: &str, holds: &dyn Fn() -> bool| {
-        let began = std::time::Instant::now();
+        let started_at = std::time::Instant::now();
         while !holds() {
-            assert!(began.elapsed().as_secs() < 60, "{what}");
+            assert!(started_at.elapsed().as_secs() < 60, "{what}");
             std::thread::sleep(std::time::Duration::from_millis(20));
         }
     };

@@ -112,9 +112,9 @@ fn a_server_that_was_stopped_can_be_restored_with_its_last_write() {
     let restored = restore.output().unwrap();
     let message = String::from_utf8_lossy(&restored.stderr);
     assert!(restored.status.success(), "{message}");
-    let again = Server::start(1, &out, &peers);
+    let restored_server = Server::start(1, &out, &peers);
     for key in ["first", "last"] {
-        assert_eq!(again.get(key).as_deref(), Some("kept"), "{key}");
+        assert_eq!(restored_server.get(key).as_deref(), Some("kept"), "{key}");
     }
 }
 
@@ -124,12 +124,12 @@ fn half_a_checkpoint_is_removed_once_the_server_serves() {
     let data = dir.path().join("n1");
     let peers = [free_address()];
     Server::start(1, &data, &peers).put("a");
-    let half = data.join("checkpoint/F-000000000000-000000000090-0badcafe.ckp");
-    std::fs::write(&half, "half").unwrap();
-    let back = Server::start(1, &data, &peers);
-    assert!(back.get("a").is_some());
+    let partial_checkpoint = data.join("checkpoint/F-000000000000-000000000090-0badcafe.ckp");
+    std::fs::write(&partial_checkpoint, "half").unwrap();
+    let restarted = Server::start(1, &data, &peers);
+    assert!(restarted.get("a").is_some());
     let end = Instant::now() + Duration::from_secs(30);
-    while half.exists() {
+    while partial_checkpoint.exists() {
         assert!(
             Instant::now() < end,
             "the partial checkpoint was not removed"

@@ -182,7 +182,8 @@ fn merged_log_objects_and_a_named_restore_point_are_restored() {
     let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
     let archive = copy("third/archive", dir.path());
-    // A restore asks the archived addresses whether the cluster is running. The original port is not this test's own.
+    // A restore contacts the archived addresses to check that the cluster is down, so replace the original port with
+    // one that this test owns.
     let cluster = "1605eb4cf30ffc3f";
     let servers = archive.join(cluster).join("servers");
     let addresses = fs::read_to_string(&servers).unwrap();

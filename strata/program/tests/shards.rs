@@ -139,10 +139,10 @@ fn leaders_are_spread_and_every_shard_survives_the_loss_of_all_servers() {
     let status = servers[0].status().unwrap();
     assert_eq!(status["bounds"], json!(["g", "n", "t"]));
     assert_eq!(status["keys"], 4);
-    let terms: BTreeSet<u64> = (0..4)
+    let key_counts: BTreeSet<u64> = (0..4)
         .map(|shard| servers[0].metric(&format!("strata_keys{{shard=\"{shard}\"}}")) as u64)
         .collect();
-    assert_eq!(terms, BTreeSet::from([1]));
+    assert_eq!(key_counts, BTreeSet::from([1]));
 }
 
 #[test]
@@ -155,14 +155,14 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
         assert_eq!(status, 200, "{response}");
     }
     let addresses: Vec<_> = servers.iter().map(|server| server.addr).collect();
-    let is_over = AtomicBool::new(false);
+    let stopped = AtomicBool::new(false);
     let applied = AtomicU64::new(0);
     std::thread::scope(|scope| {
         for client in 0..3usize {
-            let (addresses, is_over, applied) = (&addresses, &is_over, &applied);
+            let (addresses, stopped, applied) = (&addresses, &stopped, &applied);
             scope.spawn(move || {
                 for count in client.. {
-                    if is_over.load(Ordering::Relaxed) {
+                    if stopped.load(Ordering::Relaxed) {
                         return;
                     }
                     let (from, to) = (KEYS[count % 4], KEYS[(count + 1 + count / 4 % 3) % 4]);
@@ -185,14 +185,14 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
             server.kill();
             server.start();
         }
-        is_over.store(true, Ordering::Relaxed);
+        stopped.store(true, Ordering::Relaxed);
     });
     assert!(applied.load(Ordering::Relaxed) > 50);
     await_leaders(&servers);
     await_true("nothing is missing", || {
-        let held = KEYS.map(|key| get(&servers[0], key));
-        let held = held.iter().map(|held| held.as_str()?.parse::<i64>().ok());
-        held.sum::<Option<i64>>() == Some(400)
+        let balances = KEYS.map(|key| get(&servers[0], key));
+        let balances = balances.iter().map(|balances| balances.as_str()?.parse::<i64>().ok());
+        balances.sum::<Option<i64>>() == Some(400)
     });
 }
 
@@ -201,10 +201,10 @@ fn a_peer_and_a_directory_with_a_different_layout_are_rejected() {
     let mut servers = Server::cluster(2, None, &["--shards", "4"]);
     servers[1].change("4", "3");
     servers.iter_mut().for_each(Server::start);
-    let message = |server: &Server| std::fs::read_to_string(server.log()).unwrap();
+    let log_text = |server: &Server| std::fs::read_to_string(server.log()).unwrap();
     for server in &servers {
         await_true("it rejects the other server", || {
-            message(server).contains("it has a different shard layout")
+            log_text(server).contains("it has a different shard layout")
         });
     }
     let server = &mut servers[0];
@@ -212,30 +212,30 @@ fn a_peer_and_a_directory_with_a_different_layout_are_rejected() {
     server.change("4", "2");
     server.start();
     await_true("the server rejects the directory", || !server.is_running());
-    let message = message(server);
+    let log_text = log_text(server);
     assert!(
-        message.contains("it has 4 shards, bounds F") && message.contains("2 shards"),
-        "{message}"
+        log_text.contains("it has 4 shards, bounds F") && log_text.contains("2 shards"),
+        "{log_text}"
     );
 }
 
 /// Takes a global snapshot on whichever server leads the first shard, and returns its number.
 fn take_snapshot(servers: &[Server]) -> u64 {
-    let mut taken = None;
+    let mut snapshot_number = None;
     await_true("a snapshot is taken", || {
         let mut responses = servers
             .iter()
             .map(|server| server.post("/admin/snapshot", ""));
-        taken = responses.find_map(|(status, response)| match status {
+        snapshot_number = responses.find_map(|(status, response)| match status {
             200 => response["snapshot"].as_u64(),
             _ => {
                 assert_eq!(response["definite"], true, "{response}");
                 None
             }
         });
-        taken.is_some()
+        snapshot_number.is_some()
     });
-    taken.unwrap()
+    snapshot_number.unwrap()
 }
 
 /// Returns each shard's newest archived global snapshot, according to the leaders.
@@ -284,7 +284,7 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
     });
     servers.iter_mut().for_each(Server::kill);
 
-    let mut back = Server::cluster(1, None, &SHARDS);
+    let mut restored = Server::cluster(1, None, &SHARDS);
     let strata = |args: &[&str]| {
         let output = std::process::Command::new(env!("CARGO_BIN_EXE_strata"))
             .args(args)
@@ -298,13 +298,13 @@ fn an_archived_cluster_comes_back_to_one_moment_of_all_shards() {
     let newest: u64 = newest.split_once(')').unwrap().0.parse().unwrap();
     assert!(newest >= number, "{listed}");
     strata(&["archive", "verify", url]);
-    let out = back[0].data.path().to_str().unwrap();
+    let out = restored[0].data.path().to_str().unwrap();
     let args = ["restore", "--from", url, "--servers", "1", "--out", out];
     let output_text = strata(&[&args[..], &["--to", &format!("@{number}")]].concat());
     assert!(output_text.contains("of 4 shards"), "{output_text}");
-    back[0].start();
-    await_leaders(&back);
+    restored[0].start();
+    await_leaders(&restored);
     await_true("all keys have their values from the snapshot", || {
-        KEYS.iter().all(|key| get(&back[0], key) == "before")
+        KEYS.iter().all(|key| get(&restored[0], key) == "before")
     });
 }

@@ -21,11 +21,11 @@ use support::{LIMIT, Server, await_true, exchange};
 
 const SERVERS: usize = 3;
 /// Each server's limit on open files, which leaves about 80 for clients.
-const FILES: u64 = 256;
+const MAX_OPEN_FILES: u64 = 256;
 /// Idle connections to each server: enough to fill all client slots.
-const SILENT: usize = 80;
+const IDLE_CONNECTIONS: usize = 80;
 const WRITERS: u64 = 4;
-const QUITTERS: u64 = 2;
+const ABORTING_CLIENTS: u64 = 2;
 
 struct Soak {
     servers: Vec<SocketAddr>,
@@ -34,8 +34,8 @@ struct Soak {
     /// Counts of error responses, by code.
     responses: Mutex<BTreeMap<String, u64>>,
     acknowledged: AtomicU64,
-    given_up: AtomicU64,
-    silent: AtomicU64,
+    aborted: AtomicU64,
+    max_idle_connections: AtomicU64,
     /// Longest time from the first attempt at a request to its success.
     longest_ms: AtomicU64,
 }
@@ -55,7 +55,7 @@ impl Soak {
 
     /// Retries a request on random servers until it succeeds.
     fn request_until_ok(&self, rng: &mut Pcg64Mcg, path: &str, body: &Value) -> Value {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let body = body.to_string();
         loop {
             let stream = TcpStream::connect(self.pick(rng));
@@ -64,7 +64,7 @@ impl Soak {
                 .and_then(|stream| exchange(stream, "POST", path, body.as_bytes()));
             let code = match response {
                 Some((200, response)) => {
-                    let took = began.elapsed().as_millis() as u64;
+                    let took = started_at.elapsed().as_millis() as u64;
                     self.longest_ms.fetch_max(took, Ordering::Relaxed);
                     return response;
                 }
@@ -77,7 +77,7 @@ impl Soak {
             );
             *self.responses.lock().unwrap().entry(code).or_default() += 1;
             assert!(
-                began.elapsed() < LIMIT,
+                started_at.elapsed() < LIMIT,
                 "no success within {LIMIT:?}: {body}"
             );
             std::thread::sleep(Duration::from_millis(10));
@@ -110,11 +110,11 @@ impl Soak {
     }
 
     /// Repeatedly sends a whole or partial request and disconnects.
-    fn give_up(&self, quitter: u64) {
-        let mut rng = self.rng(100 + quitter);
+    fn abort_requests(&self, aborting_client: u64) {
+        let mut rng = self.rng(100 + aborting_client);
         let body = json!({"op": "add", "key": "given-up", "amount": 1}).to_string();
         let length = body.len();
-        let whole =
+        let request =
             format!("POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n{body}");
         while self.is_active() {
             let Ok(mut stream) = TcpStream::connect(self.pick(&mut rng)) else {
@@ -122,12 +122,12 @@ impl Soak {
                 continue;
             };
             let sent = match rng.next_u64() % 4 {
-                0 => rng.next_u64() as usize % whole.len(),
-                _ => whole.len(),
+                0 => rng.next_u64() as usize % request.len(),
+                _ => request.len(),
             };
             // The server may be shutting down.
-            let _ = stream.write_all(&whole.as_bytes()[..sent]);
-            self.given_up.fetch_add(1, Ordering::Relaxed);
+            let _ = stream.write_all(&request.as_bytes()[..sent]);
+            self.aborted.fetch_add(1, Ordering::Relaxed);
             std::thread::sleep(Duration::from_millis(rng.next_u64() % 10));
         }
     }
@@ -135,15 +135,15 @@ impl Soak {
     /// Holds idle connections, and replaces those that the servers close.
     fn hold_idle_connections(&self) {
         let mut rng = self.rng(200);
-        let mut held: Vec<(SocketAddr, TcpStream)> = Vec::new();
+        let mut connections: Vec<(SocketAddr, TcpStream)> = Vec::new();
         while self.is_active() {
-            held.retain_mut(|(_, stream)| match stream.read(&mut [0; 1_024]) {
+            connections.retain_mut(|(_, stream)| match stream.read(&mut [0; 1_024]) {
                 Ok(bytes) => bytes > 0,
                 Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
             });
             let server = self.pick(&mut rng);
-            let to_it = held.iter().filter(|(to, _)| *to == server).count();
-            if to_it < SILENT
+            let open_to_server = connections.iter().filter(|(to, _)| *to == server).count();
+            if open_to_server < IDLE_CONNECTIONS
                 && let Ok(mut stream) = TcpStream::connect(server)
             {
                 let message = match rng.next_u64() % 3 {
@@ -153,8 +153,8 @@ impl Soak {
                 };
                 let _ = stream.write_all(message.as_bytes());
                 stream.set_nonblocking(true).unwrap();
-                held.push((server, stream));
-                self.silent.fetch_max(held.len() as u64, Ordering::Relaxed);
+                connections.push((server, stream));
+                self.max_idle_connections.fetch_max(connections.len() as u64, Ordering::Relaxed);
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -201,7 +201,7 @@ fn no_write_is_lost_and_no_client_is_rejected() {
     };
     let length = Duration::from_secs(number("STRATA_SOAK", 10));
     let args = ["--checkpoint-entries", "2000", "--segment-bytes", "1MiB"];
-    let mut servers = Server::cluster(SERVERS, Some(FILES), &args);
+    let mut servers = Server::cluster(SERVERS, Some(MAX_OPEN_FILES), &args);
     servers.iter_mut().for_each(Server::start);
     servers[0].await_ready();
     let soak = Soak {
@@ -210,8 +210,8 @@ fn no_write_is_lost_and_no_client_is_rejected() {
         stopped: AtomicBool::new(false),
         responses: Mutex::default(),
         acknowledged: AtomicU64::new(0),
-        given_up: AtomicU64::new(0),
-        silent: AtomicU64::new(0),
+        aborted: AtomicU64::new(0),
+        max_idle_connections: AtomicU64::new(0),
         longest_ms: AtomicU64::new(0),
     };
     let mut refused = 0.0;
@@ -224,15 +224,15 @@ fn no_write_is_lost_and_no_client_is_rejected() {
                 })
             })
             .collect();
-        for quitter in 0..QUITTERS {
+        for aborting_client in 0..ABORTING_CLIENTS {
             let soak = &soak;
-            scope.spawn(move || soak.give_up(quitter));
+            scope.spawn(move || soak.abort_requests(aborting_client));
         }
         scope.spawn(|| soak.hold_idle_connections());
         // The guard stops the other threads even if this one panics.
-        let ending = Ending(&soak.stopped);
+        let stop_guard = StopGuard(&soak.stopped);
         let restarts = restart(&mut servers, &soak, Instant::now() + length, &mut refused);
-        drop(ending);
+        drop(stop_guard);
         let written: Vec<u64> = writers
             .into_iter()
             .map(|writer| writer.join().expect("a writer was served"))
@@ -251,11 +251,11 @@ fn no_write_is_lost_and_no_client_is_rejected() {
         }
     }
     let (_, left) = servers[0].kv(json!({"op": "get", "key": "given-up"}));
-    let given_up = soak.given_up.load(Ordering::Relaxed);
+    let aborted = soak.aborted.load(Ordering::Relaxed);
     let applied: u64 = left["value"]
         .as_str()
         .map_or(0, |value| value.parse().unwrap());
-    assert!(applied <= given_up, "{applied} of {given_up}");
+    assert!(applied <= aborted, "{applied} of {aborted}");
     for server in &servers {
         await_true("no request is left waiting", || {
             server.metric("strata_requests_waiting") == 0.0
@@ -269,19 +269,19 @@ fn no_write_is_lost_and_no_client_is_rejected() {
         "clients were rejected at the connection limit"
     );
     println!(
-        "{length:?}, seed {}: {} writes acknowledged, {applied} of {given_up} applied whose clients had gone, up to {} \
+        "{length:?}, seed {}: {} writes acknowledged, {applied} of {aborted} applied whose clients had gone, up to {} \
          silent connections, {restarts} restarts; the slowest write took {} ms; retried after {:?}",
         soak.seed,
         soak.acknowledged.load(Ordering::Relaxed),
-        soak.silent.load(Ordering::Relaxed),
+        soak.max_idle_connections.load(Ordering::Relaxed),
         soak.longest_ms.load(Ordering::Relaxed),
         soak.responses.lock().unwrap(),
     );
 }
 
-struct Ending<'a>(&'a AtomicBool);
+struct StopGuard<'a>(&'a AtomicBool);
 
-impl Drop for Ending<'_> {
+impl Drop for StopGuard<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }

@@ -7,7 +7,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use servers::{Server, free_address, until};
 
-fn leads(server: &Server) -> bool {
+fn is_leader(server: &Server) -> bool {
     let status = server.request("GET /status", "");
     let status = status.and_then(|status| serde_json::from_str::<Value>(&status).ok());
     status.is_some_and(|status| status["role"] == "leader")
@@ -22,10 +22,10 @@ fn while_a_leader_stops_no_request_at_another_server_fails() {
     for server in &servers {
         server.put("before");
     }
-    let leader = until("a server leads", || servers.iter().position(leads));
+    let leader = until("a server leads", || servers.iter().position(is_leader));
     let mut stopping = servers.remove(leader);
     kill(Pid::from_raw(stopping.child.id() as i32), Signal::SIGTERM).unwrap();
-    let mut after = 0;
+    let mut rounds_after_exit = 0;
     for number in 0.. {
         let body = format!(r#"{{"op":"put","key":"k{number}","value":"v"}}"#);
         for server in &servers {
@@ -34,11 +34,11 @@ fn while_a_leader_stops_no_request_at_another_server_fails() {
                 "put {number}"
             );
         }
-        after += u32::from(stopping.child.try_wait().unwrap().is_some());
-        if after == 20 {
+        rounds_after_exit += u32::from(stopping.child.try_wait().unwrap().is_some());
+        if rounds_after_exit == 20 {
             break;
         }
     }
     assert!(stopping.child.wait().unwrap().success());
-    assert!(servers.iter().any(leads));
+    assert!(servers.iter().any(is_leader));
 }

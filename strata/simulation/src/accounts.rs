@@ -8,7 +8,7 @@ use strata::api::{ApiError, ApiResponse, Condition, KvOp, Scan, Step, Transactio
 use strata::machine::Machine;
 
 const ACCOUNTS: u64 = 4;
-const COUNT: &str = "transfers";
+const COUNTER_KEY: &str = "transfers";
 
 /// Counts the transfers by outcome, and remembers the first inconsistent read.
 #[derive(Default)]
@@ -58,7 +58,7 @@ impl Accounts {
                 };
                 (KvOp::Scan(scan), Request::Read)
             }
-            limited => {
+            choice => {
                 self.requested += 1;
                 let (number, distance) = (draw(ACCOUNTS), 1 + draw(ACCOUNTS - 1));
                 let amount = 1 + draw(9) as i64;
@@ -73,8 +73,8 @@ impl Accounts {
                     amount,
                 };
                 let transaction = Transaction {
-                    conditions: Vec::from_iter((limited == 2).then_some(floor)),
-                    steps: vec![add(&from, -amount), add(&to, amount), add(COUNT, 1)],
+                    conditions: Vec::from_iter((choice == 2).then_some(floor)),
+                    steps: vec![add(&from, -amount), add(&to, amount), add(COUNTER_KEY, 1)],
                 };
                 (KvOp::Txn(transaction), Request::Transfer)
             }
@@ -117,7 +117,7 @@ impl Accounts {
             .collect();
         let total = total(balances.iter().map(|balance| &**balance));
         let applied = machine
-            .get(COUNT)
+            .get(COUNTER_KEY)
             .map_or(Some(0), |count| count.parse().ok());
         // Some transfers are still pending, and some will never get a response.
         let possible = self.acknowledged..=self.requested - self.refused;

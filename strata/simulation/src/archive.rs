@@ -34,7 +34,7 @@ use strata::types::{Index, ServerId, ShardId};
 /// While faults are active, one archive job in this many is interrupted.
 const FAIL_ONE_IN: u64 = 12;
 /// Merges log objects early, and one request at a time, so that a seed always fails at the same request.
-const JOINING: MergeSettings = MergeSettings {
+const MERGE_SETTINGS: MergeSettings = MergeSettings {
     pieces: 4,
     per_folder: 2,
     at_once: 1,
@@ -100,7 +100,7 @@ impl Archive {
                 Duration::ZERO,
             )
             .with_bounds(self.layout.bounds())
-            .with_merge_settings(JOINING)
+            .with_merge_settings(MERGE_SETTINGS)
         };
         let writers = self.writers.entry((id, shard));
         &mut writers.or_insert_with(|| [writer(), writer()])[usize::from(lane == Lane::Log)]
@@ -119,14 +119,14 @@ impl Archive {
         voters: Option<BTreeSet<ServerId>>,
     ) -> Result<(SimDisk, RestoredCluster), String> {
         let (objects, disk) = (self.objects.copy(), SimDisk::new());
-        let wanted = RestoreTarget {
+        let target = RestoreTarget {
             cluster: ClusterSelector::Newest,
             point: Point::Latest,
             voters,
         };
         // The archive may have a gap. Whether too much is lost is checked against what the leaders have reported.
-        let restored = accepting_loss(&wanted, drop, |wanted| {
-            restore(&objects, wanted, Arc::new(disk.clone()))
+        let restored = accepting_loss(&target, drop, |target| {
+            restore(&objects, target, Arc::new(disk.clone()))
         });
         Ok((disk, restored.map_err(|error| error.to_string())?))
     }
@@ -157,8 +157,8 @@ impl Archive {
 
     /// Returns the newest global snapshot that all shards have reported as archived.
     pub fn claimed_snapshot(&self) -> u64 {
-        let mut known = self.snapshots.iter();
-        let complete = known.rfind(|(_, shards)| shards.len() == self.layout.shards());
+        let mut reported = self.snapshots.iter();
+        let complete = reported.rfind(|(_, shards)| shards.len() == self.layout.shards());
         complete.map_or(0, |(number, _)| *number)
     }
 }
@@ -174,7 +174,7 @@ impl World {
     }
 
     /// Executes an archive job, during which the storage may fail.
-    pub(super) fn archive_work(
+    pub(super) fn run_archive_job(
         &mut self,
         id: ServerId,
         shard: ShardId,
@@ -194,8 +194,8 @@ impl World {
         let archive = &mut self.archive;
         let lane = order.work.lane();
         let report = archive.writer(id, shard, lane).execute(order, now_ms);
-        let broken = matches!(report.outcome, writer::ArchiveOutcome::Failed(_));
-        if broken || archive.random(8) == 0 {
+        let has_failed = matches!(report.outcome, writer::ArchiveOutcome::Failed(_));
+        if has_failed || archive.random(8) == 0 {
             self.check_archive()?;
         }
         let delay = 1 + self.archive.random(10);
@@ -214,7 +214,7 @@ impl World {
     }
 
     /// Makes the leader of the first shard start a global snapshot, and schedules the next one.
-    pub(super) fn order_snapshot(&mut self) {
+    pub(super) fn request_snapshot(&mut self) {
         let pause = 100 + self.archive.random(500);
         self.schedule(pause, Event::Snapshot);
         if let Some(leader) = self.leader() {
@@ -223,7 +223,7 @@ impl World {
     }
 
     /// Records the archive progress that a leader reports.
-    pub(super) fn note_archive(&mut self, id: ServerId, shard: ShardId) {
+    pub(super) fn record_archive_progress(&mut self, id: ServerId, shard: ShardId) {
         let Some(replica) = self.hosts[&id].replicas.get(shard.index()) else {
             return;
         };
@@ -232,8 +232,8 @@ impl World {
             self.report.coverage.count("archive-gap");
         }
         if status.snapshot > 0 {
-            let known = self.archive.snapshots.entry(status.snapshot).or_default();
-            known.insert(shard);
+            let reported = self.archive.snapshots.entry(status.snapshot).or_default();
+            reported.insert(shard);
         }
         if self.options.shards == 1 {
             self.archive.claimed = self.archive.claimed.max(status.index);
@@ -246,26 +246,26 @@ impl World {
         if claimed == 0 && snapshot == 0 {
             return Ok(());
         }
-        let back = self
+        let from_archive = self
             .archive
             .restored()
             .map_err(|error| Violation(format!("restoring from the archive failed: {error}")))?;
-        if back.restored.index < claimed {
+        if from_archive.restored.index < claimed {
             return Err(Violation(format!(
                 "the archive restores up to entry {}, but a leader had reported {claimed} as archived",
-                back.restored.index
+                from_archive.restored.index
             )));
         }
-        if back.restored.snapshot < snapshot {
+        if from_archive.restored.snapshot < snapshot {
             return Err(Violation(format!(
                 "the archive restores snapshot {}, but the leaders had reported {snapshot} as archived",
-                back.restored.snapshot
+                from_archive.restored.snapshot
             )));
         }
-        if back.restored.snapshot > 0 {
-            let machines: Vec<&Machine> = back.machines.iter().collect();
+        if from_archive.restored.snapshot > 0 {
+            let machines: Vec<&Machine> = from_archive.machines.iter().collect();
             CrossShardTransfers::check(&machines).map_err(|Violation(why)| {
-                let number = back.restored.snapshot;
+                let number = from_archive.restored.snapshot;
                 Violation(format!("in snapshot {number}, {why}"))
             })?;
             self.report.coverage.count("snapshot-restored");

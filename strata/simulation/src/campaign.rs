@@ -23,8 +23,8 @@ pub struct Summary {
     pub elapsed: Duration,
 }
 
-/// Runs `count` seeds starting at `first`, calling `one` for each. Stops early when `interrupted` is set, or at the
-/// first violation if `stop` is true. `progress` is called with the number of finished seeds and of violations.
+/// Runs `count` seeds starting at `first`, calling `run_seed` for each. Stops early when `interrupted` is set, or at
+/// the first violation if `stop` is true. `progress` is called with the number of finished seeds and of violations.
 pub fn run_seeds(
     first: u64,
     count: u64,
@@ -32,20 +32,20 @@ pub fn run_seeds(
     stop: bool,
     interrupted: &AtomicBool,
     progress: &(dyn Fn(u64, usize) + Sync),
-    one: &(dyn Fn(u64) -> Report + Sync),
+    run_seed: &(dyn Fn(u64) -> Report + Sync),
 ) -> Summary {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let next = AtomicU64::new(0);
-    let ended = AtomicBool::new(false);
+    let stopped = AtomicBool::new(false);
     let summary = Mutex::new(Summary::default());
     let work = || {
-        while !ended.load(Ordering::Relaxed) && !interrupted.load(Ordering::Relaxed) {
+        while !stopped.load(Ordering::Relaxed) && !interrupted.load(Ordering::Relaxed) {
             let at = next.fetch_add(1, Ordering::Relaxed);
             if at >= count {
                 return;
             }
             let seed = first + at;
-            let report = one(seed);
+            let report = run_seed(seed);
             let mut summary = summary.lock();
             summary.seeds += 1;
             summary.undecided += u64::from(report.undecided);
@@ -56,7 +56,7 @@ pub fn run_seeds(
             if report.violation.is_some() {
                 summary.violations.push(report);
                 if stop {
-                    ended.store(true, Ordering::Relaxed);
+                    stopped.store(true, Ordering::Relaxed);
                 }
             }
             progress(summary.seeds, summary.violations.len());
@@ -69,7 +69,7 @@ pub fn run_seeds(
     });
     let mut summary = summary.into_inner();
     summary.violations.sort_by_key(|report| report.seed);
-    summary.elapsed = began.elapsed();
+    summary.elapsed = started_at.elapsed();
     summary
 }
 
@@ -116,12 +116,12 @@ pub fn detect(
 fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
     let mut detection = Detection::default();
     for trial in 0..trials {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let first = trial * 1_000_000;
-        let one = |seed| run(seed, &Options::from_seed(seed));
+        let run_seed = |seed| run(seed, &Options::from_seed(seed));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         // All seeds below the first failing one have been run, regardless of thread scheduling.
-        let summary = run_seeds(first, limit, threads, true, interrupted, &|_, _| {}, &one);
+        let summary = run_seeds(first, limit, threads, true, interrupted, &|_, _| {}, &run_seed);
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));
         if let Some((seeds, violation)) = &found
@@ -129,7 +129,7 @@ fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
         {
             detection.said = Some((first + seeds - 1, violation.0.clone()));
         }
-        let seconds = began.elapsed().as_secs_f64();
+        let seconds = started_at.elapsed().as_secs_f64();
         detection
             .trials
             .push(found.map(|(seeds, _)| (seeds, seconds)));

@@ -63,13 +63,13 @@ enum Purpose {
     /// The append of this value.
     Append(i64),
     Accounts(accounts::Request),
-    Nothing,
+    Unchecked,
 }
 
 struct Append {
     list: u64,
     outcome: AppendOutcome,
-    is_repeated: bool,
+    was_retried: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -132,7 +132,7 @@ impl Load for Clients {
                     self.appends
                         .get_mut(&value)
                         .expect("the append was recorded")
-                        .is_repeated = true;
+                        .was_retried = true;
                 }
                 retryable
             }
@@ -172,7 +172,7 @@ impl Load for Clients {
         if let Purpose::Append(value) = pending.purpose
             && let Some(append) = self.appends.get_mut(&value)
         {
-            append.outcome = match (definite, append.is_repeated) {
+            append.outcome = match (definite, append.was_retried) {
                 (None, _) => AppendOutcome::Acknowledged,
                 (Some(true), false) => AppendOutcome::Refused,
                 // An earlier attempt may still take effect.
@@ -224,7 +224,7 @@ impl Load for Clients {
             .and_then(|()| self.accounts.check(machine));
         match checked {
             Ok(()) => self.check_registers(),
-            wrong => Some(wrong),
+            failure => Some(failure),
         }
     }
 }
@@ -291,7 +291,7 @@ impl Clients {
                 let append = Append {
                     list,
                     outcome: AppendOutcome::Unknown,
-                    is_repeated: false,
+                    was_retried: false,
                 };
                 self.appends.insert(value, append);
                 let op = KvOp::Append {
@@ -307,7 +307,7 @@ impl Clients {
             _ => {
                 let key = format!("fill{:04}", draw(2_000));
                 let value = "x".repeat(500 + draw(1_500) as usize);
-                (KvOp::Put { key, value }, Purpose::Nothing)
+                (KvOp::Put { key, value }, Purpose::Unchecked)
             }
         }
     }

@@ -15,7 +15,7 @@ pub const ADMIN_TICKETS: Ticket = 1 << 63;
 const KEY: &str = "purse";
 const BALANCE: i64 = 1_000;
 
-/// One account in each shard.
+/// The cross-shard workload, which transfers amounts between one account in each shard.
 pub struct CrossShardTransfers {
     /// Whether each shard's account is known to exist.
     open: Vec<bool>,
@@ -64,28 +64,28 @@ impl CrossShardTransfers {
         match self.opening.remove(&ticket) {
             None => self.moved += u64::from(result.is_ok()),
             Some(shard) => {
-                let there = match result {
+                let exists = match result {
                     Ok(_) => true,
                     Err(error) => error.code == "cas-mismatch",
                 };
-                self.open[shard.index()] |= there;
+                self.open[shard.index()] |= exists;
             }
         }
     }
 
     /// Checks the total, given the state of each shard at the end or at a global snapshot.
     pub fn check(machines: &[&Machine]) -> Result<(), Violation> {
-        let held = machines.iter().filter_map(|machine| {
+        let balances = machines.iter().filter_map(|machine| {
             let balance = machine.get(KEY)?;
             Some(balance.parse().unwrap_or(i64::MIN / 1_000))
         });
-        let held: Vec<i64> = held.collect();
-        let under_way: i64 = (0..)
+        let balances: Vec<i64> = balances.collect();
+        let in_flight: i64 = (0..)
             .zip(machines)
             .map(|(shard, sender)| {
                 let channels = sender.outbox().map(|(to, first, last)| {
-                    let taken = machines[to.index()].taken_from(ShardId(shard));
-                    let from = first.max(taken + 1);
+                    let last_received = machines[to.index()].taken_from(ShardId(shard));
+                    let from = first.max(last_received + 1);
                     let count = (last + 1).saturating_sub(from) as usize;
                     let messages = sender.messages(to, from, count).into_iter();
                     messages
@@ -95,15 +95,15 @@ impl CrossShardTransfers {
                 channels.sum::<i64>()
             })
             .sum();
-        let (total, wanted) = (
-            held.iter().sum::<i64>() + under_way,
-            held.len() as i64 * BALANCE,
+        let (total, expected) = (
+            balances.iter().sum::<i64>() + in_flight,
+            balances.len() as i64 * BALANCE,
         );
-        if total == wanted {
+        if total == expected {
             Ok(())
         } else {
             Err(Violation(format!(
-                "the shards' accounts hold {held:?} and {under_way} is in flight between them, but the total should be {wanted}"
+                "the shards' accounts hold {balances:?} and {in_flight} is in flight between them, but the total should be {expected}"
             )))
         }
     }

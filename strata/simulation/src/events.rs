@@ -10,9 +10,9 @@ use strata::raft::Message;
 use strata::replica::{Input, SenderInfo};
 use strata::types::{ServerId, ShardId};
 
-/// While faults are active, one snapshot job in this many crashes the server.
+/// While faults are active, a snapshot job crashes the server with a probability of 1 in this value.
 const CRASH_IN_SNAPSHOT_JOB: u64 = 12;
-/// While faults are active, one log sync in this many crashes the server.
+/// While faults are active, a log sync crashes the server with a probability of 1 in this value.
 const CRASH_IN_SYNC: u64 = 400;
 
 /// One incarnation of a server, from start to exit. Events for an earlier incarnation are dropped.
@@ -85,7 +85,7 @@ impl World {
                     self.arrive(to.id, *arrival)?;
                 }
             }
-            Event::Snapshot => self.order_snapshot(),
+            Event::Snapshot => self.request_snapshot(),
             Event::Client(client) => {
                 if !self.clients_stopped && self.load.is_idle(client) {
                     self.send_request(client);
@@ -165,9 +165,9 @@ impl World {
                 };
                 self.step(to, shard, input)
             }
-            Arrival::Input(shard, input) => self.take(to, shard, input),
+            Arrival::Input(shard, input) => self.deliver_input(to, shard, input),
             Arrival::SnapshotJob => self.snapshot_job(to),
-            Arrival::Archive(shard, order) => self.archive_work(to, shard, order),
+            Arrival::Archive(shard, job) => self.run_archive_job(to, shard, job),
         }
     }
 
@@ -251,7 +251,7 @@ impl World {
     }
 
     /// Delivers an input. A storage completion may be interrupted by a crash.
-    fn take(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
+    fn deliver_input(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
         let may_crash = matches!(input, Input::Stored { .. }) && !self.network.healed;
         if may_crash && self.random(CRASH_IN_SYNC) == 0 {
             self.fail_disk_within(id, 2, "crash-in-sync");
@@ -261,19 +261,19 @@ impl World {
 
     fn snapshot_job(&mut self, id: ServerId) -> Result<(), Violation> {
         let faulty = !self.network.healed && self.random(CRASH_IN_SNAPSHOT_JOB) == 0;
-        let dangerous = self.hosts[&id].snapshot_job().filter(|_| faulty);
-        if let Some(name) = dangerous {
+        let crash_path = self.hosts[&id].snapshot_job().filter(|_| faulty);
+        if let Some(name) = crash_path {
             self.fail_disk_within(id, 14, name);
         }
         let coverage = &mut self.report.coverage;
         let host = self.hosts.get_mut(&id).expect("the server exists");
         match host.finish_snapshot_job(coverage) {
             Ok(Some((shard, input, next))) => {
-                if dangerous.is_some() {
+                if crash_path.is_some() {
                     host.fail_disk(None);
                 }
-                if let Some(takes_ms) = next {
-                    self.post(takes_ms, id, Arrival::SnapshotJob);
+                if let Some(duration_ms) = next {
+                    self.post(duration_ms, id, Arrival::SnapshotJob);
                 }
                 // The result is delivered with a delay, so the server may crash first.
                 let delay = 1 + self.random(10);

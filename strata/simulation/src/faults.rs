@@ -12,7 +12,7 @@ impl World {
     /// Injects one random fault or operator action.
     pub(super) fn fault(&mut self) -> Result<(), Violation> {
         let ids = self.ids();
-        let one = ids[self.random(ids.len() as u64) as usize];
+        let target = ids[self.random(ids.len() as u64) as usize];
         let leader = self.leader();
         if let Some(leader) = leader.filter(|_| self.random(4) == 0) {
             self.suspect(leader, true);
@@ -20,28 +20,28 @@ impl World {
         match self.random(if self.options.changes { 14 } else { 10 }) {
             0 | 1 => {
                 self.report.coverage.count("crash-of-one");
-                self.stop(one, true);
-                self.schedule_within(20, 2_000, Event::Restart(one));
+                self.stop(target, true);
+                self.schedule_within(20, 2_000, Event::Restart(target));
             }
             2 => {
                 self.report.coverage.count("kill");
-                let ran = self.hosts[&one].is_running();
-                self.stop(one, false);
-                if ran && !self.hosts[&one].is_corrupt() {
+                let was_running = self.hosts[&target].is_running();
+                self.stop(target, false);
+                if was_running && !self.hosts[&target].is_corrupt() {
                     self.report.coverage.count("misuse");
-                    self.hosts[&one].try_misuse()?;
+                    self.hosts[&target].try_misuse()?;
                 }
-                self.schedule_within(20, 1_000, Event::Restart(one));
+                self.schedule_within(20, 1_000, Event::Restart(target));
             }
             3 | 4 => {
                 // Isolate in one direction or both, often for long enough that the others compact their logs.
                 self.report.coverage.count("isolation");
                 let direction = self.random(3);
                 self.network
-                    .isolate(one, &ids, direction != 1, direction != 2);
+                    .isolate(target, &ids, direction != 1, direction != 2);
                 // An isolated leader may keep serving its clients while a successor is elected.
-                if leader == Some(one) && self.random(2) == 0 {
-                    self.suspect(one, true);
+                if leader == Some(target) && self.random(2) == 0 {
+                    self.suspect(target, true);
                 }
                 self.schedule_within(50, 4_000, Event::Reconnect);
             }
@@ -60,14 +60,14 @@ impl World {
             7 => {
                 self.report.coverage.count("pause");
                 let until = self.now_ms + 20 + self.random(1_500);
-                self.host(one).paused_until = until;
+                self.host(target).paused_until = until;
             }
-            8 => self.fail_disk_within(one, 4, "disk-error"),
+            8 => self.fail_disk_within(target, 4, "disk-error"),
             9 => {
                 self.report.coverage.count("hand-over");
                 self.admin(Admin::Transfer(None))?;
             }
-            _ => self.change_members(one)?,
+            _ => self.change_members(target)?,
         }
         Ok(())
     }
@@ -80,11 +80,11 @@ impl World {
     }
 
     /// Requests a membership change, based on the leader's view of the membership.
-    fn change_members(&mut self, one: ServerId) -> Result<(), Violation> {
+    fn change_members(&mut self, target: ServerId) -> Result<(), Violation> {
         let Some(members) = self.membership().filter(|members| !members.is_joint()) else {
             return Ok(());
         };
-        // A learner is a spare too: the changes that add a voter promote it.
+        // Learners count as spares, because adding a learner as a voter promotes it.
         let spares: Vec<_> = self
             .ids()
             .into_iter()
@@ -93,7 +93,7 @@ impl World {
         let spare = spares
             .get(self.random(spares.len() as u64) as usize)
             .copied();
-        let change = match (spare, members.voters.contains(&one)) {
+        let change = match (spare, members.voters.contains(&target)) {
             (Some(spare), _) if members.learners.is_empty() && self.random(4) == 0 => {
                 self.report.coverage.count("learner-added");
                 self.maybe_wipe(spare)?;
@@ -106,7 +106,7 @@ impl World {
                 self.report.coverage.count("member-replaced");
                 self.maybe_wipe(spare)?;
                 Change::Replace {
-                    remove: one,
+                    remove: target,
                     add: spare,
                     address: None,
                 }
@@ -121,7 +121,7 @@ impl World {
             }
             (_, true) if members.voters.len() > 3 => {
                 self.report.coverage.count("member-removed");
-                Change::Remove { id: one }
+                Change::Remove { id: target }
             }
             _ => return Ok(()),
         };
@@ -130,12 +130,12 @@ impl World {
 
     /// May wipe a server before it rejoins, if no replica still considers it a member.
     fn maybe_wipe(&mut self, id: ServerId) -> Result<(), Violation> {
-        let out = self.hosts.values().all(|host| {
+        let is_removed = self.hosts.values().all(|host| {
             host.replica()
                 .is_none_or(|replica| !replica.raft().recipients().contains(&id))
         });
         let all_up = self.hosts.values().all(|host| host.is_running());
-        if out && all_up && self.random(2) == 0 {
+        if is_removed && all_up && self.random(2) == 0 {
             self.report.coverage.count("member-wiped");
             self.wipe(id)?;
         }
@@ -171,12 +171,12 @@ impl World {
         &mut self,
         id: ServerId,
         error: HostError,
-        power: bool,
+        power_loss: bool,
     ) -> Result<(), Violation> {
         if !error.is_disk() || self.network.healed {
             return Err(Violation(format!("{id} stopped: {error}")));
         }
-        self.stop(id, power);
+        self.stop(id, power_loss);
         self.schedule_within(20, 1_000, Event::Restart(id));
         Ok(())
     }

@@ -9,7 +9,7 @@ use strata::replica::Input;
 use strata::types::ShardId;
 
 /// Number of requests that must be acknowledged after all faults are healed.
-const PROGRESS: u64 = 20;
+const MIN_ACKNOWLEDGED: u64 = 20;
 /// Long enough for pending writes to commit, or for a checkpoint to be written.
 const IDLE_MS: u64 = 150;
 
@@ -19,12 +19,12 @@ impl World {
             self.recover_while_idle()?;
         }
         self.heal()?;
-        let target = self.load.acknowledged() + PROGRESS;
-        let went_on = self.settle("no progress after all faults were healed", |load| {
+        let target = self.load.acknowledged() + MIN_ACKNOWLEDGED;
+        let progress = self.settle("no progress after all faults were healed", |load| {
             load.acknowledged() >= target
         });
         self.report.acknowledged = self.load.acknowledged();
-        went_on?;
+        progress?;
         self.load.wind_up();
         self.settle("the final requests did not complete", |load| load.is_done())?;
         self.report.acknowledged = self.load.acknowledged();
@@ -62,18 +62,19 @@ impl World {
         Ok(())
     }
 
-    /// Runs until the clients satisfy `holds` and the servers agree. On a timeout, reports `otherwise` as a violation.
+    /// Runs until the clients satisfy `condition` and the servers agree. On a timeout, reports `timeout_message` as a
+    /// violation.
     fn settle(
         &mut self,
-        otherwise: &str,
-        holds: impl Fn(&dyn Load) -> bool,
+        timeout_message: &str,
+        condition: impl Fn(&dyn Load) -> bool,
     ) -> Result<(), Violation> {
-        let settled = |world: &Self| holds(world.load.as_ref()) && world.agree();
+        let settled = |world: &Self| condition(world.load.as_ref()) && world.agree();
         self.until(self.now_ms + self.options.heal_ms, settled)?;
         if settled(self) {
             Ok(())
         } else {
-            Err(Violation(format!("{otherwise}: {}", self.describe())))
+            Err(Violation(format!("{timeout_message}: {}", self.describe())))
         }
     }
 

@@ -28,7 +28,7 @@ use strata::types::{ClusterId, ServerId, ShardId};
 /// Tick interval of a replica in milliseconds, by its own clock.
 pub const TICK_MS: u64 = 10;
 const ELECTION_TICKS: u32 = 20;
-/// Every this many batches of a shard, the shards that prevent log truncation are asked to checkpoint.
+/// Number of log batches between requests to checkpoint the shards that prevent log truncation.
 const RELEASE_LOG_EVERY: u64 = 16;
 /// A lease lasts an election timeout, minus the possible clock drift in that time and a safety margin.
 const LEASE_MS: u64 = ELECTION_TICKS as u64 * TICK_MS * 3 / 4;
@@ -47,13 +47,13 @@ pub struct Host {
     pub durable: Vec<EntryId>,
     checkpoints: Vec<Checkpoints>,
     /// The parts of the replicas' states that are not loaded yet.
-    rests: Vec<BackgroundLoader>,
+    background_loaders: Vec<BackgroundLoader>,
     captures: Vec<Captures>,
     /// The job queue of the snapshot thread, which writes checkpoints and installs snapshots. The first job is in
     /// progress.
     snapshot_jobs: VecDeque<(ShardId, Effect)>,
     /// Whether a checkpoint has been committed but the log has not been truncated yet.
-    committed: bool,
+    truncation_pending: bool,
     /// Number of starts. Events for an earlier incarnation are dropped.
     pub incarnation: u64,
     /// The clock drift, in parts per thousand.
@@ -76,7 +76,7 @@ pub struct StepEffects {
     /// The duration in milliseconds of a job that the snapshot thread has started.
     pub snapshot_job: Option<u64>,
     pub archive: Vec<(ShardId, ArchiveRequest)>,
-    /// Requests a global snapshot with a higher number than this one.
+    /// If set, a global snapshot with a number above this value is requested.
     pub snapshot_after: Option<u64>,
     pub coverage: Coverage,
 }
@@ -168,10 +168,10 @@ impl Host {
             written: Vec::new(),
             durable: Vec::new(),
             checkpoints: Vec::new(),
-            rests: Vec::new(),
+            background_loaders: Vec::new(),
             captures: Vec::new(),
             snapshot_jobs: VecDeque::new(),
-            committed: false,
+            truncation_pending: false,
             incarnation: 0,
             drift: 0,
             ticked_ms: 0,
@@ -197,12 +197,12 @@ impl Host {
         } else {
             opened.load_shards()?
         };
-        self.rests.clear();
+        self.background_loaders.clear();
         self.log = Some(recovered.log);
         self.checkpoints.clear();
         self.captures = layout.all().map(|_| Captures::default()).collect();
         self.snapshot_jobs.clear();
-        self.committed = false;
+        self.truncation_pending = false;
         let mut replicas = Vec::new();
         for (shard, recovered) in layout.all().zip(recovered.shards) {
             let mut config = self.config.clone();
@@ -211,11 +211,11 @@ impl Host {
             if shard.0 > 0 {
                 config.raft.cluster = None;
             }
-            let (mut replica, checkpoints, rest) = recovered.begin(config, true)?;
+            let (mut replica, checkpoints, loader) = recovered.begin(config, true)?;
             replica.record_applied();
             replicas.push(replica);
             self.checkpoints.push(checkpoints);
-            self.rests.extend(rest);
+            self.background_loaders.extend(loader);
         }
         for checkpoints in self.checkpoints.iter().filter(|_| later) {
             let removed = checkpoints.remove_unreferenced();
@@ -244,9 +244,9 @@ impl Host {
         (now_ms as i64 + now_ms as i64 * self.drift / 1_000).max(0) as u64
     }
 
-    /// Kills the process. With `power`, the machine also loses power and may lose unsynced writes. Returns false if the
-    /// server was already down.
-    pub fn stop(&mut self, power: bool, seed: u64, coverage: &mut Coverage) -> bool {
+    /// Kills the process. With `power_loss`, the machine also loses power and may lose unsynced writes. Returns false
+    /// if the server was already down.
+    pub fn stop(&mut self, power_loss: bool, seed: u64, coverage: &mut Coverage) -> bool {
         self.count_resent(coverage);
         let replicas = std::mem::take(&mut self.replicas);
         let Some(replica) = replicas.first() else {
@@ -254,7 +254,7 @@ impl Host {
             self.disk.kill();
             return false;
         };
-        if self.committed {
+        if self.truncation_pending {
             coverage.count("crash-before-truncation");
         }
         if replica.raft().members().is_joint()
@@ -264,11 +264,11 @@ impl Host {
         }
         self.log = None;
         self.checkpoints.clear();
-        if self.rests.iter().any(|rest| !rest.is_loaded()) {
+        if self.background_loaders.iter().any(|loader| !loader.is_loaded()) {
             coverage.count("crash-while-loading");
         }
-        self.rests.clear();
-        if power {
+        self.background_loaders.clear();
+        if power_loss {
             self.disk.crash(&mut CrashRng::seed_from_u64(seed));
         } else {
             self.disk.kill();
@@ -311,26 +311,26 @@ impl Host {
             self.durable.clone_from(&self.written);
         }
         // Each step also loads a little more of the state in the background.
-        self.rests.retain(BackgroundLoader::load_next);
-        let follows = snapshots::in_files(&mut self.checkpoints[shard.index()], &input);
+        self.background_loaders.retain(BackgroundLoader::load_next);
+        let follow_up = snapshots::in_files(&mut self.checkpoints[shard.index()], &input);
         let replica = &mut self.replicas[shard.index()];
-        let was_sound = replica.corruption().is_none();
+        let was_intact = replica.corruption().is_none();
         let mut effects = replica.step(input)?;
-        if let Some(follows) = follows {
-            effects.extend(replica.step(follows)?);
+        if let Some(follow_up) = follow_up {
+            effects.extend(replica.step(follow_up)?);
         }
         effects.extend(replica.checkpoint_if_due());
         let mut outcome = StepEffects::default();
-        if was_sound && replica.corruption().is_some() {
+        if was_intact && replica.corruption().is_some() {
             outcome.coverage.count("state-lost");
         }
         for effect in effects {
-            self.carry_out(shard, effect, &mut outcome)?;
+            self.execute_effect(shard, effect, &mut outcome)?;
         }
         Ok(outcome)
     }
 
-    fn carry_out(
+    fn execute_effect(
         &mut self,
         shard: ShardId,
         effect: Effect,
@@ -358,7 +358,7 @@ impl Host {
             Effect::Answer { ticket, result } => outcome.responses.push((ticket, result)),
             Effect::Peers { .. } => {}
             Effect::Refused { .. } => outcome.coverage.count("lineage-refused"),
-            Effect::Archive(order) => outcome.archive.push((shard, *order)),
+            Effect::Archive(request) => outcome.archive.push((shard, *request)),
             Effect::Store(batch) => {
                 log.append_to(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;
                 let last = batch.entries.last().map(|entry| (entry.index, entry.term));
@@ -384,7 +384,7 @@ impl Host {
                 log.release(shard, first, oldest);
                 log.cover(shard, covered);
                 log.remove_released()?;
-                self.committed = false;
+                self.truncation_pending = false;
                 let removed = (before - log.count()) as u64;
                 outcome.coverage.add_to("truncation", removed);
             }
@@ -402,7 +402,7 @@ impl Host {
                 }
                 self.snapshot_jobs.push_back((shard, effect));
                 if self.snapshot_jobs.len() == 1 {
-                    outcome.snapshot_job = self.next_takes_ms();
+                    outcome.snapshot_job = self.next_job_duration_ms();
                 }
             }
         }
@@ -423,7 +423,7 @@ impl Host {
     }
 
     /// Returns the duration of the snapshot thread's next job, if there is one.
-    fn next_takes_ms(&self) -> Option<u64> {
+    fn next_job_duration_ms(&self) -> Option<u64> {
         let (_, effect) = self.snapshot_jobs.front()?;
         Some(match effect {
             Effect::WriteCheckpoint { .. } => 40,
@@ -454,13 +454,13 @@ impl Host {
             _ => &[],
         };
         let input = snapshots::write(checkpoints, effect, 0, None).map_err(StoreError::from)?;
-        self.committed |= matches!(input, Input::CheckpointWritten { .. });
+        self.truncation_pending |= matches!(input, Input::CheckpointWritten { .. });
         if !matches!(
             input,
             Input::CheckpointRefused | Input::InstallFailed { .. }
         ) {
             paths.iter().for_each(|path| coverage.count(path));
         }
-        Ok(Some((shard, input, self.next_takes_ms())))
+        Ok(Some((shard, input, self.next_job_duration_ms())))
     }
 }

@@ -131,10 +131,10 @@ impl World {
         for round in 1..=self.options.losses {
             let procedure =
                 PROCEDURES[self.random(if self.options.shards > 1 { 4 } else { 6 }) as usize];
-            let played = self
+            let outcome = self
                 .restore_cluster(procedure)
                 .and_then(|()| self.check_restore(&acknowledged));
-            played.map_err(|Violation(why)| {
+            outcome.map_err(|Violation(why)| {
                 Violation(format!("after loss {round} ({procedure:?}): {why}"))
             })?;
             self.report.coverage.count("all-lost");
@@ -148,11 +148,11 @@ impl World {
         acknowledged: &RefCell<BTreeMap<Ticket, ApiResponse>>,
     ) -> Result<(), Violation> {
         self.check_archive()?;
-        let back = self.archive.restored().map_err(Violation)?;
+        let from_archive = self.archive.restored().map_err(Violation)?;
         acknowledged
             .borrow_mut()
-            .retain(|_, response| response.index <= back.restored.index);
-        self.load.judge(&back.machines[0]).unwrap_or(Ok(()))
+            .retain(|_, response| response.index <= from_archive.restored.index);
+        self.load.judge(&from_archive.machines[0]).unwrap_or(Ok(()))
     }
 
     fn restore_cluster(&mut self, procedure: Procedure) -> Result<(), Violation> {
@@ -167,13 +167,13 @@ impl World {
         let voters: BTreeSet<ServerId> = voters.iter().copied().map(ServerId).collect();
         self.lose_everything();
         for id in 1..=servers {
-            self.set_up(ServerId(id), restored.contains(&id).then_some(&voters))?;
+            self.create_host(ServerId(id), restored.contains(&id).then_some(&voters))?;
         }
         self.archive.forget_cluster();
         // Enable faults: message loss, archive outages, and crashes during snapshot installation.
         self.network.healed = false;
         self.start_all()?;
-        self.pass(500, 1_000)?;
+        self.run_for(500, 1_000)?;
         self.heal()?;
         match procedure {
             Procedure::ForeignLineage => self.try_foreign_lineage(&voters)?,
@@ -203,11 +203,11 @@ impl World {
             )?;
         }
         self.await_archived()?;
-        self.pass(0, 400)
+        self.run_for(0, 400)
     }
 
     /// Creates a machine whose data directory is restored for these voters, or empty if there are none.
-    fn set_up(
+    fn create_host(
         &mut self,
         id: ServerId,
         voters: Option<&BTreeSet<ServerId>>,
@@ -231,12 +231,12 @@ impl World {
     fn try_foreign_lineage(&mut self, voters: &BTreeSet<ServerId>) -> Result<(), Violation> {
         self.await_archived()?;
         self.foreign_server = Some(NEWCOMER);
-        self.set_up(NEWCOMER, Some(voters))?;
+        self.create_host(NEWCOMER, Some(voters))?;
         for id in self.ids() {
             self.stop(id, false);
             self.start(id)?;
         }
-        self.pass(500, 500)?;
+        self.run_for(500, 500)?;
         self.stop(NEWCOMER, false);
         self.host(NEWCOMER).wipe();
         self.foreign_server = None;
@@ -257,9 +257,9 @@ impl World {
 
     /// Runs until more writes have been acknowledged and the leaders report them as archived.
     fn await_archived(&mut self) -> Result<(), Violation> {
-        let more = self.load.acknowledged() + 5;
+        let target = self.load.acknowledged() + 5;
         self.run_until_true("no writes were acknowledged", None, |world| {
-            world.load.acknowledged() >= more
+            world.load.acknowledged() >= target
         })?;
         let replicas = self.hosts.values().filter_map(Host::replica);
         let applied = replicas
@@ -271,7 +271,7 @@ impl World {
         })
     }
 
-    fn pass(&mut self, min_ms: u64, spread_ms: u64) -> Result<(), Violation> {
+    fn run_for(&mut self, min_ms: u64, spread_ms: u64) -> Result<(), Violation> {
         let end = self.now_ms + min_ms + self.random(spread_ms);
         self.until(end, |_| false)
     }
@@ -279,19 +279,19 @@ impl World {
     /// Runs until a condition holds, repeating an admin request to the leader in the meantime.
     fn run_until_true(
         &mut self,
-        otherwise: &str,
-        order: Option<Admin>,
-        holds: impl Fn(&Self) -> bool,
+        timeout_message: &str,
+        admin_request: Option<Admin>,
+        condition: impl Fn(&Self) -> bool,
     ) -> Result<(), Violation> {
         let end = self.now_ms + self.options.heal_ms;
-        while !holds(self) {
+        while !condition(self) {
             if self.now_ms >= end {
-                return Err(Violation(format!("{otherwise}: {}", self.describe())));
+                return Err(Violation(format!("{timeout_message}: {}", self.describe())));
             }
-            if let Some(order) = &order {
-                self.admin(order.clone())?;
+            if let Some(admin_request) = &admin_request {
+                self.admin(admin_request.clone())?;
             }
-            self.until(self.now_ms + RETRY_MS, &holds)?;
+            self.until(self.now_ms + RETRY_MS, &condition)?;
         }
         Ok(())
     }

@@ -18,7 +18,7 @@ pub fn try_all(
     disk: &SimDisk,
     segments: Segments,
 ) -> Result<(), Violation> {
-    let refused = |what: &str, server: ServerId, copy: SimDisk| {
+    let expect_rejection = |what: &str, server: ServerId, copy: SimDisk| {
         let policy = Policy::default();
         match store::open_shards_as(server, layout, Arc::new(copy), segments, 0, policy, 1) {
             Err(StoreError::Log(log::LogError::Io { source, .. })) => {
@@ -28,7 +28,7 @@ pub fn try_all(
             Ok(_) => Err(Violation(format!("{server} started on a copy {what}"))),
         }
     };
-    refused(
+    expect_rejection(
         "of another server's data directory",
         ServerId(server.0 + 1),
         disk.fork(),
@@ -39,8 +39,8 @@ pub fn try_all(
     let last = format!("{}/{last}", log::DIR);
     let copy = disk.fork();
     copy.remove(&last).map_err(failed)?;
-    refused("without the last segment of the log", server, copy)?;
+    expect_rejection("without the last segment of the log", server, copy)?;
     let copy = disk.fork();
     copy.create(&last).map_err(failed)?;
-    refused("whose last segment was emptied", server, copy)
+    expect_rejection("whose last segment was emptied", server, copy)
 }

@@ -13,7 +13,7 @@ const ROT_ONE_IN: u64 = 12;
 impl Host {
     /// Flips a bit in the first shard's checkpoint, and returns the file's name. Returns `None` if startup would detect
     /// it, or if there is no data.
-    fn rot(&self, random: u64) -> Option<String> {
+    fn flip_bit(&self, random: u64) -> Option<String> {
         let chain = Manifest::read(&self.disk).ok()?.chain();
         if chain.is_empty() || chain.iter().any(|file| file.proved.is_none()) {
             return None;
@@ -31,8 +31,8 @@ impl Host {
     /// Returns whether the corrupt file still exists, or a replica's state is corrupt because of it.
     pub fn is_corrupt(&self) -> bool {
         let file = self.corrupt_file.as_ref();
-        let is_there = file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
-        is_there
+        let file_exists = file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
+        file_exists
             || self
                 .replicas
                 .iter()
@@ -44,13 +44,13 @@ impl World {
     /// Occasionally corrupts a server, but only if no other is corrupt: two servers that lose their state may have held
     /// the last copies of an entry. A restored cluster is exempt, because it may have a single server.
     pub(super) fn maybe_corrupt(&mut self, id: ServerId) {
-        let is_sound = !self.hosts.values().any(Host::is_corrupt);
-        if self.network.healed || self.is_restored || !is_sound || self.random(ROT_ONE_IN) > 0 {
+        let all_intact = !self.hosts.values().any(Host::is_corrupt);
+        if self.network.healed || self.is_restored || !all_intact || self.random(ROT_ONE_IN) > 0 {
             return;
         }
         let random = self.random(u64::MAX);
         let host = self.host(id);
-        host.corrupt_file = host.rot(random);
+        host.corrupt_file = host.flip_bit(random);
         if host.corrupt_file.is_some() {
             self.report.coverage.count("bit-rot");
         }

@@ -1,8 +1,8 @@
 //! Faults and settings that only some seeds have (Groce et al., "Swarm Testing", ISSTA 2012).
 //!
-//! The faults of [`super::faults`] strike random servers at random times, which rarely makes logs diverge far or a snapshot
-//! meet a log that is already longer. The faults here do. Each would hide other bugs if it were always on, for example by
-//! starving the clients, so every seed draws its own subset.
+//! The faults of [`super::faults`] hit random servers at random times, so logs rarely diverge far, and a snapshot
+//! rarely reaches a follower whose log is already longer. The faults here provoke those cases. Each would hide other
+//! bugs if it were always on, for example by starving the clients, so every seed enables its own subset.
 
 use super::events::{Arrival, Event};
 use super::network::MessageKind;
@@ -19,10 +19,11 @@ const MAX_BURST_WRITES: u64 = 120;
 /// A burst's writes are retried only this long.
 const BURST_TIMEOUT_MS: u64 = 200;
 
-/// The subset that one seed has drawn.
+/// The swarm faults and settings that one seed enables.
 #[derive(Clone, Copy, Debug)]
 pub struct Swarm {
-    /// Limit of one AppendEntries message. A small one separates a new leader's first entry from the older ones.
+    /// Maximum bytes of one AppendEntries message. A small limit sends a new leader's first entry separately from the
+    /// older ones.
     pub max_append_bytes: usize,
     /// Whether followers may ask for incremental snapshots.
     pub delta_snapshots: bool,
@@ -86,7 +87,7 @@ impl World {
         self.report.coverage.count("message-filter");
         let ids = self.ids();
         let server = ids[self.random(ids.len() as u64) as usize];
-        // A lost acknowledgement is what makes a leader underestimate a follower.
+        // Favor acknowledgements, because losing one makes a leader underestimate a follower's progress.
         let kinds = [
             Acknowledgement,
             Acknowledgement,

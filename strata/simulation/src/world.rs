@@ -148,16 +148,16 @@ impl World {
         Ok(())
     }
 
-    /// Kills a server's process. With `power`, its machine also loses power.
-    pub fn stop(&mut self, id: ServerId, power: bool) {
+    /// Kills a server's process. With `power_loss`, its machine also loses power.
+    pub fn stop(&mut self, id: ServerId, power_loss: bool) {
         let seed = self.rng.next_u64();
         let coverage = &mut self.report.coverage;
         let host = self.hosts.get_mut(&id).expect("the server exists");
-        if host.stop(power, seed, coverage) {
+        if host.stop(power_loss, seed, coverage) {
             self.hash_into_trace(&[2, id.0]);
             self.load.server_gone(id, self.now_ms);
             // Peers do not notice a power loss, because a machine without power does not refuse connections.
-            if !power {
+            if !power_loss {
                 self.suspect(id, false);
             }
         }
@@ -169,8 +169,8 @@ impl World {
         let mut others = self.ids();
         others.retain(|id| *id != server);
         if wrongly && self.random(2) == 0 {
-            let one = self.random(others.len() as u64) as usize;
-            others = vec![others[one]];
+            let chosen = self.random(others.len() as u64) as usize;
+            others = vec![others[chosen]];
         }
         for by in others {
             let suspect = Event::Suspect {
@@ -184,8 +184,8 @@ impl World {
 
     pub fn start(&mut self, id: ServerId) -> Result<(), Violation> {
         let host = self.hosts.get_mut(&id).expect("the server exists");
-        let torn = match host.start(self.now_ms) {
-            Ok(torn) => torn,
+        let torn_bytes = match host.start(self.now_ms) {
+            Ok(torn_bytes) => torn_bytes,
             Err(error) if error.is_disk() && !self.network.healed => {
                 host.stop(false, 0, &mut self.report.coverage);
                 host.fail_disk(None);
@@ -195,11 +195,11 @@ impl World {
             Err(error) => return Err(Violation(format!("{id} failed to restart: {error}"))),
         };
         let first_start = host.incarnation == 1;
-        let waits = |replica: &Replica| replica.machine().has_waiting();
-        if host.replicas.iter().any(waits) {
+        let has_waiting_writes = |replica: &Replica| replica.machine().has_waiting();
+        if host.replicas.iter().any(has_waiting_writes) {
             self.report.coverage.count("waits-for-part");
         }
-        if torn > 0 {
+        if torn_bytes > 0 {
             self.report.coverage.count("torn-tail");
         }
         self.hash_into_trace(&[3, id.0]);
@@ -233,8 +233,8 @@ impl World {
         let outcome = match host.step(shard, input) {
             Ok(outcome) => outcome,
             Err(error) => {
-                let power = self.random(2) == 0;
-                return self.stopped_by(id, error, power);
+                let power_loss = self.random(2) == 0;
+                return self.stopped_by(id, error, power_loss);
             }
         };
         self.report.coverage.add(&outcome.coverage);
@@ -245,8 +245,8 @@ impl World {
             let delay = delay_ms + self.random(8) + self.extra_delay_ms(&input);
             self.schedule_input(delay, id, shard, input);
         }
-        if let Some(takes_ms) = outcome.snapshot_job {
-            self.post(takes_ms, id, Arrival::SnapshotJob);
+        if let Some(duration_ms) = outcome.snapshot_job {
+            self.post(duration_ms, id, Arrival::SnapshotJob);
         }
         for (shard, order) in outcome.archive {
             self.order(id, shard, order);
@@ -255,7 +255,7 @@ impl World {
             self.begin_snapshot(id, after);
         }
         if archived {
-            self.note_archive(id, shard);
+            self.record_archive_progress(id, shard);
         }
         for (ticket, result) in outcome.responses {
             self.hash_into_trace(&[4, ticket, u64::from(result.is_ok())]);
@@ -283,9 +283,9 @@ impl World {
         let mut elected = 0;
         let replicas = host.replicas.iter_mut().zip(&host.durable);
         for ((replica, durable), invariants) in replicas.zip(&mut self.invariants) {
-            let led = invariants.leaders();
+            let leaders_before = invariants.leaders();
             invariants.check(replica, *durable)?;
-            elected += invariants.leaders() - led;
+            elected += invariants.leaders() - leaders_before;
         }
         if self.options.shards > 1 {
             for (shard, replica) in (0..).map(ShardId).zip(&host.replicas) {

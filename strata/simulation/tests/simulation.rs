@@ -16,18 +16,18 @@ fn assert_holds(seed: u64) -> Coverage {
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_fixed_seeds_hold_and_reach_every_rare_path() {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let play = |first| {
+    let run_seeds = |first| {
         let seeds = (first..300).step_by(cores);
         seeds.map(assert_holds).collect::<Vec<_>>()
     };
     let mut coverage = Coverage::default();
     std::thread::scope(|scope| {
-        let players: Vec<_> = (0..cores as u64)
-            .map(|first| scope.spawn(move || play(first)))
+        let workers: Vec<_> = (0..cores as u64)
+            .map(|first| scope.spawn(move || run_seeds(first)))
             .collect();
-        for player in players {
-            for seen in player.join().expect("a seed violated an invariant") {
-                coverage.add(&seen);
+        for worker in workers {
+            for seed_coverage in worker.join().expect("a seed violated an invariant") {
+                coverage.add(&seed_coverage);
             }
         }
     });

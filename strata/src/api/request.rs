@@ -293,7 +293,7 @@ impl TryFrom<Fields> for Request {
     fn try_from(mut fields: Fields) -> Result<Self, RequestError> {
         let name = fields.op.ok_or(RequestError::Missing("op"))?;
         let op = fields.take_op(name)?;
-        let left = [
+        let unused = [
             ("key", fields.key.is_some()),
             ("value", fields.value.is_some()),
             ("from", fields.from.is_some()),
@@ -303,7 +303,7 @@ impl TryFrom<Fields> for Request {
             ("if", fields.conditions.is_some()),
             ("steps", fields.steps.is_some()),
         ];
-        if let Some((field, _)) = left.into_iter().find(|(_, left)| *left) {
+        if let Some((field, _)) = unused.into_iter().find(|(_, unused)| *unused) {
             return Err(RequestError::Superfluous { field, op: name });
         }
         if fields.stale && !op.is_read_only() {
@@ -491,7 +491,7 @@ mod tests {
 
     #[test]
     fn a_field_that_is_unknown_missing_or_of_another_operation_is_named() {
-        for (text, named) in [
+        for (text, expected) in [
             (
                 r#"{"op":"get","key":"a","stael":true}"#,
                 "unknown field `stael`",
@@ -542,7 +542,7 @@ mod tests {
             ),
         ] {
             let error = read(text).unwrap_err();
-            assert!(error.contains(named), "{text}: {error}");
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 

@@ -79,23 +79,23 @@ impl Catalog {
     }
 
     /// Suggests the previous cluster if the newest one was itself restored and has not archived a usable state yet.
-    pub(super) fn or_earlier(&self, wanted: &RestoreTarget, error: ArchiveError) -> ArchiveError {
+    pub(super) fn or_earlier(&self, target: &RestoreTarget, error: ArchiveError) -> ArchiveError {
         match (error, &self.clusters[..]) {
             (ArchiveError::Refused(what), [.., (earlier, _), (newest, manifest)])
-                if wanted.cluster == ClusterSelector::Newest
+                if target.cluster == ClusterSelector::Newest
                     && manifest.lineage.is_restored()
-                    && !matches!(wanted.point, Point::Index(_)) =>
+                    && !matches!(target.point, Point::Index(_)) =>
             {
                 let what = format!("cluster {newest}: {what}");
-                wanted.incomplete(what, ClusterSelector::Named(*earlier), wanted.point)
+                target.incomplete(what, ClusterSelector::Named(*earlier), target.point)
             }
             (error, _) => error,
         }
     }
 
-    pub(super) fn choose(&self, wanted: &RestoreTarget) -> Result<&(ClusterId, Manifest)> {
+    pub(super) fn choose(&self, target: &RestoreTarget) -> Result<&(ClusterId, Manifest)> {
         for (cluster, why) in &self.not_reached {
-            if !matches!(wanted.cluster, ClusterSelector::Named(other) if other != *cluster) {
+            if !matches!(target.cluster, ClusterSelector::Named(other) if other != *cluster) {
                 return Err(ArchiveError::failed(&format!("cluster {cluster}"), why));
             }
         }
@@ -106,10 +106,10 @@ impl Catalog {
             .collect();
         let names = names.join(", ");
         let mut unreadable = self.unreadable.iter();
-        let (chosen, instead) = match wanted.cluster {
+        let (chosen, unreadable_match) = match target.cluster {
             ClusterSelector::Named(name) => (
                 self.clusters.iter().find(|(cluster, _)| *cluster == name),
-                unreadable.find(|one| one.cluster == name),
+                unreadable.find(|entry| entry.cluster == name),
             ),
             ClusterSelector::Only if self.clusters.len() > 1 => {
                 return Err(ArchiveError::Refused(format!(
@@ -119,18 +119,18 @@ impl Catalog {
             }
             ClusterSelector::Only | ClusterSelector::Newest => {
                 let newest = self.clusters.last();
-                let then = newest.map_or(0, |(_, manifest)| manifest.time_ms);
+                let newest_time_ms = newest.map_or(0, |(_, manifest)| manifest.time_ms);
                 (
                     newest,
-                    unreadable.find(|one| one.time_ms.is_none_or(|time| time >= then)),
+                    unreadable.find(|entry| entry.time_ms.is_none_or(|time| time >= newest_time_ms)),
                 )
             }
         };
-        match (chosen, instead) {
+        match (chosen, unreadable_match) {
             (Some(chosen), None) => Ok(chosen),
             (Some((name, _)), Some(later)) => {
                 let what = format!("{later}; it may be the newest");
-                Err(wanted.incomplete(what, ClusterSelector::Named(*name), wanted.point))
+                Err(target.incomplete(what, ClusterSelector::Named(*name), target.point))
             }
             (None, Some(unreadable)) => Err(ArchiveError::Refused(unreadable.to_string())),
             (None, None) if names.is_empty() => Err(ArchiveError::Refused(NONE.into())),

@@ -17,7 +17,7 @@ const MAGIC: &[u8; 8] = b"STRATARC";
 pub(super) const VERSION: u32 = 1;
 const HEADER: usize = 40;
 /// Bytes that an entry occupies in addition to its data.
-const ENTRY: usize = 13;
+const ENTRY_HEADER: usize = 13;
 
 /// The contents of an archived log chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl Entries {
         let data: usize = self
             .entries
             .iter()
-            .map(|entry| entry.data.len() + ENTRY)
+            .map(|entry| entry.data.len() + ENTRY_HEADER)
             .sum();
         let mut out = Vec::with_capacity(HEADER + data + 4);
         out.extend_from_slice(MAGIC);
@@ -57,11 +57,11 @@ impl Entries {
         let (first, count): (Index, _) = (rest.get_u64_le(), rest.get_u32_le());
         let mut entries = Vec::new();
         for index in first..first + u64::from(count) {
-            let cut = || corrupt("an entry is truncated");
-            let (mut head, after) = rest.split_at_checked(ENTRY).ok_or_else(cut)?;
+            let truncated = || corrupt("an entry is truncated");
+            let (mut head, after) = rest.split_at_checked(ENTRY_HEADER).ok_or_else(truncated)?;
             let (term, kind) = (head.get_u64_le(), head.get_u8());
             let data = after.split_at_checked(head.get_u32_le() as usize);
-            let data = data.ok_or_else(cut)?;
+            let data = data.ok_or_else(truncated)?;
             rest = data.1;
             let unknown = || corrupt(&format!("unknown entry kind {kind}"));
             entries.push(Entry {

@@ -42,8 +42,8 @@ pub fn inventories(
 /// Returns the newest global snapshot up to `until_ms` that all shards can restore, with each shard's last entry in it.
 pub fn newest_snapshot(inventories: &[Inventory], until_ms: u64) -> Option<(u64, Vec<Index>)> {
     let spans: Vec<_> = inventories.iter().map(Inventory::spans).collect();
-    let mut known = inventories.first()?.cuts.range(..=until_ms).rev();
-    known.find_map(|(number, _)| {
+    let mut snapshots = inventories.first()?.cuts.range(..=until_ms).rev();
+    snapshots.find_map(|(number, _)| {
         let cuts = inventories.iter().zip(&spans).map(|(inventory, spans)| {
             let cut = *inventory.cuts.get(number)?;
             (reach(spans, inventory.checkpoint_for(cut)?) >= cut).then_some(cut)
@@ -185,7 +185,7 @@ impl Inventory {
 
     /// Returns the index of the newest checkpoint at or before `index`.
     pub(super) fn checkpoint_for(&self, index: Index) -> Option<Index> {
-        let mut points = self.manifest.files.iter().map(|one| one.file.meta.index);
+        let mut points = self.manifest.files.iter().map(|archived| archived.file.meta.index);
         points.rfind(|point| *point <= index)
     }
 }

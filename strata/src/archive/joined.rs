@@ -72,12 +72,12 @@ impl LogObject {
         } else {
             let mut rest = unseal(&self.name, bytes, MAGIC, HEADER)?;
             while !rest.is_empty() {
-                let cut = || corrupt("a chunk is truncated");
-                let (mut head, after) = rest.split_at_checked(CHUNK_HEADER).ok_or_else(cut)?;
+                let truncated = || corrupt("a chunk is truncated");
+                let (mut head, after) = rest.split_at_checked(CHUNK_HEADER).ok_or_else(truncated)?;
                 let (term, snapshot) = (head.get_u64_le(), head.get_u64_le());
                 let (bytes, after) = after
                     .split_at_checked(head.get_u32_le() as usize)
-                    .ok_or_else(cut)?;
+                    .ok_or_else(truncated)?;
                 chunks.push(chunk(term, snapshot, bytes)?);
                 rest = after;
             }
@@ -115,8 +115,8 @@ fn encode(chunks: &[(LogChunk, Entries)]) -> Bytes {
 /// Lists the directories of merged objects, oldest first.
 pub(super) fn directories(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
     let names = objects.folders(&shard.joined())?.into_iter();
-    let ours = names.filter(|name| layout::number(name).is_some());
-    Ok(ours
+    let numbered = names.filter(|name| layout::number(name).is_some());
+    Ok(numbered
         .map(|name| format!("{}/{name}", shard.joined()))
         .collect())
 }
@@ -124,7 +124,7 @@ pub(super) fn directories(objects: &dyn Objects, shard: &Shard) -> Result<Vec<St
 pub(super) fn list(objects: &dyn Objects, directory: &str) -> Result<Vec<LogObject>> {
     let listed = objects.list(directory)?.into_iter();
     Ok(listed
-        .filter_map(|one| LogObject::parse_joined(directory, &one.name))
+        .filter_map(|listed_object| LogObject::parse_joined(directory, &listed_object.name))
         .collect())
 }
 
@@ -137,26 +137,26 @@ impl MergeSettings {
         chunks: &[(LogChunk, u64)],
         tip: Index,
     ) -> Result<()> {
-        let aged = chunks
+        let mergeable = chunks
             .len()
             .saturating_sub(self.pieces)
             .min(MAX_MERGED_CHUNKS);
-        let aged = chunks[..aged]
+        let mergeable = chunks[..mergeable]
             .iter()
             .take_while(|(chunk, _)| chunk.last <= tip);
         let (mut group, mut bytes) = (Vec::new(), 0);
-        for (chunk, length) in aged {
+        for (chunk, length) in mergeable {
             group.push(shard.object(*chunk));
             bytes += length;
             if group.len() >= self.pieces || bytes >= PART_BYTES as u64 {
-                self.join_group(objects, shard, &group)?;
+                self.merge_group(objects, shard, &group)?;
                 (group, bytes) = (Vec::new(), 0);
             }
         }
         Ok(())
     }
 
-    fn join_group(self, objects: &dyn Objects, shard: &Shard, group: &[LogObject]) -> Result<()> {
+    fn merge_group(self, objects: &dyn Objects, shard: &Shard, group: &[LogObject]) -> Result<()> {
         let read = in_parallel(group, self.at_once, |object| {
             match objects
                 .read(&object.name)

@@ -19,7 +19,7 @@ pub enum Location {
     WebHdfs(Address),
 }
 
-const FORMS: &str = "a directory, file:///DIR, s3://BUCKET/DIR or webhdfs://HOST:PORT/DIR";
+const URL_FORMS: &str = "a directory, file:///DIR, s3://BUCKET/DIR or webhdfs://HOST:PORT/DIR";
 
 impl Location {
     /// Parses a URL and reads the related settings from `environment`. Missing settings fail here, before any request
@@ -28,7 +28,7 @@ impl Location {
         let refused = |what: String| ArchiveError::Refused(format!("archive {url:?}: {what}"));
         let Some((scheme, rest)) = url.split_once("://") else {
             return match url {
-                "" => Err(refused(format!("expected {FORMS}"))),
+                "" => Err(refused(format!("expected {URL_FORMS}"))),
                 dir => Ok(Location::Folder(dir.into())),
             };
         };
@@ -39,7 +39,7 @@ impl Location {
         let path = path.trim_matches('/').to_owned();
         if scheme != "file" && (authority.is_empty() || authority.contains('@')) {
             return Err(refused(format!(
-                "expected {FORMS}; user names and passwords come from the environment"
+                "expected {URL_FORMS}; user names and passwords come from the environment"
             )));
         }
         match scheme {
@@ -61,14 +61,14 @@ impl Location {
                     user: environment("HADOOP_USER_NAME").filter(|user| !user.is_empty()),
                 }))
             }
-            _ => Err(refused(format!("expected {FORMS}"))),
+            _ => Err(refused(format!("expected {URL_FORMS}"))),
         }
     }
 
-    /// Opens the storage without sending a request. If `make` is set, a missing local directory is created.
-    pub fn open(&self, make: bool) -> Result<Arc<dyn Objects>> {
+    /// Opens the storage without sending a request. If `create_dir` is set, a missing local directory is created.
+    pub fn open(&self, create_dir: bool) -> Result<Arc<dyn Objects>> {
         Ok(match self {
-            Location::Folder(dir) => Arc::new(Remote::directory(dir, make)?),
+            Location::Folder(dir) => Arc::new(Remote::directory(dir, create_dir)?),
             Location::S3(bucket) => Arc::new(Remote::bucket(bucket)?),
             Location::WebHdfs(address) => Arc::new(WebHdfs::new(address.clone())?),
         })
@@ -76,8 +76,8 @@ impl Location {
 }
 
 /// Opens the storage at a URL, using this process's environment.
-pub fn open(url: &str, make: bool) -> Result<Arc<dyn Objects>> {
-    Location::parse(url, &|name| std::env::var(name).ok())?.open(make)
+pub fn open(url: &str, create_dir: bool) -> Result<Arc<dyn Objects>> {
+    Location::parse(url, &|name| std::env::var(name).ok())?.open(create_dir)
 }
 
 #[cfg(test)]

@@ -58,9 +58,9 @@ impl Archived {
     }
 
     pub(super) fn read(&self, objects: &dyn Objects, shard: &Shard, part: usize) -> Result<Bytes> {
-        let (name, known) = (self.part(shard, part), self.parts[part]);
+        let (name, expected) = (self.part(shard, part), self.parts[part]);
         let bytes = objects.read(&name)?;
-        if bytes.len() as u64 == known.bytes && crc32c::crc32c(&bytes) == known.crc {
+        if bytes.len() as u64 == expected.bytes && crc32c::crc32c(&bytes) == expected.crc {
             Ok(bytes)
         } else {
             Err(ArchiveError::corrupt(&name, "the checksum differs"))
@@ -71,7 +71,7 @@ impl Archived {
 /// The numbers of a shard's manifests.
 pub(super) fn numbers(objects: &dyn Objects, shard: &Shard) -> Result<Vec<u64>> {
     let listed = objects.list(&shard.manifests())?.into_iter();
-    Ok(listed.filter_map(|one| layout::number(&one.name)).collect())
+    Ok(listed.filter_map(|item| layout::number(&item.name)).collect())
 }
 
 /// The manifests of a shard.
@@ -79,7 +79,7 @@ pub(super) fn numbers(objects: &dyn Objects, shard: &Shard) -> Result<Vec<u64>> 
 pub(super) struct Manifests {
     /// The newest readable manifest.
     pub valid: Option<Manifest>,
-    /// The errors of the manifests after it.
+    /// The errors of any manifests newer than `valid`.
     pub damaged: Vec<String>,
     /// The highest manifest number in use.
     pub last: u64,
@@ -126,18 +126,18 @@ impl Manifest {
     pub fn checkpoints(&self) -> checkpoint::Manifest {
         checkpoint::Manifest {
             lineage: self.lineage,
-            files: self.files.iter().map(|one| one.file.clone()).collect(),
+            files: self.files.iter().map(|item| item.file.clone()).collect(),
             ..checkpoint::Manifest::default()
         }
     }
 
     /// Returns the index of the newest restore point, or 0 if there is none.
     pub fn tip(&self) -> Index {
-        self.files.last().map_or(0, |one| one.file.meta.index)
+        self.files.last().map_or(0, |item| item.file.meta.index)
     }
 
     pub fn oldest(&self) -> Index {
-        self.files.first().map_or(0, |one| one.file.meta.index)
+        self.files.first().map_or(0, |item| item.file.meta.index)
     }
 
     /// Drops the files and gaps that no retained restore point needs.
@@ -145,17 +145,18 @@ impl Manifest {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
         let retained: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();
-        self.files.retain(|one| retained.contains(&*one.file.name));
+        self.files.retain(|item| retained.contains(&*item.file.name));
         let oldest = self.oldest();
         self.missing.retain(|(_, last)| *last > oldest);
     }
 
-    /// Drops the files with a missing part, and all files based on them. `lacks` is called with each part's full name.
-    pub(super) fn forget(&mut self, shard: &Shard, lacks: impl Fn(&str) -> bool) {
+    /// Drops the files with a missing part, and all files based on them. `is_missing` is called with each part's full
+    /// name.
+    pub(super) fn forget(&mut self, shard: &Shard, is_missing: impl Fn(&str) -> bool) {
         let mut bases = BTreeSet::from([0]);
-        self.files.retain(|one| {
-            let is_complete = !(0..one.parts.len()).any(|part| lacks(&one.part(shard, part)));
-            is_complete && bases.contains(&one.file.base) && bases.insert(one.file.meta.index)
+        self.files.retain(|item| {
+            let is_complete = !(0..item.parts.len()).any(|part| is_missing(&item.part(shard, part)));
+            is_complete && bases.contains(&item.file.base) && bases.insert(item.file.meta.index)
         });
     }
 

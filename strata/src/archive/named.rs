@@ -39,10 +39,10 @@ pub struct NamedPoint {
     pub time_ms: u64,
 }
 
-fn directory_of(name: &str) -> Result<String> {
+fn point_directory(name: &str) -> Result<String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    let begins = name.starts_with(|c: char| c.is_ascii_alphanumeric());
-    if begins && name.len() <= MAX_NAME_LEN && name.chars().all(allowed) {
+    let has_valid_start = name.starts_with(|c: char| c.is_ascii_alphanumeric());
+    if has_valid_start && name.len() <= MAX_NAME_LEN && name.chars().all(allowed) {
         Ok(format!("{DIR}/{name}"))
     } else {
         Err(ArchiveError::Refused(format!(
@@ -71,15 +71,15 @@ fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
 pub fn save(
     objects: &dyn Objects,
     name: &str,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     time_ms: u64,
 ) -> Result<(NamedPoint, Vec<String>)> {
-    let directory = directory_of(name)?;
-    let taken = || ArchiveError::Refused(format!("restore point {name} already exists"));
+    let directory = point_directory(name)?;
+    let already_exists = || ArchiveError::Refused(format!("restore point {name} already exists"));
     if !objects.list(&directory)?.is_empty() {
-        return Err(taken());
+        return Err(already_exists());
     }
-    plan::follow(objects, wanted, |plan| {
+    plan::follow(objects, target, |plan| {
         let point = NamedPoint {
             version: VERSION,
             name: name.to_owned(),
@@ -101,7 +101,7 @@ pub fn save(
         // Anything left behind is removed when the name is released.
         let _ = remove_all(objects, &format!("{directory}/{}", point.copy));
         let _ = objects.remove_folder(&directory);
-        Err(copied.err().unwrap_or_else(taken))
+        Err(copied.err().unwrap_or_else(already_exists))
     })
 }
 
@@ -151,15 +151,15 @@ fn copy(from: &dyn Objects, plan: &Plan, to: &dyn Objects) -> Result<()> {
 }
 
 pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
-    let directory = directory_of(name)?;
+    let directory = point_directory(name)?;
     ensure_exists(objects, name)?;
     remove_all(objects, &directory)
 }
 
 /// Removes a directory top down, so that a point is removed before the objects that it needs.
 fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
-    in_parallel(&objects.list(directory)?, MAX_CONCURRENT_FETCHES, |one| {
-        objects.remove(&format!("{directory}/{}", one.name))
+    in_parallel(&objects.list(directory)?, MAX_CONCURRENT_FETCHES, |listed| {
+        objects.remove(&format!("{directory}/{}", listed.name))
     })?;
     for inner in objects.folders(directory)? {
         remove_all(objects, &format!("{directory}/{inner}"))?;
@@ -169,7 +169,7 @@ fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
 
 impl NamedPoint {
     pub fn read(objects: &dyn Objects, name: &str) -> Result<Self> {
-        let object = format!("{}/point", directory_of(name)?);
+        let object = format!("{}/point", point_directory(name)?);
         let bytes = match objects.read(&object) {
             Err(ArchiveError::Missing { .. }) => {
                 ensure_exists(objects, name)?;
@@ -199,13 +199,13 @@ impl NamedPoint {
             0 => Point::Index(self.index),
             number => Point::Time(number),
         };
-        let wanted = RestoreTarget {
+        let target = RestoreTarget {
             cluster: ClusterSelector::Only,
             point,
             voters: None,
         };
-        let what = match plan::follow(&self.archive(objects), &wanted, |plan| Ok(plan.snapshot)) {
-            Ok((snapshot, _)) if snapshot == self.snapshot => return Ok(wanted),
+        let what = match plan::follow(&self.archive(objects), &target, |plan| Ok(plan.snapshot)) {
+            Ok((snapshot, _)) if snapshot == self.snapshot => return Ok(target),
             Ok(_) => "the end of its log is missing".into(),
             Err(ArchiveError::Incomplete { what, .. } | ArchiveError::Refused(what)) => what,
             Err(error) => return Err(error),

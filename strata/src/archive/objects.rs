@@ -51,9 +51,9 @@ struct Stored {
 
 impl MemoryObjects {
     /// Makes the storage unreachable, or reachable again.
-    pub fn set_unreachable(&self, yes: bool) {
+    pub fn set_unreachable(&self, is_unreachable: bool) {
         let mut state = self.0.lock();
-        (state.unreachable, state.changes_left) = (yes, None);
+        (state.unreachable, state.changes_left) = (is_unreachable, None);
     }
 
     /// Makes the storage unreachable after this many more changes.
@@ -87,12 +87,12 @@ impl MemoryObjects {
 }
 
 impl Stored {
-    fn below(&self, directory: &str) -> impl Iterator<Item = (&String, &Bytes)> {
+    fn with_prefix(&self, directory: &str) -> impl Iterator<Item = (&String, &Bytes)> {
         let from = self.objects.range(directory.to_owned()..);
         from.take_while(move |(name, _)| name.starts_with(directory))
     }
 
-    fn reach(&self, object: &str) -> Result<()> {
+    fn check_reachable(&self, object: &str) -> Result<()> {
         if self.unreachable {
             Err(ArchiveError::Failed {
                 object: object.to_owned(),
@@ -103,9 +103,9 @@ impl Stored {
         }
     }
 
-    fn change(&mut self, object: &str) -> Result<()> {
+    fn count_change(&mut self, object: &str) -> Result<()> {
         self.unreachable |= self.changes_left == Some(0);
-        self.reach(object)?;
+        self.check_reachable(object)?;
         self.changes_left = self.changes_left.map(|left| left - 1);
         Ok(())
     }
@@ -122,32 +122,32 @@ fn inside<'a>(name: &'a str, directory: &str) -> Option<&'a str> {
 impl Objects for MemoryObjects {
     fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
         let mut state = self.0.lock();
-        state.change(name)?;
+        state.count_change(name)?;
         state.objects.insert(name.to_owned(), bytes);
         Ok(())
     }
 
     fn create(&self, name: &str, bytes: Bytes) -> Result<bool> {
         let mut state = self.0.lock();
-        state.change(name)?;
-        let free = !state.objects.contains_key(name);
-        if free {
+        state.count_change(name)?;
+        let is_new = !state.objects.contains_key(name);
+        if is_new {
             state.objects.insert(name.to_owned(), bytes);
         }
-        Ok(free)
+        Ok(is_new)
     }
 
     fn read(&self, name: &str) -> Result<Bytes> {
         let state = self.0.lock();
-        state.reach(name)?;
+        state.check_reachable(name)?;
         let found = state.objects.get(name).cloned();
         found.ok_or_else(|| ArchiveError::missing(name))
     }
 
     fn list(&self, directory: &str) -> Result<Vec<Listed>> {
         let state = self.0.lock();
-        state.reach(directory)?;
-        let found = state.below(directory).filter_map(|(name, bytes)| {
+        state.check_reachable(directory)?;
+        let found = state.with_prefix(directory).filter_map(|(name, bytes)| {
             let name = inside(name, directory).filter(|name| !name.contains('/'))?;
             Some(Listed {
                 name: name.to_owned(),
@@ -159,8 +159,8 @@ impl Objects for MemoryObjects {
 
     fn folders(&self, directory: &str) -> Result<Vec<String>> {
         let state = self.0.lock();
-        state.reach(directory)?;
-        let names = state.below(directory).map(|(name, _)| name);
+        state.check_reachable(directory)?;
+        let names = state.with_prefix(directory).map(|(name, _)| name);
         let found = names.filter_map(|name| Some(inside(name, directory)?.split_once('/')?.0));
         let found: BTreeSet<&str> = found.collect();
         Ok(found.into_iter().map(str::to_owned).collect())
@@ -168,7 +168,7 @@ impl Objects for MemoryObjects {
 
     fn remove(&self, name: &str) -> Result<()> {
         let mut state = self.0.lock();
-        state.change(name)?;
+        state.count_change(name)?;
         state.objects.remove(name);
         Ok(())
     }

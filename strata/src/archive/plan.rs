@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Number of chunks before a checkpoint whose times are read. Only archives from earlier versions have more unmerged
 /// chunks; of those, only each leader's last is read.
 const MAX_LOOKBACK_CHUNKS: usize = 1_024;
-/// A search by time starts with one read at a time, and adds one more concurrent read for every this many early chunks.
+/// A search by time starts with one read at a time, and adds a concurrent read each time this many chunks have turned
+/// out to precede the requested time.
 const EARLY_CHUNKS_PER_EXTRA_READ: usize = 128;
 
 pub struct Plan {
@@ -43,14 +44,14 @@ pub struct Source {
 /// Calls `fetch` with a plan, and with a new plan whenever it hits a damaged object. Also returns what was skipped.
 pub fn follow<T>(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     mut fetch: impl FnMut(&Plan) -> Result<T>,
 ) -> Result<(T, Vec<String>)> {
     let catalog = Catalog::read(objects)?;
-    let (cluster, first) = catalog.choose(wanted)?;
+    let (cluster, first) = catalog.choose(target)?;
     let layout = Layout::with_bounds(first.bounds.clone());
     let layout = layout.map_err(|error| ArchiveError::corrupt("manifest", error.to_string()))?;
-    let or_earlier = |error| catalog.or_earlier(wanted, error);
+    let or_earlier = |error| catalog.or_earlier(target, error);
     let mut damaged: BTreeMap<String, String> = BTreeMap::new();
     loop {
         // List the objects again on each attempt, because a running cluster adds and removes some.
@@ -64,8 +65,8 @@ pub fn follow<T>(
             left_out.append(&mut inventory.damaged);
         }
         let found = match &mut shard_inventories[..] {
-            [only] => index(objects, wanted, only, ends[0]).map(|index| (0, vec![index])),
-            all => snapshot(objects, wanted, all, &ends),
+            [only] => index(objects, target, only, ends[0]).map(|index| (0, vec![index])),
+            all => snapshot(objects, target, all, &ends),
         };
         let fetched = found.map_err(or_earlier).and_then(|(snapshot, indices)| {
             let shards = shard_inventories
@@ -114,11 +115,11 @@ fn missing(inventory: &Inventory, reached: Index, end: Index) -> String {
 /// Returns the last entry to restore for a single shard whose log extended to `end`.
 fn index(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     inventory: &Inventory,
     end: Index,
 ) -> Result<Index> {
-    let index = match wanted.point {
+    let index = match target.point {
         Point::Latest => end,
         Point::Index(index) => index,
         Point::Time(time_ms) => index_at(objects, inventory, time_ms)?,
@@ -139,14 +140,14 @@ fn index(
     }
     let reached = inventory.reach(checkpoint);
     let gap = || missing(inventory, reached, end);
-    let what = match wanted.point {
+    let what = match target.point {
         _ if reached < index => format!("{index} can't be reached: {}", gap()),
         Point::Time(_) if reached == index && index < end => {
             format!("{}, and may contain entries from before that time", gap())
         }
         _ => return Ok(index),
     };
-    Err(wanted.incomplete(what, wanted.cluster, Point::Index(reached)))
+    Err(target.incomplete(what, target.cluster, Point::Index(reached)))
 }
 
 /// Returns the last entry archived by the given time, or 0 if there is no restorable one. Clocks can go backwards, so
@@ -155,30 +156,30 @@ fn index_at(objects: &dyn Objects, inventory: &Inventory, time_ms: u64) -> Resul
     let files = &inventory.manifest.files;
     let early = files
         .iter()
-        .take_while(|one| one.file.time_ms <= time_ms)
+        .take_while(|archived| archived.file.time_ms <= time_ms)
         .count();
-    let Some(newest) = files[..early].last().map(|one| one.file.meta.index) else {
+    let Some(newest) = files[..early].last().map(|archived| archived.file.meta.index) else {
         return Ok(0);
     };
     let limit = files
         .get(early)
-        .map_or(Index::MAX, |one| one.file.meta.index);
+        .map_or(Index::MAX, |archived| archived.file.meta.index);
     let mut log = inventory.log();
     log.retain(|object| object.span.first <= limit);
-    let near = log
+    let lookback_start = log
         .partition_point(|object| object.span.first <= newest)
         .saturating_sub(MAX_LOOKBACK_CHUNKS);
     let may_be_late = |at: &usize| match log[*at].latest_ms {
         Some(latest_ms) => latest_ms > time_ms || log[*at].span.last > limit,
-        None => *at >= near || log[*at].span.term != log[*at + 1].span.term,
+        None => *at >= lookback_start || log[*at].span.term != log[*at + 1].span.term,
     };
-    let end_of = |log: &[LogObject]| log.iter().map(|object| object.span.last).fold(0, u64::max);
+    let last_index = |log: &[LogObject]| log.iter().map(|object| object.span.last).fold(0, u64::max);
     let mut candidates: Vec<usize> = (0..log.len()).filter(may_be_late).collect();
-    let (mut done, mut narrowed) = (0, false);
-    while done < candidates.len() {
-        let batch = candidates[done..]
+    let (mut checked, mut narrowed) = (0, false);
+    while checked < candidates.len() {
+        let batch = candidates[checked..]
             .iter()
-            .take((1 + done / EARLY_CHUNKS_PER_EXTRA_READ).min(MAX_CONCURRENT_FETCHES));
+            .take((1 + checked / EARLY_CHUNKS_PER_EXTRA_READ).min(MAX_CONCURRENT_FETCHES));
         let batch: Vec<usize> = batch.copied().collect();
         let read = in_parallel(&batch, MAX_CONCURRENT_FETCHES, |at| {
             inventory.fetch(objects, &log[*at])
@@ -188,38 +189,38 @@ fn index_at(objects: &dyn Objects, inventory: &Inventory, time_ms: u64) -> Resul
                 .iter()
                 .position(|(chunk, read)| read.time_ms > time_ms || chunk.last > limit);
             let Some(late) = late else {
-                done += 1;
+                checked += 1;
                 continue;
             };
-            if at <= near && log[at].latest_ms.is_none() && !narrowed {
+            if at <= lookback_start && log[at].latest_ms.is_none() && !narrowed {
                 // One of the skipped chunks may be the first late one.
-                let after = done
+                let after = checked
                     .checked_sub(1)
                     .map_or(0, |before| candidates[before] + 1);
                 let chunks = (after..=at).filter(|at| log[*at].latest_ms.is_none());
-                (candidates, done, narrowed) = (chunks.collect(), 0, true);
+                (candidates, checked, narrowed) = (chunks.collect(), 0, true);
                 break;
             }
             let logged = chunks[..late]
                 .iter()
                 .map(|(chunk, _)| chunk.last)
-                .fold(end_of(&log[..at]), u64::max);
+                .fold(last_index(&log[..at]), u64::max);
             let checkpoint = inventory.checkpoint_for(newest.min(chunks[late].0.last));
             return Ok(checkpoint.map_or(0, |checkpoint| checkpoint.max(logged)));
         }
     }
-    Ok(newest.max(end_of(&log)))
+    Ok(newest.max(last_index(&log)))
 }
 
 /// Returns the global snapshot to restore and each shard's last entry in it. `ends` gives the end of each shard's log.
 fn snapshot(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     inventories: &mut [Inventory],
     ends: &[Index],
 ) -> Result<(u64, Vec<Index>)> {
     let refused = |what| ArchiveError::Refused(format!("it has several shards, and {what}"));
-    let until = match wanted.point {
+    let until = match target.point {
         Point::Latest => u64::MAX,
         Point::Time(time_ms) => time_ms,
         Point::Index(_) => {
@@ -246,7 +247,7 @@ fn snapshot(
         if reached < needed {
             let gap = missing(inventory, reached, ends[shard]);
             let what = format!("snapshot @{newest} can't be reached: in shard {shard} {gap}");
-            return Err(wanted.incomplete(what, wanted.cluster, Point::Time(number)));
+            return Err(target.incomplete(what, target.cluster, Point::Time(number)));
         }
     }
     Ok((number, cuts))
@@ -298,12 +299,12 @@ impl Source {
             .manifest
             .files
             .iter()
-            .filter(|one| chain.contains(&one.file));
+            .filter(|archived| chain.contains(&archived.file));
         let mut log = inventory.log();
         log.retain(|object| {
-            let leads_on = end < index && end < object.span.last;
+            let is_needed = end < index && end < object.span.last;
             end = end.max(object.span.last);
-            leads_on
+            is_needed
         });
         Self {
             chain: files.cloned().collect(),

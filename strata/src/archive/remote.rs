@@ -51,7 +51,7 @@ impl Bucket {
         environment: &dyn Fn(&str) -> Option<String>,
     ) -> std::result::Result<Self, String> {
         let value = |name: &str| environment(name).filter(|value| !value.is_empty());
-        let needed = |name: &str| {
+        let required = |name: &str| {
             value(name).ok_or_else(|| {
                 format!(
                     "{name} is not set; set it, or set {}={} to use this machine's cloud credentials",
@@ -60,14 +60,14 @@ impl Bucket {
             })
         };
         let keys = match value(FROM_CLOUD.0).as_deref() {
-            Some(wanted) if wanted == FROM_CLOUD.1 => None,
+            Some(setting) if setting == FROM_CLOUD.1 => None,
             Some(other) => {
                 let (name, known) = FROM_CLOUD;
-                return Err(format!("{name}={other}: only {known} is known"));
+                return Err(format!("{name}={other}: the only supported value is {known}"));
             }
             None => Some((
-                needed("AWS_ACCESS_KEY_ID")?,
-                needed("AWS_SECRET_ACCESS_KEY")?,
+                required("AWS_ACCESS_KEY_ID")?,
+                required("AWS_SECRET_ACCESS_KEY")?,
                 value("AWS_SESSION_TOKEN"),
             )),
         };
@@ -121,11 +121,11 @@ pub struct Remote {
 }
 
 impl Remote {
-    pub fn directory(directory: &std::path::Path, make: bool) -> Result<Self> {
+    pub fn directory(directory: &std::path::Path, create_dir: bool) -> Result<Self> {
         let failed = |error: String| {
             ArchiveError::Refused(format!("archive {}: {error}", directory.display()))
         };
-        if make {
+        if create_dir {
             std::fs::create_dir_all(directory).map_err(|error| failed(error.to_string()))?;
         }
         let store = LocalFileSystem::new_with_prefix(directory)
@@ -171,8 +171,8 @@ impl Remote {
             builder = builder.with_region(region);
         }
         if let Some(endpoint) = &bucket.endpoint {
-            let plain = endpoint.starts_with("http://");
-            builder = builder.with_endpoint(endpoint).with_allow_http(plain);
+            let is_http = endpoint.starts_with("http://");
+            builder = builder.with_endpoint(endpoint).with_allow_http(is_http);
         }
         Ok(Self {
             store: Box::new(builder.build().map_err(failed)?),

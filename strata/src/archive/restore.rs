@@ -105,16 +105,16 @@ pub struct RestoredCluster {
 /// Restores into a directory, which is created if necessary and must hold no data.
 pub fn restore_dir(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     out: &Path,
 ) -> Result<RestoredCluster> {
-    let about = |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
+    let with_path = |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
     if out.is_dir() {
-        let found = RealDisk::open_shared(out).map_err(|error| about(error.into()))?;
-        offline::ensure_empty(&found).map_err(about)?;
+        let found = RealDisk::open_shared(out).map_err(|error| with_path(error.into()))?;
+        offline::ensure_empty(&found).map_err(with_path)?;
     }
-    restore_onto(objects, wanted, || {
-        let into = RealDisk::open_exclusive(out).map_err(|error| about(error.into()))?;
+    restore_onto(objects, target, || {
+        let into = RealDisk::open_exclusive(out).map_err(|error| with_path(error.into()))?;
         Ok(Arc::new(into))
     })
 }
@@ -122,23 +122,23 @@ pub fn restore_dir(
 /// Restores onto a disk that holds no data.
 pub fn restore(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     into: Arc<dyn Disk>,
 ) -> Result<RestoredCluster> {
-    restore_onto(objects, wanted, || Ok(into.clone()))
+    restore_onto(objects, target, || Ok(into.clone()))
 }
 
 /// Restores onto the disk that `open` returns. It is called only once there is a state to restore.
 fn restore_onto(
     objects: &dyn Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     open: impl Fn() -> Result<Arc<dyn Disk>>,
 ) -> Result<RestoredCluster> {
-    let (restored, left_out) = plan::follow(objects, wanted, |plan| {
+    let (restored, left_out) = plan::follow(objects, target, |plan| {
         let into = open()?;
         offline::ensure_empty(into.as_ref())
             .map_err(|error| ArchiveError::Refused(error.to_string()))?;
-        plan.fetch(objects, wanted, into)
+        plan.fetch(objects, target, into)
     })?;
     Ok(RestoredCluster {
         left_out,
@@ -148,16 +148,16 @@ fn restore_onto(
 
 /// Calls `restore`, falling back to the remaining state whenever data is missing. Each loss is reported to `lost`.
 pub fn accepting_loss<T>(
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
     mut lost: impl FnMut(String),
     restore: impl Fn(&RestoreTarget) -> Result<T>,
 ) -> Result<T> {
-    let mut wanted = wanted.clone();
+    let mut target = target.clone();
     loop {
-        match restore(&wanted) {
+        match restore(&target) {
             Err(ArchiveError::Incomplete { what, left }) => {
                 lost(what);
-                wanted = *left;
+                target = *left;
             }
             restored => return restored,
         }
@@ -169,11 +169,11 @@ impl Plan {
     fn fetch(
         &self,
         objects: &dyn Objects,
-        wanted: &RestoreTarget,
+        target: &RestoreTarget,
         into: Arc<dyn Disk>,
     ) -> Result<RestoredCluster> {
         let log = |shard, source, log: &mut DeltaLog| {
-            let restored = Source::fetch_log(source, objects, wanted, self.cluster, shard, log)?;
+            let restored = Source::fetch_log(source, objects, target, self.cluster, shard, log)?;
             Ok((source, restored))
         };
         let files = |part: Arc<dyn Disk>, (source, restored): (&Source, RestoredCluster)| {
@@ -198,7 +198,7 @@ impl Source {
     fn fetch_log(
         &self,
         objects: &dyn Objects,
-        wanted: &RestoreTarget,
+        target: &RestoreTarget,
         cluster: ClusterId,
         shard: ShardId,
         log: &mut DeltaLog,
@@ -212,8 +212,8 @@ impl Source {
         let mut end = (tip.index, tip.term);
         let mut members = tip.members;
         let mut bytes = 0;
-        for some in self.log.chunks(MAX_CONCURRENT_FETCHES) {
-            let read = in_parallel(some, MAX_CONCURRENT_FETCHES, |object| {
+        for batch in self.log.chunks(MAX_CONCURRENT_FETCHES) {
+            let read = in_parallel(batch, MAX_CONCURRENT_FETCHES, |object| {
                 self.inventory.fetch(objects, object)
             })?;
             bytes += read
@@ -221,8 +221,8 @@ impl Source {
                 .map(|(_, bytes)| bytes.len() as u64)
                 .sum::<u64>();
             for (_, mut chunk) in read.into_iter().flat_map(|(chunks, _)| chunks) {
-                let wanted = end.0 + 1..=self.index;
-                chunk.entries.retain(|entry| wanted.contains(&entry.index));
+                let needed = end.0 + 1..=self.index;
+                chunk.entries.retain(|entry| needed.contains(&entry.index));
                 for entry in &chunk.entries {
                     end = follow(end, entry)?;
                     if entry.kind == EntryKind::Config {
@@ -232,7 +232,7 @@ impl Source {
                 log.append_to(shard, None, &chunk.entries, None, chunk.time_ms)?;
             }
         }
-        let members = settle(members, wanted.voters.as_ref());
+        let members = restored_membership(members, target.voters.as_ref());
         let (index, term) = (end.0 + 1, end.1 + 1);
         let last = Entry {
             term,
@@ -272,7 +272,7 @@ impl Source {
         let mut jobs = Vec::new();
         for archived in &self.chain {
             let mut file = archived.file.clone();
-            file.meta.members = settle(file.meta.members, None);
+            file.meta.members = restored_membership(file.meta.members, None);
             into.create(&file.name).map_err(io_error(&file.name))?;
             let mut offset = 0;
             for part in 0..archived.parts.len() {
@@ -330,7 +330,7 @@ fn read_members(entry: &Entry) -> Result<Membership> {
 
 /// Returns the membership of the restored cluster. A joint membership is completed. The cluster ID and the addresses
 /// are dropped: the cluster gets a new ID, and its servers use their configured addresses.
-fn settle(members: Membership, voters: Option<&BTreeSet<ServerId>>) -> Membership {
+fn restored_membership(members: Membership, voters: Option<&BTreeSet<ServerId>>) -> Membership {
     match voters {
         Some(voters) => Membership::from_voters(voters.iter().copied()),
         None => Membership {

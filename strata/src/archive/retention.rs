@@ -1,4 +1,4 @@
-//! Removes obsolete objects after a manifest is committed: parts of files that it does not list, the log before its
+//! Removes obsolete objects after a manifest is committed: the parts of unlisted checkpoint files, the log before the
 //! oldest restore point, and old manifests.
 //!
 //! Objects of a later leader and objects with unrecognized names are left alone.
@@ -20,33 +20,33 @@ pub fn sweep(
     shard: &Shard,
     manifest: &Manifest,
     parts: &[Listed],
-    joining: MergeSettings,
+    merge_settings: MergeSettings,
 ) -> Result<()> {
     let files = manifest.files.iter();
     let needed: BTreeSet<String> = files
-        .map(|one| layout::parts(&one.file.name, one.term))
+        .map(|item| layout::parts(&item.file.name, item.term))
         .collect();
     let is_needed = |name: &str| {
         let end = name.rfind('.').map_or(0, |dot| dot + 1);
         needed.contains(&name[..end])
     };
     for part in parts {
-        let ours = layout::term_of_part(&part.name).is_some_and(|term| term <= manifest.term);
-        if ours && !is_needed(&part.name) {
+        let is_current_or_older_term = layout::term_of_part(&part.name).is_some_and(|term| term <= manifest.term);
+        if is_current_or_older_term && !is_needed(&part.name) {
             objects.remove(&format!("{}/{}", shard.checkpoints(), part.name))?;
         }
     }
     let oldest = manifest.oldest();
     let chunks = objects.list(&shard.log())?.into_iter();
-    let chunks = chunks.filter_map(|one| Some((LogChunk::parse(&one.name)?, one.bytes)));
-    let (past, chunks): (Vec<_>, Vec<_>) = chunks.partition(|(chunk, _)| chunk.last <= oldest);
-    in_parallel(&past, joining.at_once, |(chunk, _)| {
+    let chunks = chunks.filter_map(|item| Some((LogChunk::parse(&item.name)?, item.bytes)));
+    let (obsolete, chunks): (Vec<_>, Vec<_>) = chunks.partition(|(chunk, _)| chunk.last <= oldest);
+    in_parallel(&obsolete, merge_settings.at_once, |(chunk, _)| {
         objects.remove(&shard.chunk(*chunk))
     })?;
     for directory in joined::directories(objects, shard)? {
         let all = joined::list(objects, &directory)?.into_iter();
-        let (past, retained): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
-        in_parallel(&past, joining.at_once, |object| {
+        let (obsolete, retained): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
+        in_parallel(&obsolete, merge_settings.at_once, |object| {
             objects.remove(&object.name)
         })?;
         if !retained.is_empty() {
@@ -59,6 +59,6 @@ pub fn sweep(
             objects.remove(&shard.manifest(number))?;
         }
     }
-    joining.join(objects, shard, &chunks, manifest.tip())?;
+    merge_settings.join(objects, shard, &chunks, manifest.tip())?;
     objects.tidy()
 }

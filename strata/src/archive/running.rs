@@ -13,7 +13,7 @@ fn name(cluster: ClusterId) -> String {
     format!("{cluster}/servers")
 }
 
-pub(super) fn note(objects: &dyn Objects, cluster: ClusterId, servers: &Servers) -> Result<()> {
+pub(super) fn record_servers(objects: &dyn Objects, cluster: ClusterId, servers: &Servers) -> Result<()> {
     let json = serde_json::to_vec(servers).expect("addresses are plain data");
     objects.put(&name(cluster), json.into())
 }
@@ -22,9 +22,9 @@ pub(super) fn note(objects: &dyn Objects, cluster: ClusterId, servers: &Servers)
 /// here.
 fn servers(objects: &dyn Objects, cluster: ClusterId) -> Result<Servers> {
     // A missing or invalid address list must not fail a restore.
-    let noted = objects.read(&name(cluster)).unwrap_or_default();
-    let noted: Servers = serde_json::from_slice(&noted).unwrap_or_default();
-    let queries = noted.into_iter().map(async |(id, address)| {
+    let recorded = objects.read(&name(cluster)).unwrap_or_default();
+    let recorded: Servers = serde_json::from_slice(&recorded).unwrap_or_default();
+    let queries = recorded.into_iter().map(async |(id, address)| {
         (cluster_at(&address).await == Some(cluster)).then_some((id, address))
     });
     let responses = Requests::new()?.wait(futures::future::join_all(queries));

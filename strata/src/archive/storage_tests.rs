@@ -15,7 +15,7 @@ use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
 
 /// Asserts the behaviour that every backend must have.
-fn conforms(objects: &dyn Objects) {
+fn assert_conforms(objects: &dyn Objects) {
     let names = |directory: &str| -> Vec<(String, u64)> {
         let listed = objects.list(directory).unwrap().into_iter();
         listed.map(|Listed { name, bytes }| (name, bytes)).collect()
@@ -54,10 +54,10 @@ fn open(url: &str) -> Arc<dyn Objects> {
 
 #[test]
 fn memory_and_local_directories_conform() {
-    conforms(&MemoryObjects::default());
+    assert_conforms(&MemoryObjects::default());
     let dir = tempfile::tempdir().unwrap();
     let directory = dir.path().join("deep/archive");
-    conforms(open(directory.to_str().unwrap()).as_ref());
+    assert_conforms(open(directory.to_str().unwrap()).as_ref());
     // Opening for reading does not create the directory.
     let none = dir.path().join("none");
     let location = Location::parse(none.to_str().unwrap(), &|_| None).unwrap();
@@ -115,7 +115,7 @@ fn hdfs_conforms_including_old_versions() {
                 is_old,
                 ..Hdfs::default()
             },
-            |objects, _, _| conforms(objects),
+            |objects, _, _| assert_conforms(objects),
         );
     }
 }
@@ -128,7 +128,7 @@ fn hdfs_conforms_while_a_data_node_is_dead() {
             dead: Some(dead),
             ..Hdfs::default()
         },
-        |objects, _, _| conforms(objects),
+        |objects, _, _| assert_conforms(objects),
     );
 }
 
@@ -184,12 +184,12 @@ fn s3_retries_after_a_conflict_and_needs_no_bulk_delete() {
         let mut state = state.lock().unwrap();
         let status;
         (status, *state) = match (method.as_str(), *state) {
-            ("PUT", (left @ 1.., there)) => (StatusCode::CONFLICT, (left - 1, there)),
+            ("PUT", (left @ 1.., object_exists)) => (StatusCode::CONFLICT, (left - 1, object_exists)),
             ("PUT", (_, false)) | ("HEAD", (_, true)) => (StatusCode::OK, (0, true)),
-            ("PUT", same) => (StatusCode::PRECONDITION_FAILED, same),
-            ("HEAD", same) => (StatusCode::NOT_FOUND, same),
+            ("PUT", unchanged) => (StatusCode::PRECONDITION_FAILED, unchanged),
+            ("HEAD", unchanged) => (StatusCode::NOT_FOUND, unchanged),
             ("DELETE", _) => (StatusCode::OK, (0, false)),
-            (_, same) => (StatusCode::BAD_REQUEST, same),
+            (_, unchanged) => (StatusCode::BAD_REQUEST, unchanged),
         };
         (status, [("etag", "\"1\"")], "x")
     };
@@ -235,8 +235,8 @@ struct Hdfs {
 impl Hdfs {
     fn create_dir(&mut self, path: &str) {
         let ends = path.match_indices('/').map(|(at, _)| at).skip(1);
-        let above = ends.map(|at| path[..at].to_owned());
-        self.directories.extend(above.chain([path.to_owned()]));
+        let ancestors = ends.map(|at| path[..at].to_owned());
+        self.directories.extend(ancestors.chain([path.to_owned()]));
     }
 
     fn list(&self, directory: &str, after: &str) -> Option<Response> {
@@ -256,7 +256,7 @@ impl Hdfs {
             Some(json!({"pathSuffix": name, "type": "DIRECTORY", "length": 0}))
         });
         let mut all: Vec<_> = files.chain(directories).collect();
-        all.sort_by_key(|one| one["pathSuffix"].to_string());
+        all.sort_by_key(|file_status| file_status["pathSuffix"].to_string());
         let rest = all.split_off(if self.is_old {
             all.len()
         } else {
@@ -328,25 +328,25 @@ async fn respond(
         .dead
         .clone()
         .filter(|_| value("excludedatanodes").as_deref() != Some("127.0.0.1"));
-    let elsewhere = || {
+    let redirect = || {
         let host = dead.as_deref().unwrap_or(host);
         let to = format!("http://{host}/datanode{path}");
         (StatusCode::TEMPORARY_REDIRECT, [("location", to)]).into_response()
     };
     let boolean_response = |yes: bool| axum::Json(json!({"boolean": yes})).into_response();
-    let is_there = hdfs.files.contains_key(path);
+    let file_exists = hdfs.files.contains_key(path);
     let found = match (method.as_str(), value("op").unwrap().as_str()) {
         ("PUT", "CREATE") => {
             assert!(body.is_empty(), "the name node takes no bytes");
             assert!(value("createflag").unwrap().contains("SYNC_BLOCK"));
             assert_eq!(value("blocksize").unwrap(), "1048576");
-            Some(elsewhere())
+            Some(redirect())
         }
         _ if hdfs.standby.iter().any(|standby| standby == host) => {
             Some(exception(StatusCode::FORBIDDEN, "StandbyException"))
         }
-        ("GET", "OPEN") => is_there.then(elsewhere),
-        ("GET", "GETFILESTATUS") => is_there.then(|| axum::Json(json!({})).into_response()),
+        ("GET", "OPEN") => file_exists.then(redirect),
+        ("GET", "GETFILESTATUS") => file_exists.then(|| axum::Json(json!({})).into_response()),
         ("GET", "LISTSTATUS") if hdfs.is_old => hdfs.list(path, ""),
         ("GET", "LISTSTATUS_BATCH") if hdfs.is_old => Some(exception(
             StatusCode::BAD_REQUEST,

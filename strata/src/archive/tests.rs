@@ -72,13 +72,13 @@ impl Leader {
         Self::from_replica(replica.unwrap(), objects)
     }
 
-    fn take(&mut self, input: Input) {
+    fn step(&mut self, input: Input) {
         let mut inputs = vec![input];
         while let Some(input) = inputs.pop() {
             for effect in run_step(&mut self.replica, input) {
-                if let Effect::Archive(order) = effect {
-                    let lane = usize::from(order.work.lane() == Lane::Log);
-                    let report = self.writers[lane].execute(*order, self.now_ms);
+                if let Effect::Archive(job) = effect {
+                    let lane = usize::from(job.work.lane() == Lane::Log);
+                    let report = self.writers[lane].execute(*job, self.now_ms);
                     inputs.push(Input::Archived(report));
                 }
             }
@@ -90,7 +90,7 @@ impl Leader {
         while self.now_ms < end {
             self.now_ms += 10;
             let now_ms = self.now_ms;
-            self.take(Input::Tick { now_ms });
+            self.step(Input::Tick { now_ms });
         }
     }
 
@@ -104,7 +104,7 @@ impl Leader {
             timeout_ms: None,
         };
         let ticket = self.tickets;
-        self.take(Input::Request { ticket, request });
+        self.step(Input::Request { ticket, request });
     }
 
     fn status(&self) -> ArchiveStatus {
@@ -123,10 +123,10 @@ fn latest() -> RestoreTarget {
 /// Restores from the archive and starts a replica on the result. Also returns the restore's summary.
 fn restore_replica(
     objects: &dyn super::Objects,
-    wanted: &RestoreTarget,
+    target: &RestoreTarget,
 ) -> Result<(Replica, RestoredCluster), String> {
     let disk = Arc::new(SimDisk::new());
-    let restored = restore(objects, wanted, disk.clone()).map_err(|error| error.to_string())?;
+    let restored = restore(objects, target, disk.clone()).map_err(|error| error.to_string())?;
     let policy = Policy {
         mode: Mode::Levels,
         keep: RetentionPolicy::default(),
@@ -190,9 +190,9 @@ fn an_archive_is_restored_as_a_new_cluster() {
         cluster: ClusterSelector::Newest,
         ..latest()
     };
-    let (again, _) = restore_replica(&objects, &newest).unwrap();
-    assert_eq!(value(&again, "after").as_deref(), Some("the loss"));
-    assert_eq!(value(&again, "key4"), value(&leader.replica, "key4"));
+    let (newest_replica, _) = restore_replica(&objects, &newest).unwrap();
+    assert_eq!(value(&newest_replica, "after").as_deref(), Some("the loss"));
+    assert_eq!(value(&newest_replica, "key4"), value(&leader.replica, "key4"));
 }
 
 #[test]
@@ -207,12 +207,12 @@ fn any_index_since_the_oldest_restore_point_can_be_reached_and_other_servers_nam
     }
     leader.advance(EVERY_MS + 10);
     for &(index, _, round) in &written[45..] {
-        let wanted = RestoreTarget {
+        let target = RestoreTarget {
             point: Point::Index(index),
             voters: Some([1, 2, 3, 4, 5].map(ServerId).into()),
             ..latest()
         };
-        let (replica, restored) = restore_replica(&objects, &wanted).unwrap();
+        let (replica, restored) = restore_replica(&objects, &target).unwrap();
         assert_eq!(restored.index, index);
         assert_eq!(value(&replica, "key"), Some(format!("value{round}")));
         assert_eq!(replica.raft().members().voters.len(), 5);
@@ -257,7 +257,7 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
             term: leader.replica.raft().term(),
             members: leader.replica.raft().members().clone(),
         };
-        leader.take(Input::CheckpointWritten {
+        leader.step(Input::CheckpointWritten {
             meta,
             file: None,
             chain: vec![],
@@ -266,10 +266,10 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
         });
         leader.advance(20);
     }
-    let away = leader.status();
-    assert_eq!((away.state.as_str(), away.index), ("failing", before));
-    assert!(away.lag_ms >= 1_900 && away.lag_entries >= 100, "{away:?}");
-    assert!(away.error.is_some() && leader.replica.raft().first_index() > before + 1);
+    let during_outage = leader.status();
+    assert_eq!((during_outage.state.as_str(), during_outage.index), ("failing", before));
+    assert!(during_outage.lag_ms >= 1_900 && during_outage.lag_entries >= 100, "{during_outage:?}");
+    assert!(during_outage.error.is_some() && leader.replica.raft().first_index() > before + 1);
 
     objects.set_unreachable(false);
     leader.advance(10_000);
@@ -282,12 +282,12 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
     let (replica, _) = restore_replica(&objects, &latest()).unwrap();
     assert_eq!(value(&replica, "key"), value(&leader.replica, "key"));
     assert_eq!(value(&replica, "early").as_deref(), Some("kept"));
-    let wanted = RestoreTarget {
+    let target = RestoreTarget {
         point: Point::Index(before + 50),
         ..latest()
     };
     assert!(
-        restore_replica(&objects, &wanted)
+        restore_replica(&objects, &target)
             .err()
             .unwrap()
             .contains("can't be reached")

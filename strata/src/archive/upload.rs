@@ -56,13 +56,13 @@ impl<'a> Upload<'a> {
 }
 
 /// Retries failed storage requests with exponential backoff, until the timeout has passed.
-pub fn with_retries<T>(retry_timeout: Duration, mut act: impl FnMut() -> Result<T>) -> Result<T> {
-    let began = Instant::now();
+pub fn with_retries<T>(retry_timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let started_at = Instant::now();
     let mut pause = MIN_BACKOFF;
     loop {
-        match act() {
+        match attempt() {
             Err(error @ ArchiveError::Failed { .. })
-                if began.elapsed() + pause <= retry_timeout =>
+                if started_at.elapsed() + pause <= retry_timeout =>
             {
                 if pause == MIN_BACKOFF {
                     tracing::error!("the archive is failing; retrying: {error}");
@@ -89,9 +89,9 @@ impl DiskFile for Upload<'_> {
             return Err(io::ErrorKind::Unsupported.into());
         }
         while !bytes.is_empty() {
-            let (now, later) = bytes.split_at(bytes.len().min(PART_BYTES - self.buffer.len()));
-            self.buffer.extend_from_slice(now);
-            bytes = later;
+            let (head, tail) = bytes.split_at(bytes.len().min(PART_BYTES - self.buffer.len()));
+            self.buffer.extend_from_slice(head);
+            bytes = tail;
             if self.buffer.len() == PART_BYTES {
                 self.send().map_err(io::Error::other)?;
             }

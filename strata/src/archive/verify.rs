@@ -45,7 +45,7 @@ impl VerifyReport {
                 point.restore_target(objects)
             });
             if let Err(error) = read {
-                verified.note(&name, 0, Err(error));
+                verified.record(&name, 0, Err(error));
             }
         }
         if verified.findings.is_empty() && verified.not_reached.is_empty() {
@@ -55,7 +55,7 @@ impl VerifyReport {
         }
     }
 
-    fn note(&mut self, what: &str, bytes: u64, state: Result<String>) {
+    fn record(&mut self, what: &str, bytes: u64, state: Result<String>) {
         let what = what.to_owned();
         match state {
             Err(error @ ArchiveError::Failed { .. }) => self.not_reached.push((what, error)),
@@ -67,8 +67,8 @@ impl VerifyReport {
         }
     }
 
-    fn broken(&mut self, what: &str, why: String) {
-        self.note(what, 0, Err(ArchiveError::Refused(why)));
+    fn record_damage(&mut self, what: &str, why: String) {
+        self.record(what, 0, Err(ArchiveError::Refused(why)));
     }
 
     /// Verifies all clusters. `named` is set if the objects belong to a named restore point.
@@ -76,14 +76,14 @@ impl VerifyReport {
         let catalog = Catalog::read(objects)?;
         let name = |cluster: ClusterId| named.map_or(cluster.to_string(), str::to_owned);
         for (cluster, why) in catalog.not_reached {
-            self.note(
+            self.record(
                 &name(cluster),
                 0,
                 Err(ArchiveError::failed("manifest", why)),
             );
         }
         for unreadable in catalog.unreadable {
-            self.broken(&name(unreadable.cluster), unreadable.why);
+            self.record_damage(&name(unreadable.cluster), unreadable.why);
         }
         for (cluster, manifest) in catalog.clusters {
             for shard in 0..=manifest.bounds.len() as u32 {
@@ -100,7 +100,7 @@ impl VerifyReport {
                 if let Err(error) =
                     read.and_then(|()| self.log(objects, &label, &inventory, named.is_some()))
                 {
-                    self.note(&label, 0, Err(error));
+                    self.record(&label, 0, Err(error));
                 }
             }
         }
@@ -122,7 +122,7 @@ impl VerifyReport {
             ..
         } = list()?;
         for why in damaged {
-            self.broken(&format!("{label}: manifest"), why);
+            self.record_damage(&format!("{label}: manifest"), why);
         }
         let read = in_parallel(&manifest.files, MAX_CONCURRENT_FETCHES, |file| {
             let read = (0..file.parts.len())
@@ -147,7 +147,7 @@ impl VerifyReport {
                 bases.insert(file.meta.index);
             }
             if state.is_ok() || needed.contains(archived) {
-                self.note(&format!("{label}: {}", file.describe()), file.bytes, state);
+                self.record(&format!("{label}: {}", file.describe()), file.bytes, state);
             }
         }
         Ok(())
@@ -169,36 +169,36 @@ impl VerifyReport {
                 read => Ok(read.map(|(_, bytes)| bytes.len() as u64)),
             }
         })?;
-        let now = list()?;
-        let (needed, before, mut bytes) = (now.log(), self.findings.len(), 0);
+        let relisted = list()?;
+        let (needed, before, mut bytes) = (relisted.log(), self.findings.len(), 0);
         for (object, read) in log.iter().zip(read) {
             let (first, last) = (object.span.first, object.span.last);
             match read {
                 Ok(length) => bytes += length,
                 Err(_) if needed.binary_search(object).is_err() => {}
-                Err(error) => self.note(&format!("{what} from {first} to {last}"), 0, Err(error)),
+                Err(error) => self.record(&format!("{what} from {first} to {last}"), 0, Err(error)),
             }
         }
         let mut state = format!("{} objects, up to entry {}", log.len(), inventory.end());
         let from = if is_named {
-            now.manifest.tip()
+            relisted.manifest.tip()
         } else {
-            now.manifest.oldest()
+            relisted.manifest.oldest()
         };
-        let still = now.gaps_after(from);
+        let current_gaps = relisted.gaps_after(from);
         for (first, last) in inventory
             .gaps_after(from)
             .into_iter()
-            .filter(|gap| still.contains(gap))
+            .filter(|gap| current_gaps.contains(gap))
         {
-            if was_never_archived(&now, &needed, (first, last)) {
+            if was_never_archived(&relisted, &needed, (first, last)) {
                 state += &format!("; {first} to {last} were archived in a checkpoint only")
             } else {
-                self.broken(&what, format!("the log from {first} to {last} is missing"))
+                self.record_damage(&what, format!("the log from {first} to {last} is missing"))
             }
         }
         if self.findings.len() == before {
-            self.note(&what, bytes, Ok(state));
+            self.record(&what, bytes, Ok(state));
         }
         Ok(())
     }
@@ -210,9 +210,9 @@ fn was_never_archived(
     log: &[LogObject],
     (first, last): (Index, Index),
 ) -> bool {
-    let mut noted = inventory.manifest.missing.clone();
-    noted.sort_unstable();
-    let unexplained = noted.iter().fold(first, |next, (from, to)| {
+    let mut recorded_gaps = inventory.manifest.missing.clone();
+    recorded_gaps.sort_unstable();
+    let unexplained = recorded_gaps.iter().fold(first, |next, (from, to)| {
         if *from <= next {
             next.max(to + 1)
         } else {
@@ -223,7 +223,7 @@ fn was_never_archived(
     let next = log.iter().find(|object| object.span.first == last + 1);
     let mut files = inventory.manifest.files.iter();
     unexplained > last
-        || files.any(|one| {
-            one.file.meta.index == last && next.is_some_and(|next| next.span.term > one.term)
+        || files.any(|archived_file| {
+            archived_file.file.meta.index == last && next.is_some_and(|next| next.span.term > archived_file.term)
         })
 }

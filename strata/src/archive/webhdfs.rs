@@ -29,8 +29,8 @@ const ABANDONED_MS: u64 = 600_000;
 const AVOID_DURATION: Duration = Duration::from_secs(60);
 /// Maximum number of data nodes tried for one object.
 const MAX_DATA_NODE_ATTEMPTS: usize = 4;
-/// Maximum requests for a data node that is not avoided. The name node chooses at random, and cannot distinguish data
-/// nodes on the same machine.
+/// Maximum number of times to ask the name node for a data node that has not failed recently. The name node chooses at
+/// random, and cannot distinguish data nodes on the same machine.
 const MAX_REDIRECT_REQUESTS: usize = 12;
 /// The smallest HDFS block size. A file uses a whole block of the quota while it is being written.
 const MIN_BLOCK_BYTES: usize = 1 << 20;
@@ -64,7 +64,7 @@ pub struct WebHdfs {
 struct Operation<'a> {
     op: &'a str,
     name: &'a str,
-    more: &'a [(&'a str, &'a str)],
+    params: &'a [(&'a str, &'a str)],
 }
 
 enum Reply {
@@ -73,7 +73,7 @@ enum Reply {
 }
 
 /// The reason why a request to a node failed.
-enum Refusal {
+enum RequestFailure {
     /// The node failed, and another one may succeed.
     Node(String),
     Request(String),
@@ -166,13 +166,13 @@ impl WebHdfs {
         }
     }
 
-    fn url(&self, name_node: &Url, Operation { op, name, more }: Operation<'_>) -> Url {
+    fn url(&self, name_node: &Url, Operation { op, name, params }: Operation<'_>) -> Url {
         let mut url = name_node.clone();
         url.set_path(&format!("{}{}", name_node.path(), self.path(name)));
         let user = self.address.user.iter().map(|user| ("user.name", user));
         url.query_pairs_mut()
             .append_pair("op", op)
-            .extend_pairs(more)
+            .extend_pairs(params)
             .extend_pairs(user);
         url
     }
@@ -180,7 +180,7 @@ impl WebHdfs {
     /// Sends a request to the active name node.
     async fn send_to_name_node(&self, operation: Operation<'_>) -> Result<Reply> {
         let (first, count) = (self.active.load(Ordering::Relaxed), self.name_nodes.len());
-        let mut refusals = Vec::new();
+        let mut failures = Vec::new();
         for at in (first..first + count).map(|at| at % count) {
             let node = &self.name_nodes[at];
             match send(
@@ -189,21 +189,21 @@ impl WebHdfs {
             )
             .await
             {
-                Err(Refusal::Node(why)) => {
-                    refusals.push(format!("name node {}: {why}", node.authority()))
+                Err(RequestFailure::Node(why)) => {
+                    failures.push(format!("name node {}: {why}", node.authority()))
                 }
                 reply => {
                     self.active.store(at, Ordering::Relaxed);
-                    return reply.map_err(|refusal| refusal.about(operation.name));
+                    return reply.map_err(|request_failure| request_failure.into_error(operation.name));
                 }
             }
         }
-        Err(ArchiveError::failed(operation.name, refusals.join("; ")))
+        Err(ArchiveError::failed(operation.name, failures.join("; ")))
     }
 
     /// Runs an operation on the name node itself and returns the response body.
-    async fn call(&self, op: &str, name: &str, more: &[(&str, &str)]) -> Result<Bytes> {
-        match self.send_to_name_node(Operation { op, name, more }).await? {
+    async fn call(&self, op: &str, name: &str, params: &[(&str, &str)]) -> Result<Bytes> {
+        match self.send_to_name_node(Operation { op, name, params }).await? {
             Reply::Body(body) => Ok(body),
             Reply::Redirect(to) => Err(ArchiveError::failed(
                 name,
@@ -224,10 +224,10 @@ impl WebHdfs {
                 .filter_map(|(_, ip)| ip.as_deref())
                 .collect();
             let excluded = excluded.join(",");
-            let more = &[operation.more, &[("excludedatanodes", &excluded)]].concat();
+            let params = &[operation.params, &[("excludedatanodes", &excluded)]].concat();
             for _ in 0..MAX_REDIRECT_REQUESTS {
                 match self
-                    .send_to_name_node(Operation { more, ..operation })
+                    .send_to_name_node(Operation { params, ..operation })
                     .await
                 {
                     Ok(Reply::Redirect(to)) if avoided.contains_key(to.authority()) => {}
@@ -270,8 +270,8 @@ impl WebHdfs {
                 Ok(Reply::Redirect(_)) => {
                     return Err(ArchiveError::failed(name, "redirected twice"));
                 }
-                Err(Refusal::Node(why)) => failure = format!("data node {node}: {why}"),
-                Err(refusal) => return Err(refusal.about(name)),
+                Err(RequestFailure::Node(why)) => failure = format!("data node {node}: {why}"),
+                Err(request_failure) => return Err(request_failure.into_error(name)),
             }
             let found = tokio::net::lookup_host(node.clone())
                 .await
@@ -300,7 +300,7 @@ impl WebHdfs {
         let create = Operation {
             op: "CREATE",
             name: &unfinished,
-            more: &[
+            params: &[
                 ("overwrite", "true"),
                 ("createflag", "CREATE,OVERWRITE,SYNC_BLOCK"),
                 ("blocksize", &block),
@@ -311,7 +311,7 @@ impl WebHdfs {
             Err(error) => Err(error),
         };
         if !matches!(renamed, Ok(true)) {
-            // If this fails too, `tidy` finds it.
+            // If the deletion fails too, `tidy` removes the file later.
             let _ = self.delete(&unfinished).await;
         }
         renamed.map_err(|error| match error {
@@ -322,18 +322,18 @@ impl WebHdfs {
 
     async fn rename(&self, from: &str, to: &str, replace: bool) -> Result<bool> {
         let destination = self.path(to);
-        let more = [
+        let params = [
             ("destination", &*destination),
             ("renameoptions", "OVERWRITE"),
         ];
-        let moved = async |more| {
-            let response_body = self.call("RENAME", from, more).await?;
+        let try_rename = async |params| {
+            let response_body = self.call("RENAME", from, params).await?;
             // With options, success has no body.
             Ok::<_, ArchiveError>(
                 response_body.is_empty() || parse::<ResponseBody>(to, &response_body)?.boolean,
             )
         };
-        if moved(&more[..1]).await? || (replace && moved(&more[..]).await?) {
+        if try_rename(&params[..1]).await? || (replace && try_rename(&params[..]).await?) {
             return Ok(true);
         }
         if replace {
@@ -341,7 +341,7 @@ impl WebHdfs {
             // exists.
             self.call("GETFILESTATUS", from, &[]).await?;
             self.delete(to).await?;
-            if moved(&more[..1]).await? {
+            if try_rename(&params[..1]).await? {
                 return Ok(true);
             }
         }
@@ -415,22 +415,22 @@ impl Operation<'_> {
     }
 }
 
-impl Refusal {
-    fn about(self, name: &str) -> ArchiveError {
+impl RequestFailure {
+    fn into_error(self, name: &str) -> ArchiveError {
         match self {
-            Refusal::Node(why) | Refusal::Request(why) => ArchiveError::failed(name, why),
-            Refusal::Missing => ArchiveError::missing(name),
+            RequestFailure::Node(why) | RequestFailure::Request(why) => ArchiveError::failed(name, why),
+            RequestFailure::Missing => ArchiveError::missing(name),
         }
     }
 }
 
-async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
+async fn send(request: RequestBuilder) -> std::result::Result<Reply, RequestFailure> {
     let transport_error = |error: reqwest::Error| {
         let mut cause: &dyn std::error::Error = &error;
         while let Some(deeper) = cause.source() {
             cause = deeper;
         }
-        Refusal::Node(cause.to_string())
+        RequestFailure::Node(cause.to_string())
     };
     let response = request.send().await.map_err(transport_error)?;
     let status = response.status();
@@ -439,7 +439,7 @@ async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
         let to = to.and_then(|to| Url::parse(to.to_str().ok()?).ok());
         return to
             .map(Reply::Redirect)
-            .ok_or_else(|| Refusal::Node("redirect without a valid location".into()));
+            .ok_or_else(|| RequestFailure::Node("redirect without a valid location".into()));
     }
     let body = response.bytes().await.map_err(transport_error)?;
     if status.is_success() {
@@ -449,7 +449,7 @@ async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
         remote_exception: details,
     }) = serde_json::from_slice(&body)
     else {
-        return Err(Refusal::Node(format!("status {status}")));
+        return Err(RequestFailure::Node(format!("status {status}")));
     };
     // A stack trace may follow.
     let message = details
@@ -458,12 +458,12 @@ async fn send(request: RequestBuilder) -> std::result::Result<Reply, Refusal> {
         .and_then(|message| message.lines().next());
     let why = format!("{}: {}", details.exception, message.unwrap_or_default());
     Err(match details.exception.as_str() {
-        "FileNotFoundException" => Refusal::Missing,
+        "FileNotFoundException" => RequestFailure::Missing,
         "StandbyException"
         | "ObserverRetryOnActiveException"
         | "RetriableException"
-        | "IOException" => Refusal::Node(why),
-        _ => Refusal::Request(why),
+        | "IOException" => RequestFailure::Node(why),
+        _ => RequestFailure::Request(why),
     })
 }
 
@@ -488,7 +488,7 @@ impl Objects for WebHdfs {
         let open = Operation {
             op: "OPEN",
             name,
-            more: &[],
+            params: &[],
         };
         self.requests.wait(self.transfer(open, None))
     }

@@ -63,7 +63,7 @@ pub enum Lane {
 /// The result of an [`ArchiveRequest`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct ArchiveReport {
-    /// The term of the order.
+    /// The term of the request.
     pub term: Term,
     pub lane: Lane,
     pub outcome: ArchiveOutcome,
@@ -113,12 +113,12 @@ pub struct Writer {
     /// The shard bounds of the cluster.
     bounds: Vec<String>,
     keep: RetentionPolicy,
-    joining: MergeSettings,
+    merge_settings: MergeSettings,
     servers: Servers,
     pace: Option<RateLimit>,
     retry_timeout: Duration,
     /// The cached newest manifest, and the term in which this leader read or wrote it.
-    known: Option<(Term, Manifest)>,
+    cached_manifest: Option<(Term, Manifest)>,
     /// This shard's last entry in the newest global snapshot that is archived for all shards.
     snapshot_cut: Index,
 }
@@ -136,11 +136,11 @@ impl Writer {
             shard,
             bounds: Vec::new(),
             keep,
-            joining: MergeSettings::default(),
+            merge_settings: MergeSettings::default(),
             servers: Servers::new(),
             pace: rate_limit,
             retry_timeout,
-            known: None,
+            cached_manifest: None,
             snapshot_cut: 0,
         }
     }
@@ -157,13 +157,13 @@ impl Writer {
         self
     }
 
-    pub fn with_merge_settings(mut self, joining: MergeSettings) -> Self {
-        self.joining = joining;
+    pub fn with_merge_settings(mut self, merge_settings: MergeSettings) -> Self {
+        self.merge_settings = merge_settings;
         self
     }
 
-    pub fn execute(&mut self, order: ArchiveRequest, time_ms: u64) -> ArchiveReport {
-        let ArchiveRequest { claim, work } = order;
+    pub fn execute(&mut self, request: ArchiveRequest, time_ms: u64) -> ArchiveReport {
+        let ArchiveRequest { claim, work } = request;
         let lane = work.lane();
         let shard = Shard::new(claim.cluster, self.shard);
         let outcome = match work {
@@ -185,7 +185,7 @@ impl Writer {
     }
 
     fn open(&mut self, claim: &Claim, shard: &Shard) -> Result<ArchiveOutcome> {
-        self.known = None;
+        self.cached_manifest = None;
         let objects = self.objects.as_ref();
         let Manifests {
             valid,
@@ -207,7 +207,7 @@ impl Writer {
             return Ok(ArchiveOutcome::Superseded(why));
         }
         if self.shard == FIRST_SHARD && !self.servers.is_empty() {
-            running::note(objects, claim.cluster, &self.servers)?;
+            running::record_servers(objects, claim.cluster, &self.servers)?;
         }
         self.list_parts(shard, &mut manifest)?;
         let mut position = Position::default();
@@ -234,7 +234,7 @@ impl Writer {
                 }
             }
         }
-        self.known = Some((claim.term, manifest));
+        self.cached_manifest = Some((claim.term, manifest));
         Ok(ArchiveOutcome::Opened(position))
     }
 
@@ -255,9 +255,9 @@ impl Writer {
     fn list_parts(&self, shard: &Shard, manifest: &mut Manifest) -> Result<Vec<Listed>> {
         let directory = shard.checkpoints();
         let parts = self.objects.list(&directory)?;
-        let there: BTreeSet<&str> = parts.iter().map(|part| &*part.name).collect();
+        let present: BTreeSet<&str> = parts.iter().map(|part| &*part.name).collect();
         let before = manifest.files.len();
-        manifest.forget(shard, |name| !there.contains(&name[directory.len() + 1..]));
+        manifest.forget(shard, |name| !present.contains(&name[directory.len() + 1..]));
         if let lost @ 1.. = before - manifest.files.len() {
             tracing::warn!("archived restore points with a missing part: {lost}");
         }
@@ -312,7 +312,7 @@ impl Writer {
         // the header in place and needs the room.
         meta.members.cluster = Some(claim.cluster);
         if self
-            .known
+            .cached_manifest
             .as_ref()
             .is_none_or(|(term, _)| *term != claim.term)
             && let stopped @ ArchiveOutcome::Superseded(_) = self.open(claim, shard)?
@@ -320,7 +320,7 @@ impl Writer {
             return Ok(stopped);
         }
         // The cache is refilled on success. After a failure, the manifest is read again.
-        let Some((_, mut before)) = self.known.take() else {
+        let Some((_, mut before)) = self.cached_manifest.take() else {
             return Err(ArchiveError::Refused("the archive was not opened".into()));
         };
         let files = before.files.len();
@@ -337,7 +337,7 @@ impl Writer {
         if index <= before.tip() {
             // An earlier leader has already archived this state or a later one.
             let index = before.tip();
-            self.known = Some((claim.term, before));
+            self.cached_manifest = Some((claim.term, before));
             return Ok(ArchiveOutcome::Checkpointed {
                 index,
                 bytes: 0,
@@ -359,12 +359,12 @@ impl Writer {
             return Ok(ArchiveOutcome::Superseded(why));
         }
         if let Err(error) =
-            retention::sweep(self.objects.as_ref(), shard, &next, &parts, self.joining)
+            retention::sweep(self.objects.as_ref(), shard, &next, &parts, self.merge_settings)
         {
             // The next sweep removes the rest.
             tracing::warn!(%error, "failed to remove obsolete objects from the archive");
         }
-        self.known = Some((claim.term, next));
+        self.cached_manifest = Some((claim.term, next));
         Ok(ArchiveOutcome::Checkpointed {
             index,
             bytes,
@@ -471,6 +471,6 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
 /// Lists all unmerged log chunks.
 pub fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
     let listed = objects.list(&shard.log())?;
-    let chunks = listed.iter().filter_map(|one| LogChunk::parse(&one.name));
+    let chunks = listed.iter().filter_map(|object| LogChunk::parse(&object.name));
     Ok(chunks.collect())
 }

@@ -9,7 +9,7 @@ const HEAD: usize = 12;
 pub struct Blocks {
     index: Vec<u8>,
     /// The offset of each block's entry in the index.
-    begins: Vec<u32>,
+    entry_offsets: Vec<u32>,
 }
 
 /// A block's position in the file and its key range.
@@ -26,10 +26,10 @@ pub struct Block<'a> {
 impl Blocks {
     /// Parses an index of contiguous blocks from offset `begin` to `end`. Returns `None` if it is invalid.
     pub fn read(index: Vec<u8>, begin: u64, end: u64) -> Option<Self> {
-        let mut begins = Vec::new();
+        let mut entry_offsets = Vec::new();
         let (mut rest, mut expected) = (index.as_slice(), begin);
         while !rest.is_empty() {
-            begins.push(u32::try_from(index.len() - rest.len()).ok()?);
+            entry_offsets.push(u32::try_from(index.len() - rest.len()).ok()?);
             let (mut head, after) = rest.split_at_checked(HEAD)?;
             if head.get_u64_le() != expected {
                 return None;
@@ -37,19 +37,19 @@ impl Blocks {
             expected += u64::from(head.get_u32_le());
             (_, _, rest) = take_range(after)?;
         }
-        (expected == end).then_some(Self { index, begins })
+        (expected == end).then_some(Self { index, entry_offsets })
     }
 
     pub fn len(&self) -> usize {
-        self.begins.len()
+        self.entry_offsets.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.begins.is_empty()
+        self.entry_offsets.is_empty()
     }
 
     pub fn get(&self, number: usize) -> Block<'_> {
-        let (mut head, range) = self.index[self.begins[number] as usize..].split_at(HEAD);
+        let (mut head, range) = self.index[self.entry_offsets[number] as usize..].split_at(HEAD);
         let (low, high, _) = take_range(range).expect("the index was validated when it was read");
         Block {
             number: number as u64,

@@ -89,7 +89,7 @@ pub fn plan(mode: Mode, chain: &[FileRef], state_bytes: u64, changed_bytes: u64)
     }
     let mut older = chain;
     for level in 0..OLDER {
-        let of_level = newest_of(older, level);
+        let of_level = count_newest_at_level(older, level);
         if of_level + 1 < FAN_IN {
             return on_top(older, level);
         }
@@ -110,12 +110,12 @@ fn on_top(files: &[FileRef], level: u8) -> Plan {
 /// Plans an increment of the next level that replaces the newest files of equal level.
 fn replace_newest(files: &[FileRef]) -> Plan {
     let level = files.last().map_or(0, |file| file.level);
-    let retained = files.len() - newest_of(files, level);
+    let retained = files.len() - count_newest_at_level(files, level);
     on_top(&files[..retained], level.saturating_add(1))
 }
 
 /// Counts the increments of this level at the end of the chain.
-fn newest_of(files: &[FileRef], level: u8) -> usize {
+fn count_newest_at_level(files: &[FileRef], level: u8) -> usize {
     let newest = files.iter().rev();
     newest
         .take_while(|file| file.base > 0 && file.level == level)
@@ -137,7 +137,7 @@ mod tests {
 
     /// Simulates checkpoints of `changed` bytes each on a state of `state` bytes. Returns the longest chain, the
     /// highest level, and the write amplification in the worst case, where nothing changes twice.
-    fn play(mode: Mode, state: u64, changed: u64, rounds: u64) -> (usize, u8, f64) {
+    fn simulate(mode: Mode, state: u64, changed: u64, rounds: u64) -> (usize, u8, f64) {
         let (mut chain, mut written): (Vec<FileRef>, _) = (Vec::new(), 0u64);
         let (mut longest, mut highest) = (0, 0);
         for round in 1..=rounds {
@@ -160,10 +160,10 @@ mod tests {
     #[test]
     fn chain_and_write_amplification_stay_within_their_bounds() {
         for share in [1, 2, 3, 7, 20, 50, 100, 150, MIN_INCREMENT_DIVISOR] {
-            let (longest, _, amplification) = play(Mode::Levels, share * 1_000, 1_000, 3_000);
+            let (longest, _, amplification) = simulate(Mode::Levels, share * 1_000, 1_000, 3_000);
             assert!(longest <= MAX_CHAIN, "{share}: {longest} files");
             assert!(amplification <= 5.0, "{share}: {amplification}");
-            assert!(play(Mode::Incremental, share * 1_000, 1_000, 3_000).0 <= MAX_CHAIN);
+            assert!(simulate(Mode::Incremental, share * 1_000, 1_000, 3_000).0 <= MAX_CHAIN);
         }
         assert!(
             !worth_it(MIN_INCREMENT_DIVISOR * 1_000, 999)
@@ -175,13 +175,13 @@ mod tests {
     fn increments_far_below_their_share_keep_the_bounds_where_the_log_counts() {
         for (share, highest) in [(300, 3), (2_000, 4), (5_000, 6), (16_000, 7)] {
             let (state, rounds) = (share * 1_000, 3 * share);
-            let (longest, reached, amplification) = play(Mode::Levels, state, 1_000, rounds);
+            let (longest, reached, amplification) = simulate(Mode::Levels, state, 1_000, rounds);
             assert!(longest <= MAX_CHAIN, "1/{share}: {longest} files");
             assert_eq!(reached, highest, "1/{share}");
             // Such increments are at most as large as the log that they free.
             assert!(amplification / 2.0 <= 5.0, "1/{share}: {amplification}");
             // Writing a full file whenever the chain is full costs more, but is amortized too.
-            let (longest, _, amplification) = play(Mode::Incremental, state, 1_000, rounds);
+            let (longest, _, amplification) = simulate(Mode::Incremental, state, 1_000, rounds);
             assert!(longest <= MAX_CHAIN, "1/{share}: {longest} files");
             assert!(amplification <= 17.0, "1/{share}: {amplification}");
         }

@@ -101,7 +101,7 @@ pub fn write_to(
         block_bytes: (size / MIN_BLOCKS).clamp(SMALL_BLOCK, BLOCK_BYTES),
         block: vec![0; 8],
         low: None,
-        reached: None,
+        last_high: None,
         at: head.len() as u64,
         synced: 0,
         index: Vec::new(),
@@ -126,7 +126,7 @@ struct Writer<'a> {
     block: Vec<u8>,
     low: Option<Key>,
     /// The end key of the last page, or `None` if it is unbounded or there is no page yet.
-    reached: Option<Key>,
+    last_high: Option<Key>,
     /// The file offset of the next block.
     at: u64,
     synced: u64,
@@ -160,7 +160,7 @@ impl Writer<'_> {
         }
         self.low.get_or_insert_with(|| low.clone());
         put_page_parts(&mut self.block, low, high, leaf);
-        self.reached = high.cloned();
+        self.last_high = high.cloned();
         self.pages += 1;
         self.page_bytes += leaf.bytes().len() as u64;
         if self.block.len() < self.block_bytes {
@@ -173,11 +173,11 @@ impl Writer<'_> {
     /// Checks that a page is valid as the next page of this full or incremental file.
     fn check(&self, low: &Key, lsn: Lsn) -> Result<(), CheckpointError> {
         let (at, header) = (self.pages, self.header);
-        let reached = self.reached.as_ref();
-        if at > 0 && reached.is_none_or(|end| **end > **low) {
+        let last_high = self.last_high.as_ref();
+        if at > 0 && last_high.is_none_or(|end| **end > **low) {
             return self.refuse(format!("page {at} overlaps the one before it"));
         }
-        let gap = match reached {
+        let gap = match last_high {
             None => !low.is_empty(),
             Some(end) => end != low,
         };
@@ -206,7 +206,7 @@ impl Writer<'_> {
         self.put(self.at, &block)?;
         self.index.put_u64_le(self.at);
         self.index.put_u32_le(block.len() as u32);
-        put_range(&mut self.index, &low, self.reached.as_ref());
+        put_range(&mut self.index, &low, self.last_high.as_ref());
         self.at += block.len() as u64;
         self.blocks += 1;
         if self.throttle.is_some() && self.at - self.synced >= SYNC_EVERY {
@@ -221,7 +221,7 @@ impl Writer<'_> {
 
     fn finish(mut self) -> Result<Written, CheckpointError> {
         self.end_block()?;
-        if self.header.base == 0 && (self.pages == 0 || self.reached.is_some()) {
+        if self.header.base == 0 && (self.pages == 0 || self.last_high.is_some()) {
             return self.refuse("a full file that ends before the last key".into());
         }
         if self.header.base == 0 && StateChecksum(self.sum) != self.header.root {
@@ -310,19 +310,19 @@ pub fn replace_header(
     begin: &mut [u8],
     header: &FileHeader,
 ) -> Result<(), CheckpointError> {
-    let known = begin.strip_prefix(MAGIC).and_then(|mut rest| {
-        let (version, room) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
-        Some((version, room as usize)).filter(|(_, room)| rest.len() >= room + 4)
+    let old_header = begin.strip_prefix(MAGIC).and_then(|mut rest| {
+        let (version, capacity) = (rest.try_get_u32_le().ok()?, rest.try_get_u32_le().ok()?);
+        Some((version, capacity as usize)).filter(|(_, capacity)| rest.len() >= capacity + 4)
     });
-    let Some((version, room)) = known else {
+    let Some((version, capacity)) = old_header else {
         return Err(corrupt(name, 0, "not a checkpoint"));
     };
     let mut json = serde_json::to_vec(header).expect("a header is plain data");
-    if json.len() > room {
-        let what = format!("its header of {room} bytes has no room for {}", json.len());
+    if json.len() > capacity {
+        let what = format!("its header of {capacity} bytes has no room for {}", json.len());
         return Err(refused(name, what));
     }
-    json.resize(room, b' ');
+    json.resize(capacity, b' ');
     let head = head(version, &json);
     begin[..head.len()].copy_from_slice(&head);
     Ok(())
@@ -348,9 +348,9 @@ impl Reader {
             if bytes > MAX_BLOCK || at.checked_add(bytes as u64).is_none_or(|end| end > len) {
                 return Err(corrupt(at.min(len), "the file ends too early"));
             }
-            let mut taken = vec![0; bytes];
-            file.read_at(at, &mut taken).map_err(failed)?;
-            Ok(taken)
+            let mut buffer = vec![0; bytes];
+            file.read_at(at, &mut buffer).map_err(failed)?;
+            Ok(buffer)
         };
         let head = take(0, 16)?;
         let mut rest = head
@@ -431,13 +431,13 @@ pub fn read_block(
 pub fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, String> {
     let mut pages = Vec::new();
     let mut at = from;
-    let cut = || "a page is truncated".to_owned();
+    let truncated = || "a page is truncated".to_owned();
     while at < bytes.len() {
-        let mut head = bytes.get(at..at + 20).ok_or_else(cut)?;
+        let mut head = bytes.get(at..at + 20).ok_or_else(truncated)?;
         let (low, high) = (head.get_u32_le() as usize, head.get_u32_le());
         let lsn: Lsn = head.get_u64_le();
         let entries = head.get_u32_le() as usize;
-        let (low, high, _) = take_keys(&bytes[at + 20..], low, high).ok_or_else(cut)?;
+        let (low, high, _) = take_keys(&bytes[at + 20..], low, high).ok_or_else(truncated)?;
         let entries_at = at + 20 + low.len() + high.map_or(0, <[u8]>::len);
         let leaf = Leaf::part(lsn, &bytes, entries_at..entries_at + entries, low, high)
             .map_err(|error| error.to_string())?;

@@ -34,7 +34,7 @@ const MAX_PARTS: usize = 1 << 14;
 pub struct BackgroundLoader {
     parts: Mutex<std::vec::IntoIter<Part>>,
     chain: Arc<Chain>,
-    /// Size of the whole state. `absent` is the part that is not in memory.
+    /// Size of the whole state. `absent` tracks how much of it is not in memory.
     bytes: u64,
     absent: Arc<Absent>,
     /// Maximum bytes to keep in memory.
@@ -125,9 +125,9 @@ fn prepare(
     };
     let files = Files::open(disk, lineage, chain, None, memory.is_none())?;
     let blocks = &files.full.file.blocks;
-    let lows = parts(blocks).map(|own| {
-        let low = Key::from(blocks.get(own.start).low);
-        (low, own.map(|block| u64::from(blocks.get(block).len)).sum())
+    let lows = parts(blocks).map(|part_blocks| {
+        let low = Key::from(blocks.get(part_blocks.start).low);
+        (low, part_blocks.map(|block| u64::from(blocks.get(block).len)).sum())
     });
     let lows: Vec<(Key, u64)> = lows.collect();
     let verification = Verification {
@@ -149,9 +149,9 @@ fn prepare(
 
 /// Returns the range of blocks in each part.
 fn parts(blocks: &Blocks) -> impl Iterator<Item = Range<usize>> {
-    let (count, together) = (blocks.len(), blocks.len().div_ceil(MAX_PARTS).max(1));
-    let begins = (0..count).step_by(together);
-    begins.map(move |first| first..(first + together).min(count))
+    let (count, blocks_per_part) = (blocks.len(), blocks.len().div_ceil(MAX_PARTS).max(1));
+    let starts = (0..count).step_by(blocks_per_part);
+    starts.map(move |first| first..(first + blocks_per_part).min(count))
 }
 
 /// Returns the size of the state at the end of a chain, if all its files were verified by reading them back.
@@ -202,8 +202,8 @@ impl Chain {
         let (Some(tip), Some(_)) = (chain.last(), proved(chain)) else {
             return Ok(None);
         };
-        let known = before.and_then(|before| before.files.lock().clone());
-        let files = Files::open(disk, lineage, chain, known.as_deref(), false)?;
+        let already_open = before.and_then(|before| before.files.lock().clone());
+        let files = Files::open(disk, lineage, chain, already_open.as_deref(), false)?;
         let mut chain = Chain::new(files, tip, Verification::default(), false);
         // Do not inherit a corruption: the corrupt state was replaced, and none of it is in these files.
         if let Some(intact) = before.filter(|before| before.broken.get().is_none()) {
@@ -258,25 +258,25 @@ impl Chain {
 }
 
 impl Files {
-    /// Opens the files of a chain, reusing those in `known`. If `keeps` is set, blocks of increments are cached for
-    /// other parts.
+    /// Opens the files of a chain, reusing those in `already_open`. If `cache_blocks` is set, blocks of increments are
+    /// cached for other parts.
     fn open(
         disk: &dyn Disk,
         lineage: Lineage,
         chain: &[FileRef],
-        known: Option<&Files>,
-        keeps: bool,
+        already_open: Option<&Files>,
+        cache_blocks: bool,
     ) -> Result<Self, CheckpointError> {
         let mut sources = Vec::new();
         for (at, file) in chain.iter().enumerate() {
             follows(chain, at)?;
-            let named = known.and_then(|known| known.all().find(|one| one.name == file.name));
-            let file = match named {
+            let reused = already_open.and_then(|already_open| already_open.all().find(|reader| reader.name == file.name));
+            let file = match reused {
                 Some(file) => file.clone(),
                 None => Arc::new(open_named(disk, lineage, file)?),
             };
             sources.push(Source {
-                pages: if keeps && at > 0 {
+                pages: if cache_blocks && at > 0 {
                     file.blocks.iter().map(|_| OnceLock::new()).collect()
                 } else {
                     Vec::new()
@@ -305,8 +305,8 @@ impl Files {
             touched.find(|block| file.read(*block).is_err())
         })?;
         let blocks = &self.full.file.blocks;
-        let touched = parts(blocks).filter(|own| {
-            let (first, last) = (blocks.get(own.start), blocks.get(own.end - 1));
+        let touched = parts(blocks).filter(|part_blocks| {
+            let (first, last) = (blocks.get(part_blocks.start), blocks.get(part_blocks.end - 1));
             broken.high.is_none_or(|end| first.low < end)
                 && last.high.is_none_or(|end| broken.low < end)
         });
@@ -318,8 +318,8 @@ impl Files {
 
     fn read(&self, low: &Key, high: Option<&Key>) -> Result<Vec<Page>, CheckpointError> {
         let mut found = Vec::new();
-        let lacking = planted(Bug::PartWithoutIncrements);
-        for increment in self.increments.iter().filter(|_| !lacking) {
+        let skip_increments = planted(Bug::PartWithoutIncrements);
+        for increment in self.increments.iter().filter(|_| !skip_increments) {
             let newer = increment.within(low, high, &self.bytes_read)?;
             found = overlay(found, newer);
         }

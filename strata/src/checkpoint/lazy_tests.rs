@@ -18,7 +18,7 @@ fn verified_checkpoints(disk: &SimDisk) -> Checkpoints {
     checkpoints
 }
 
-fn later(checkpoints: &Checkpoints) -> (Machine, lazy::BackgroundLoader) {
+fn load_lazily(checkpoints: &Checkpoints) -> (Machine, lazy::BackgroundLoader) {
     let loaded = checkpoints.load_later(1, None).unwrap();
     (loaded.machine, loaded.rest.expect("all files are verified"))
 }
@@ -28,7 +28,7 @@ fn a_state_is_correct_while_it_is_being_loaded() {
     let disk = SimDisk::new();
     let checkpoints = verified_checkpoints(&disk);
     let (whole, bytes) = (machine(409), checkpoints.manifest().chain()[0].bytes);
-    let (read, rest) = later(&checkpoints);
+    let (read, rest) = load_lazily(&checkpoints);
     assert!(!rest.is_loaded() && rest.bytes_read() < bytes / 4);
     for key in (0..400).step_by(97).map(|number| format!("k{number:03}")) {
         assert_eq!(read.get(&key), whole.get(&key), "{key}");
@@ -36,7 +36,7 @@ fn a_state_is_correct_while_it_is_being_loaded() {
     assert!(!rest.is_loaded());
 
     // A second copy is modified immediately, and captured before the rest is loaded.
-    let (mut changed, rest) = later(&checkpoints);
+    let (mut changed, rest) = load_lazily(&checkpoints);
     let mut expected = machine(409);
     for at in 410..=500 {
         put(&mut changed, at);
@@ -89,7 +89,7 @@ fn a_log_is_applied_without_loading_what_it_touches() {
     let disk = SimDisk::new();
     let checkpoints = verified_checkpoints(&disk);
     let mut expected = machine(409);
-    let (mut replayed, rest) = later(&checkpoints);
+    let (mut replayed, rest) = load_lazily(&checkpoints);
     let read = rest.bytes_read();
     for (from, to) in [(410, 700), (701, 900)] {
         expected.replay(&log(from, to), 1).unwrap();
@@ -122,7 +122,7 @@ fn a_capture_includes_deferred_changes() {
     let disk = SimDisk::new();
     let checkpoints = verified_checkpoints(&disk);
     let mut expected = machine(409);
-    let (mut replayed, _rest) = later(&checkpoints);
+    let (mut replayed, _rest) = load_lazily(&checkpoints);
     expected.replay(&log(410, 600), 1).unwrap();
     replayed.replay(&log(410, 600), 1).unwrap();
     let changed = |machine: &mut Machine| machine.capture_changed(409).len();
@@ -212,7 +212,7 @@ fn a_corrupt_part_makes_the_state_unusable() {
     let mut byte = [0];
     file.read_at(full.bytes / 2, &mut byte).unwrap();
     file.write_at(full.bytes / 2, &[byte[0] ^ 1]).unwrap();
-    let (machine, rest) = later(&checkpoints);
+    let (machine, rest) = load_lazily(&checkpoints);
     assert_eq!(machine.corruption(), None);
     while rest.load_next() {}
     let what = &machine.corruption().unwrap().what;
@@ -221,7 +221,7 @@ fn a_corrupt_part_makes_the_state_unusable() {
         "{what}"
     );
     // A corrupt state is not written to a checkpoint either.
-    let mut again = open(&disk);
+    let mut reopened = open(&disk);
     let mut machine = machine.clone();
     put(&mut machine, 410);
     let captured = Captured::state(machine.capture());
@@ -233,7 +233,7 @@ fn a_corrupt_part_makes_the_state_unusable() {
         level: 0,
         base: 409,
     };
-    let refused = again.write(&meta, &captured, plan, 0).unwrap_err();
+    let refused = reopened.write(&meta, &captured, plan, 0).unwrap_err();
     assert!(
         matches!(refused, CheckpointError::Refused { .. }),
         "{refused}"
@@ -243,7 +243,7 @@ fn a_corrupt_part_makes_the_state_unusable() {
 #[test]
 fn parts_are_in_order_and_without_gap() {
     let disk = SimDisk::new();
-    let (machine, _rest) = later(&verified_checkpoints(&disk));
+    let (machine, _rest) = load_lazily(&verified_checkpoints(&disk));
     let pages = machine.clone().capture().pages;
     let mut reached: Vec<u8> = Vec::new();
     let all = |_: &[u8], _: Option<&[u8]>, _| true;

@@ -147,14 +147,14 @@ impl Manifest {
     /// Returns the files that make up the state at `target`, or none if it is not a restore point.
     pub fn chain_to(&self, target: Index) -> Vec<FileRef> {
         let mut chain = Vec::new();
-        let mut wanted = target;
-        while wanted > 0 {
-            let Some(file) = self.files.iter().find(|file| file.meta.index == wanted) else {
+        let mut next_index = target;
+        while next_index > 0 {
+            let Some(file) = self.files.iter().find(|file| file.meta.index == next_index) else {
                 return Vec::new();
             };
             chain.push(file.clone());
             // The index strictly decreases, so the loop terminates.
-            wanted = file.base.min(wanted - 1);
+            next_index = file.base.min(next_index - 1);
         }
         chain.reverse();
         chain
@@ -221,8 +221,8 @@ impl Manifest {
     pub fn find(disk: &dyn Disk) -> Result<Option<Self>, CheckpointError> {
         let failed = io_error(NAME);
         let corrupt = |what: String| corrupt(NAME, 0, what);
-        let known = OLDEST_VERSION..=VERSION;
-        let manifest: Option<Self> = line::read_json(disk, NAME, known, failed, corrupt)?;
+        let versions = OLDEST_VERSION..=VERSION;
+        let manifest: Option<Self> = line::read_json(disk, NAME, versions, failed, corrupt)?;
         Ok(manifest.map(|manifest| Self {
             version: VERSION,
             ..manifest
@@ -244,14 +244,14 @@ impl Manifest {
 
 /// Returns the name of a file that only exists in directories with a manifest, if there is one.
 pub fn leftover(disk: &dyn Disk) -> Result<Option<String>, CheckpointError> {
-    let beside = |file: &String| [owner::NAME, log::REACH].contains(&file.as_str());
+    let is_top_level_data = |file: &String| [owner::NAME, log::REACH].contains(&file.as_str());
     let list = |directory| found(disk.list(directory)).map_err(io_error(directory));
     for directory in [DIR, log::DIR, log::ARCHIVE] {
         if let Some(file) = list(directory)?.unwrap_or_default().first() {
             return Ok(Some(format!("{directory}/{file}")));
         }
     }
-    Ok(list("")?.into_iter().flatten().find(beside))
+    Ok(list("")?.into_iter().flatten().find(is_top_level_data))
 }
 
 #[cfg(test)]

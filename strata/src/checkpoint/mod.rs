@@ -146,7 +146,7 @@ pub struct Checkpoints {
     policy: Policy,
     staging: Option<Staging>,
     /// Whether files are verified by reading them back after writing.
-    verifies: bool,
+    verify_writes: bool,
     /// Maximum bytes of state in memory. Evicted pages are read from the files.
     memory: Option<u64>,
     /// The chain that was last opened to serve evicted pages.
@@ -202,7 +202,7 @@ impl Checkpoints {
             manifest,
             policy,
             staging: None,
-            verifies: false,
+            verify_writes: false,
             memory: None,
             open: None,
         }
@@ -210,8 +210,8 @@ impl Checkpoints {
 
     /// Sets whether files are verified by reading them back. A state can be loaded lazily only if all its files were
     /// verified.
-    pub fn set_verify_writes(&mut self, yes: bool) {
-        self.verifies = yes;
+    pub fn set_verify_writes(&mut self, enabled: bool) {
+        self.verify_writes = enabled;
     }
 
     /// Limits the state in memory to `memory` bytes, with evicted pages served from the newest checkpoint. `rest` is
@@ -257,12 +257,12 @@ impl Checkpoints {
     /// Like [`Self::load`], but loads lazily if possible and keeps at most `memory` bytes loaded.
     pub fn load_later(&self, threads: usize, memory: Option<u64>) -> Result<Loaded> {
         let manifest = &self.manifest;
-        let began = Instant::now();
+        let started_at = Instant::now();
         let (disk, lineage) = (self.disk.as_ref(), manifest.lineage);
         match lazy::open(disk, lineage, &manifest.chain(), memory)? {
             Some(lazy::LazyState { machine, rest }) => Ok(Loaded {
                 machine,
-                full: began.elapsed(),
+                full: started_at.elapsed(),
                 bytes_read: rest.bytes_read(),
                 rest: Some(rest),
                 ..Loaded::default()
@@ -334,7 +334,7 @@ impl Checkpoints {
         let header = file.header(lineage);
         let written = file::write(disk, &file.name, &header, pages, rate_limit)?;
         (file.bytes, file.pages) = (written.bytes, written.pages);
-        file.proved = size.filter(|_| self.verifies);
+        file.proved = size.filter(|_| self.verify_writes);
         if file.proved.is_some() {
             file::read_back(disk, &file.name, pages, rate_limit)?;
         }
@@ -366,8 +366,8 @@ impl Checkpoints {
     /// current: either this server wrote it, or its chain was loaded and the log continues from it.
     pub fn remove_unreferenced(&self) -> Result<()> {
         let files = self.disk.list(DIR).map_err(io_error(DIR))?;
-        let ours = files.iter().filter(|file| file.ends_with(".ckp"));
-        for file in ours.map(|file| format!("{DIR}/{file}")) {
+        let checkpoint_files = files.iter().filter(|file| file.ends_with(".ckp"));
+        for file in checkpoint_files.map(|file| format!("{DIR}/{file}")) {
             if !self
                 .manifest
                 .files

@@ -20,10 +20,10 @@ const SHARE_OF_IDLE: f64 = 0.5;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The disk counts as quiet after this long without other writes.
-const QUIET: Duration = Duration::from_secs(1);
+const QUIET_AFTER: Duration = Duration::from_secs(1);
 /// Rate multiplier for a quiet disk. It is still limited, because other programs may use the disk, and a cloud disk may
 /// be throttled after a burst.
-const QUIET_SHARE: f64 = 8.0;
+const QUIET_RATE_FACTOR: f64 = 8.0;
 
 /// A checkpoint rate limit. Clones share the flag that suspends it.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ impl LastWrite {
 }
 
 fn is_quiet(written_ms: u64, now_ms: u64) -> bool {
-    written_ms == 0 || now_ms >= written_ms + QUIET.as_millis() as u64
+    written_ms == 0 || now_ms >= written_ms + QUIET_AFTER.as_millis() as u64
 }
 
 /// The throttling state for one file.
@@ -104,8 +104,8 @@ impl RateLimit {
     }
 
     /// Suspends or resumes throttling.
-    pub fn set_urgent(&self, yes: bool) {
-        self.is_urgent.store(yes, Ordering::Relaxed);
+    pub fn set_urgent(&self, urgent: bool) {
+        self.is_urgent.store(urgent, Ordering::Relaxed);
     }
 
     pub(super) fn begin(&self) -> Throttle<'_> {
@@ -132,11 +132,11 @@ impl Throttle<'_> {
             (self.is_quiet, self.from) = (is_quiet, (Instant::now(), bytes));
         }
         let (since, before) = self.from;
-        let rate = self.pace.bytes_per_s as f64 * if is_quiet { QUIET_SHARE } else { 1.0 };
+        let rate = self.pace.bytes_per_s as f64 * if is_quiet { QUIET_RATE_FACTOR } else { 1.0 };
         let due = Duration::from_secs_f64(bytes.saturating_sub(before) as f64 / rate);
-        let early = due.saturating_sub(since.elapsed());
+        let ahead_by = due.saturating_sub(since.elapsed());
         let work = cpu_time().saturating_sub(self.cpu_time);
-        let rest = early.max(sleep_after(work, self.cpus.idle()));
+        let rest = ahead_by.max(sleep_after(work, self.cpus.idle()));
         if rest >= MIN_SLEEP {
             std::thread::sleep(rest);
             self.cpu_time = cpu_time();
@@ -167,8 +167,8 @@ impl CpuMonitor {
             _ => {
                 let total = idle_time();
                 if let (Some((then, before)), Some(total)) = (self.last_sample, total) {
-                    let passed = (now - then).as_secs_f64();
-                    self.idle = Some(total.saturating_sub(before).as_secs_f64() / passed);
+                    let elapsed_s = (now - then).as_secs_f64();
+                    self.idle = Some(total.saturating_sub(before).as_secs_f64() / elapsed_s);
                 }
                 self.last_sample = total.map(|total| (now, total));
             }
@@ -208,11 +208,11 @@ mod tests {
     #[test]
     fn a_quiet_disk_gets_a_higher_rate() {
         let rate_limit = RateLimit::new(1_000).yielding_to(LastWrite::default());
-        let (mut throttle, began) = (rate_limit.begin(), Instant::now());
+        let (mut throttle, started_at) = (rate_limit.begin(), Instant::now());
         // Bytes written before the disk became quiet do not count.
         throttle.rest(1 << 40);
         throttle.rest((1 << 40) + 800);
-        assert!(began.elapsed() >= Duration::from_millis(98));
+        assert!(started_at.elapsed() >= Duration::from_millis(98));
         assert!(throttle.is_quiet);
         assert!(is_quiet(0, 1) && is_quiet(5_000, 6_000));
         assert!(!is_quiet(5_000, 5_999));

@@ -14,7 +14,7 @@ use crate::pages::{Page, Pages};
 use crate::parallel::in_parallel;
 use std::time::{Duration, Instant};
 
-/// A block's buffer is kept only if at least one in this many of its pages is visible.
+/// A block's buffer is kept only if the ratio of all its pages to its visible pages is at most this value.
 const MAX_PAGES_PER_VISIBLE_PAGE: usize = 2;
 
 /// A loaded state and statistics about loading it.
@@ -44,12 +44,12 @@ pub fn load(
     let Some(tip) = chain.last() else {
         return Ok(loaded);
     };
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut resolved: Vec<Page> = Vec::new();
     for (at, file) in chain.iter().enumerate().rev() {
         follows(chain, at)?;
         if at == 0 {
-            loaded.deltas = began.elapsed();
+            loaded.deltas = started_at.elapsed();
         }
         let reader = open_named(disk, lineage, file)?;
         let pages = read_file(&reader, &resolved, threads, &mut loaded)?;
@@ -58,15 +58,15 @@ pub fn load(
     let pages = Pages::build(resolved).map_err(|error| corrupt(&tip.name, 0, error.to_string()))?;
     has_root(tip, StateChecksum(pages.sum())).map_err(|what| corrupt(&tip.name, 0, what))?;
     loaded.machine = machine_of(&tip.name, pages, tip.meta.index)?;
-    loaded.full = began.elapsed() - loaded.deltas;
+    loaded.full = started_at.elapsed() - loaded.deltas;
     Ok(loaded)
 }
 
 /// Checks that the checksum of a loaded chain matches the one in its newest file.
 pub(super) fn has_root(tip: &FileRef, found: StateChecksum) -> Result<(), String> {
-    let named = tip.root;
-    let what = || format!("the chain gives a state of root {found}, not {named}");
-    (found == named).then_some(()).ok_or_else(what)
+    let expected = tip.root;
+    let what = || format!("the chain gives a state of root {found}, not {expected}");
+    (found == expected).then_some(()).ok_or_else(what)
 }
 
 /// Checks that a file is based on its predecessor in the chain.
@@ -109,15 +109,15 @@ fn read_file(
     loaded: &mut Loaded,
 ) -> Result<Vec<Page>, CheckpointError> {
     let hidden = |block: &Block<'_>| covers(resolved, block.low, block.high);
-    let wanted: Vec<Block<'_>> = reader
+    let visible_blocks: Vec<Block<'_>> = reader
         .blocks
         .iter()
         .filter(|block| !hidden(block))
         .collect();
-    loaded.blocks_skipped += (reader.blocks.len() - wanted.len()) as u64;
-    loaded.blocks_read += wanted.len() as u64;
-    loaded.bytes_read += wanted.iter().map(|block| u64::from(block.len)).sum::<u64>();
-    let parts = in_parallel(&wanted, threads, |block| {
+    loaded.blocks_skipped += (reader.blocks.len() - visible_blocks.len()) as u64;
+    loaded.blocks_read += visible_blocks.len() as u64;
+    loaded.bytes_read += visible_blocks.iter().map(|block| u64::from(block.len)).sum::<u64>();
+    let parts = in_parallel(&visible_blocks, threads, |block| {
         Ok(visible(reader.read(*block)?, resolved))
     })?;
     Ok(parts.into_iter().flatten().collect())

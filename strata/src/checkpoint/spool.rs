@@ -78,14 +78,14 @@ impl Merged {
         let ends = lows.iter().skip(1).map(Some).chain([None]);
         let (mut parts, mut size, mut sum) = (Vec::new(), Size::default(), 0u128);
         for (low, high) in lows.iter().zip(ends) {
-            let mut share = 0;
+            let mut part_bytes = 0;
             for page in self.read(low, high)? {
                 size.pages += 1;
-                share += page.leaf().bytes().len() as u64;
+                part_bytes += page.leaf().bytes().len() as u64;
                 sum = sum.wrapping_add(page.leaf().sum());
             }
-            size.bytes += share;
-            parts.push((low.clone(), share));
+            size.bytes += part_bytes;
+            parts.push((low.clone(), part_bytes));
         }
         let (pages, _) = Pages::from_parts(parts, Arc::new(self), target, size, sum);
         Ok(pages)
@@ -125,20 +125,20 @@ impl Merged {
         if let Some(live) = &self.live
             && !covers(&found, low, end)
         {
-            let mut under = Vec::new();
+            let mut live_pages = Vec::new();
             live.visit(
                 low,
                 |_, _, _| true,
                 |begin, until, leaf| {
                     let page = Page::new(begin.clone(), until.cloned(), leaf.clone());
                     match page.within(low, high) {
-                        Some(part) => under.push(part),
+                        Some(part) => live_pages.push(part),
                         None => return ControlFlow::Break(()),
                     }
                     ControlFlow::Continue(())
                 },
             );
-            found = overlay(found, under);
+            found = overlay(found, live_pages);
         }
         if covers(&found, low, end) {
             Ok(found)

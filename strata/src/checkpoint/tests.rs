@@ -87,25 +87,25 @@ pub fn history(disk: &SimDisk, committed: &mut Index) -> Result<()> {
 fn a_chain_of_increments_is_the_state() {
     let disk = SimDisk::new();
     history(&disk, &mut 0).unwrap();
-    let again = open(&disk);
-    let chain = again.manifest().chain();
+    let reopened = open(&disk);
+    let chain = reopened.manifest().chain();
     let levels: Vec<u8> = chain.iter().map(|file| file.level).collect();
     assert_eq!(levels, [chain::FULL, 1, 0, 0, 0]);
     assert!(chain[2].bytes * 4 < chain[0].bytes, "{chain:?}");
     for threads in [1, 3] {
-        let loaded = again.load(threads).unwrap();
+        let loaded = reopened.load(threads).unwrap();
         assert_eq!(loaded.machine, machine(409));
         assert_eq!(loaded.machine.keys(), machine(409).keys());
     }
     assert_eq!(disk.list(DIR).unwrap().len(), chain.len());
-    assert_eq!(again.manifest().boot, 2);
+    assert_eq!(reopened.manifest().boot, 2);
 }
 
 #[test]
 fn a_crash_at_any_step_leaves_the_chain_before_or_after() {
-    let whole = SimDisk::new();
-    history(&whole, &mut 0).unwrap();
-    for step in 1..=whole.steps() {
+    let crash_free = SimDisk::new();
+    history(&crash_free, &mut 0).unwrap();
+    for step in 1..=crash_free.steps() {
         for seed in 0..4 {
             let disk = SimDisk::new();
             disk.crash_at(Some(step));
@@ -150,15 +150,15 @@ fn a_crash_at_any_step_of_an_install_leaves_the_state_before_or_after() {
         assert_eq!(got, leader);
         Ok(())
     };
-    let whole = SimDisk::new();
+    let crash_free = SimDisk::new();
     let mut installed = false;
-    script(&whole, &mut installed).unwrap();
+    script(&crash_free, &mut installed).unwrap();
     assert_eq!(
-        open(&whole).manifest().chain().len(),
+        open(&crash_free).manifest().chain().len(),
         2,
         "an increment, not a full file"
     );
-    for step in 1..=whole.steps() {
+    for step in 1..=crash_free.steps() {
         for seed in 0..8 {
             let disk = SimDisk::new();
             disk.crash_at(Some(step));
@@ -219,13 +219,13 @@ fn pages_that_cannot_be_the_increment_are_not_written() {
     };
     let error = checkpoints.write(&meta(401), &all, plan, 0).unwrap_err();
     assert!(error.to_string().contains("was last changed at"), "{error}");
-    let nowhere = Plan {
+    let missing_base = Plan {
         level: 0,
         base: 390,
     };
     let captured = Captured::state(machine.capture());
     let error = checkpoints
-        .write(&meta(401), &captured, nowhere, 0)
+        .write(&meta(401), &captured, missing_base, 0)
         .unwrap_err();
     assert!(error.to_string().contains("no state at 390"), "{error}");
 }

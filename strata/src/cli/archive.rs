@@ -55,7 +55,7 @@ pub(super) fn run(args: &Archive) -> Result<(), Failure> {
         place: location, ..
     }) = args;
     let url = &location.url;
-    let about = |error: ArchiveError| match error {
+    let with_url = |error: ArchiveError| match error {
         ArchiveError::Incomplete { what, left } => format!(
             "{url}: {what}. What is left can be kept with {}",
             left.flags()
@@ -66,8 +66,8 @@ pub(super) fn run(args: &Archive) -> Result<(), Failure> {
     let objects = objects.as_ref();
     match args {
         Archive::Ls(_) => {
-            let catalog = Catalog::read(objects).map_err(about)?;
-            print!("{}", list(objects, &catalog).map_err(about)?);
+            let catalog = Catalog::read(objects).map_err(with_url)?;
+            print!("{}", list(objects, &catalog).map_err(with_url)?);
             if let Some((cluster, why)) = catalog.not_reached.first() {
                 return Err(format!("{url}: cluster {cluster} was not reached: {why}").into());
             }
@@ -79,20 +79,20 @@ pub(super) fn run(args: &Archive) -> Result<(), Failure> {
             cluster,
             ..
         } => {
-            let wanted = RestoreTarget {
+            let target = RestoreTarget {
                 cluster: cluster.unwrap_or(ClusterSelector::Only),
                 point: when.point(),
                 voters: None,
             };
             let (point, left_out) =
-                named::save(objects, name, &wanted, crate::server::now_ms()).map_err(about)?;
+                named::save(objects, name, &target, crate::server::now_ms()).map_err(with_url)?;
             for what in left_out {
                 eprintln!("left out: {what}");
             }
             print!("{}", describe_named(name, &point));
         }
         Archive::Release { name, .. } => {
-            named::release(objects, name).map_err(about)?;
+            named::release(objects, name).map_err(with_url)?;
             println!("released {name}");
         }
     }
@@ -149,7 +149,8 @@ fn list(objects: &dyn Objects, catalog: &Catalog) -> Result<String, ArchiveError
             }
             shard_inventories => shard_inventories?,
         };
-        // The merged part of the log is only needed in these cases.
+        // List the merged objects only if the unmerged chunks hold no complete global snapshot, or a manifest is
+        // damaged.
         let is_behind =
             shard_inventories.len() > 1 && newest_snapshot(&shard_inventories, u64::MAX).is_none();
         for inventory in shard_inventories

@@ -59,7 +59,7 @@ impl Command {
         match self {
             Command::Serve(serve) => {
                 if let Some(bug) = serve.bug {
-                    // Builds in which this could fail reject the flag.
+                    // Planting cannot fail, because builds without planted bugs reject the flag.
                     bug.plant();
                     tracing::warn!("this server carries a planted bug: {}", bug.name);
                 }
@@ -78,8 +78,8 @@ impl Command {
 }
 
 /// Returns the number of loader threads. 0 means one per core, up to 4.
-fn threads(wanted: usize) -> usize {
-    match wanted {
+fn threads(requested: usize) -> usize {
+    match requested {
         0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().min(4)),
         threads => threads,
     }

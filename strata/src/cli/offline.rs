@@ -98,22 +98,22 @@ fn point(text: &str) -> Result<Point, String> {
 }
 
 impl DataDirectory {
-    fn about(&self, error: impl std::fmt::Display) -> String {
+    fn with_path(&self, error: impl std::fmt::Display) -> String {
         format!("{}: {error}", self.data.display())
     }
 }
 
 pub(super) fn inspect(directory: &DataDirectory) -> Result<(), String> {
     let contents = || offline::inspect(&offline::open(&directory.data)?);
-    let contents = contents().map_err(|error| directory.about(error))?;
+    let contents = contents().map_err(|error| directory.with_path(error))?;
     print!("{}", contents.describe());
     Ok(())
 }
 
 pub(super) fn verify(directory: &DataDirectory) -> Result<(), String> {
     let findings = || offline::verify(&offline::open(&directory.data)?, threads(0));
-    let findings = findings().map_err(|error| directory.about(error))?;
-    print_findings(&findings).map_err(|error| directory.about(error))
+    let findings = findings().map_err(|error| directory.with_path(error))?;
+    print_findings(&findings).map_err(|error| directory.with_path(error))
 }
 
 /// Prints the findings, and returns the first corruption as an error.
@@ -126,7 +126,7 @@ pub(super) fn print_findings(findings: &[Finding]) -> Result<(), String> {
     }
     findings
         .iter()
-        .try_for_each(|one| one.state.clone().map(drop))
+        .try_for_each(|finding| finding.state.clone().map(drop))
 }
 
 pub(super) fn restore(args: &Restore) -> Result<(), String> {
@@ -162,20 +162,20 @@ fn print_restored(restored: &Restored) {
 fn fetch(
     objects: &dyn Objects,
     args: &Restore,
-    wanted: RestoreTarget,
+    target: RestoreTarget,
 ) -> Result<RestoredCluster, ArchiveError> {
-    let from = |objects: &dyn Objects, wanted: &RestoreTarget| {
-        let restore = |wanted: &RestoreTarget| restore_dir(objects, wanted, &args.out);
+    let from = |objects: &dyn Objects, target: &RestoreTarget| {
+        let restore = |target: &RestoreTarget| restore_dir(objects, target, &args.out);
         if args.accept_loss {
-            accepting_loss(wanted, |what| eprintln!("lost: {what}"), restore)
+            accepting_loss(target, |what| eprintln!("lost: {what}"), restore)
         } else {
-            restore(wanted)
+            restore(target)
         }
     };
     let running = Running::find(objects)?;
     if let Some(running) = running
         .as_ref()
-        .filter(|running| running.has_predecessor && wanted.cluster == ClusterSelector::Newest)
+        .filter(|running| running.has_predecessor && target.cluster == ClusterSelector::Newest)
     {
         return Err(ArchiveError::Refused(format!(
             "{running}, and would refuse a directory restored from it. {JOIN}; to make a copy of it, pass --cluster {}",
@@ -183,13 +183,13 @@ fn fetch(
         )));
     }
     let restored = match &args.point {
-        None => from(objects, &wanted)?,
+        None => from(objects, &target)?,
         Some(name) => {
             let point = NamedPoint::read(objects, name)?;
             from(
                 &point.archive(objects),
                 &RestoreTarget {
-                    voters: wanted.voters,
+                    voters: target.voters,
                     ..point.restore_target(objects)?
                 },
             )?
@@ -208,28 +208,28 @@ fn restore_archive(args: &Restore, point: Point) -> Result<(), String> {
     if voters.contains(&ServerId(0)) {
         return Err("--servers 0: ids begin at 1".into());
     }
-    let wanted = RestoreTarget {
+    let target = RestoreTarget {
         cluster: args.cluster.unwrap_or(ClusterSelector::Only),
         point,
         voters: Some(voters).filter(|voters| !voters.is_empty()),
     };
     let url = args.from.as_deref().unwrap_or_default();
-    let began = Instant::now();
+    let started_at = Instant::now();
     let objects = archive::location::open(url, false).map_err(|error| error.to_string())?;
     let restored =
-        fetch(objects.as_ref(), args, wanted).map_err(|error| format!("{url}: {error}"))?;
+        fetch(objects.as_ref(), args, target).map_err(|error| format!("{url}: {error}"))?;
     for what in &restored.left_out {
         eprintln!("left out: {what}");
     }
-    let same = match (&args.point, restored.snapshot) {
+    let restore_flags = match (&args.point, restored.snapshot) {
         (Some(name), _) => format!("--point {name}"),
         (None, 0) => format!("--cluster {} --to {}", restored.cluster, restored.index),
         (None, snapshot) => format!("--cluster {} --to @{snapshot}", restored.cluster),
     };
-    let same = match &args.servers[..] {
-        [] => same,
+    let restore_flags = match &args.servers[..] {
+        [] => restore_flags,
         ids => format!(
-            "{same} --servers {}",
+            "{restore_flags} --servers {}",
             ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",")
         ),
     };
@@ -240,26 +240,26 @@ fn restore_archive(args: &Restore, point: Point) -> Result<(), String> {
         let time = UNIX_EPOCH + Duration::from_millis(restored.snapshot);
         println!(
             "restored the snapshot of {} of {} shards, of cluster {}\n{} bytes in {:.1} s\nit is for the servers {}: start each on a \
-             directory that was restored with {same} too, or on a copy",
+             directory that was restored with {restore_flags} too, or on a copy",
             humantime::format_rfc3339_millis(time),
             shards.clone().count(),
             restored.cluster,
             shards.map(|shard| shard.bytes).sum::<u64>(),
-            began.elapsed().as_secs_f64(),
+            started_at.elapsed().as_secs_f64(),
             members.join(", ")
         );
         return Ok(());
     }
     println!(
         "restored index {} of term {}, of cluster {}\nfrom the checkpoint of {} and {} entries of the log; {} bytes in {:.1} s, \
-         lineage {}\nit is for the servers {}: start each on a directory that was restored with {same} too, or on a copy",
+         lineage {}\nit is for the servers {}: start each on a directory that was restored with {restore_flags} too, or on a copy",
         restored.index,
         restored.term,
         restored.cluster,
         restored.checkpoint,
         restored.index - restored.checkpoint,
         restored.bytes,
-        began.elapsed().as_secs_f64(),
+        started_at.elapsed().as_secs_f64(),
         restored.lineage,
         members.join(", ")
     );

@@ -46,21 +46,21 @@ pub(crate) fn parse<T: DeserializeOwned>(
     json: &str,
     versions: RangeInclusive<u32>,
 ) -> Result<T, String> {
-    let unread = |error: serde_json::Error| error.to_string();
-    let Versioned { version } = serde_json::from_str(json).map_err(unread)?;
+    let to_message = |error: serde_json::Error| error.to_string();
+    let Versioned { version } = serde_json::from_str(json).map_err(to_message)?;
     version::check(version, versions)?;
-    serde_json::from_str(json).map_err(unread)
+    serde_json::from_str(json).map_err(to_message)
 }
 
 /// Atomically replaces the file. `synced` is false only for a planted bug.
 pub fn replace(disk: &dyn Disk, name: &str, line: &str, synced: bool) -> io::Result<()> {
-    let written = format!("{name}.tmp");
-    let mut file = disk.create(&written)?;
+    let temp_name = format!("{name}.tmp");
+    let mut file = disk.create(&temp_name)?;
     file.write_at(0, seal(line).as_bytes())?;
     if synced {
         file.sync()?;
     }
-    disk.rename(&written, name)?;
+    disk.rename(&temp_name, name)?;
     disk.sync_folder("")
 }
 

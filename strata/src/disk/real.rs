@@ -153,19 +153,19 @@ mod tests {
     fn the_parents_of_all_created_directories_are_synced() {
         let dir = tempfile::tempdir().unwrap();
         let synced = RefCell::new(Vec::new());
-        let note = |directory: &Path| {
+        let recording_sync = |directory: &Path| {
             synced.borrow_mut().push(directory.to_owned());
             sync(directory)
         };
         let deep = dir.path().join("a/b/c");
-        assert!(create_durably(&deep, &note).unwrap());
-        let above = [
+        assert!(create_durably(&deep, &recording_sync).unwrap());
+        let parents = [
             dir.path().into(),
             dir.path().join("a"),
             dir.path().join("a/b"),
         ];
-        assert_eq!(synced.take(), above);
-        assert!(!create_durably(&deep, &note).unwrap());
+        assert_eq!(synced.take(), parents);
+        assert!(!create_durably(&deep, &recording_sync).unwrap());
         assert!(synced.take().is_empty());
     }
 

@@ -212,11 +212,11 @@ impl DeltaLog {
         time_ms: u64,
     ) -> Result<(), LogError> {
         let since = *self.current.since_ms.get_or_insert(time_ms);
-        let old = self
+        let is_too_old = self
             .segments
             .millis
             .is_some_and(|limit| time_ms.saturating_sub(since) >= limit);
-        if self.current.len >= self.segments.bytes || old {
+        if self.current.len >= self.segments.bytes || is_too_old {
             self.roll()?;
             self.current.since_ms = Some(time_ms);
         }
@@ -300,10 +300,10 @@ impl DeltaLog {
         let streams = &self.streams;
         let mut segments = self.closed.len() as u64;
         let removed = segment::take_while(&mut self.closed, |closed| {
-            let crowded = streams.len() > 1 && segments > MAX_SEGMENTS_FOR_FOLLOWERS;
+            let too_many_segments = streams.len() > 1 && segments > MAX_SEGMENTS_FOR_FOLLOWERS;
             segments -= 1;
             closed.is_before(streams.iter().map(|stream| {
-                if crowded {
+                if too_many_segments {
                     stream.first.max(stream.covered + 1)
                 } else {
                     stream.first

@@ -77,11 +77,11 @@ impl EndMarker {
         })
     }
 
-    pub fn write(&mut self, reach: DurableEnd) -> Result<(), LogError> {
-        if self.written_end != Some(reach) {
-            let written = self.file.write_at(0, &reach.encode());
+    pub fn write(&mut self, end: DurableEnd) -> Result<(), LogError> {
+        if self.written_end != Some(end) {
+            let written = self.file.write_at(0, &end.encode());
             written.map_err(LogError::in_file(NAME))?;
-            self.written_end = Some(reach);
+            self.written_end = Some(end);
         }
         Ok(())
     }

@@ -37,7 +37,7 @@ pub struct Header {
 pub enum HeaderError {
     #[error("bad segment header")]
     Unsound,
-    #[error("version {0} is not known; versions {OLDEST_VERSION} to {SHARDED_VERSION} are")]
+    #[error("unsupported version {0}; supported versions are {OLDEST_VERSION} to {SHARDED_VERSION}")]
     Version(u32),
 }
 

@@ -31,7 +31,7 @@ pub struct Replayed {
     /// The byte range of the last segment that is not known to have been synced.
     pub(super) unsynced: Range<u64>,
     /// Whether the first segment's base record has been read.
-    begun: bool,
+    has_base: bool,
 }
 
 /// A segment file.
@@ -128,20 +128,20 @@ pub fn replay_shards(
     threads: usize,
 ) -> Result<Vec<Replayed>, LogError> {
     let files = files(disk, directories)?;
-    let reach = DurableEnd::read(disk)?.filter(|_| directories.contains(&DIR));
+    let durable_end = DurableEnd::read(disk)?.filter(|_| directories.contains(&DIR));
     let mut all: Vec<Replayed> = (0..shards).map(|_| Replayed::default()).collect();
     // The last segment that ended in an invalid record, and that record's offset.
     let mut broken: Option<(&str, usize)> = None;
     let decoded = in_parallel(&files, threads, |file| decode(disk, file))?;
     for (file, decoded) in files.iter().zip(decoded) {
-        let mut proved = decoded.synced();
-        if let Some(reach) = reach.filter(|reach| reach.segment == file.number) {
-            proved = proved.max(reach.bytes);
-            if decoded.end() < reach.bytes {
-                all[0].lost = Some(lost(&file.name, Some(decoded.end()), reach));
+        let mut synced_to = decoded.synced();
+        if let Some(durable_end) = durable_end.filter(|durable_end| durable_end.segment == file.number) {
+            synced_to = synced_to.max(durable_end.bytes);
+            if decoded.end() < durable_end.bytes {
+                all[0].lost = Some(lost(&file.name, Some(decoded.end()), durable_end));
             }
         }
-        all[0].unsynced = proved.min(decoded.end())..decoded.end();
+        all[0].unsynced = synced_to.min(decoded.end())..decoded.end();
         let (number, mut ends) = (file.number, vec![0; shards]);
         for (at, shard, framed) in of_shards(decoded.records) {
             let Some(replayed) = all.get_mut(shard.index()) else {
@@ -167,8 +167,8 @@ pub fn replay_shards(
         all[0].last_number = number;
         all[0].segments.push_back(Closed { number, ends });
     }
-    if let Some(reach) = reach.filter(|reach| reach.segment > all[0].last_number) {
-        all[0].lost = Some(lost(&super::name(reach.segment), None, reach));
+    if let Some(durable_end) = durable_end.filter(|durable_end| durable_end.segment > all[0].last_number) {
+        all[0].lost = Some(lost(&super::name(durable_end.segment), None, durable_end));
     }
     Ok(all)
 }
@@ -186,8 +186,8 @@ fn of_shards(records: Vec<(usize, Framed)>) -> impl Iterator<Item = (usize, Shar
 }
 
 /// Returns the error for a log that ends before its end marker.
-fn lost(file: &str, found: Option<u64>, reach: DurableEnd) -> LogError {
-    let DurableEnd { bytes, entry, .. } = reach;
+fn lost(file: &str, found: Option<u64>, durable_end: DurableEnd) -> LogError {
+    let DurableEnd { bytes, entry, .. } = durable_end;
     LogError::Lost {
         file: file.to_owned(),
         found,
@@ -292,7 +292,7 @@ impl Replayed {
             Record::Synced | Record::Shard(_) => {}
             Record::HardState(state) => self.hard_state = state,
             Record::Base { index, term } => {
-                if !std::mem::replace(&mut self.begun, true) {
+                if !std::mem::replace(&mut self.has_base, true) {
                     self.base = (index, term);
                 } else {
                     // A later segment, started by a recovery or a rotation, continues exactly from its base.

@@ -62,11 +62,11 @@ impl Closed {
     }
 }
 
-/// Removes and returns segments from the front while `holds` is true for them.
+/// Removes and returns segments from the front while `predicate` is true for them.
 pub fn take_while(
     segments: &mut VecDeque<Closed>,
-    mut holds: impl FnMut(&Closed) -> bool,
+    mut predicate: impl FnMut(&Closed) -> bool,
 ) -> Vec<Closed> {
-    let count = segments.iter().take_while(|segment| holds(segment)).count();
+    let count = segments.iter().take_while(|segment| predicate(segment)).count();
     segments.drain(..count).collect()
 }

@@ -18,7 +18,7 @@ use crate::types::{Index, ShardId};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Maximum number of messages that one entry takes, so that it does not delay other entries.
+/// Maximum number of messages that one log entry delivers, so that it does not delay other entries.
 pub const MAX_MESSAGES_PER_ENTRY: usize = 256;
 
 /// A message from one shard to another.
@@ -122,7 +122,7 @@ impl Machine {
         Numbers { sent, taken }
     }
 
-    fn keep_numbers(&mut self, index: Index, shard: ShardId, numbers: Numbers) {
+    fn store_numbers(&mut self, index: Index, shard: ShardId, numbers: Numbers) {
         let bytes = stored::encode_pair(numbers.sent, numbers.taken);
         self.pages.put(index, &stored::channel(shard), &bytes);
     }
@@ -130,7 +130,7 @@ impl Machine {
     pub(super) fn send(&mut self, index: Index, to: ShardId, message: &Message) {
         let mut numbers = self.numbers(to);
         numbers.sent += 1;
-        self.keep_numbers(index, to, numbers);
+        self.store_numbers(index, to, numbers);
         let mut bytes = Vec::new();
         stored::put_message(&mut bytes, message);
         let key = stored::message(to, numbers.sent);
@@ -164,10 +164,10 @@ impl Machine {
                 let mut numbers = self.numbers(*from);
                 for (number, message) in (*first..).zip(messages) {
                     // Skip duplicates, and messages after a gap. The latter will be offered again.
-                    let again = number <= numbers.taken && planted(Bug::MessageTakenTwice);
-                    if number == numbers.taken + 1 || again {
+                    let apply_duplicate = number <= numbers.taken && planted(Bug::MessageTakenTwice);
+                    if number == numbers.taken + 1 || apply_duplicate {
                         numbers.taken = number.max(numbers.taken);
-                        self.keep_numbers(index, *from, numbers);
+                        self.store_numbers(index, *from, numbers);
                         self.receive(index, *from, message);
                         // Receiving may have sent a message back, which changes the numbers.
                         numbers = self.numbers(*from);
@@ -197,12 +197,12 @@ impl Machine {
             // Return the amount to its source. If that key does not hold a number either, it was overwritten in the
             // meantime, and the amount is dropped like the rest of its balance.
             Err(_) if !from.is_empty() => {
-                let back = Message::Credit {
+                let refund = Message::Credit {
                     from: String::new(),
                     to: from.clone(),
                     amount: *amount,
                 };
-                self.send(index, sender, &back);
+                self.send(index, sender, &refund);
             }
             Err(_) => {}
         }
@@ -315,8 +315,8 @@ mod tests {
         }
 
         fn balance(&self, shard: u16) -> i64 {
-            let held = self.machines[usize::from(shard)].get(&account(shard));
-            held.map_or(0, |held| held.parse().unwrap())
+            let stored_value = self.machines[usize::from(shard)].get(&account(shard));
+            stored_value.map_or(0, |stored_value| stored_value.parse().unwrap())
         }
     }
 
@@ -363,9 +363,9 @@ mod tests {
     /// Returns the sum of all balances and all amounts in flight.
     fn total(machines: &[Machine]) -> i64 {
         let shards = (0..SHARDS).map(ShardId);
-        let held = shards.clone().map(|shard| {
-            let held = machines[shard.index()].get(&account(shard.0));
-            held.map_or(0, |held| held.parse().unwrap())
+        let stored_value = shards.clone().map(|shard| {
+            let stored_value = machines[shard.index()].get(&account(shard.0));
+            stored_value.map_or(0, |stored_value| stored_value.parse().unwrap())
         });
         let in_flight = shards.map(|from| {
             let sender = &machines[from.index()];
@@ -378,12 +378,12 @@ mod tests {
             });
             waiting.sum::<i64>()
         });
-        held.sum::<i64>() + in_flight.sum::<i64>()
+        stored_value.sum::<i64>() + in_flight.sum::<i64>()
     }
 
     #[test]
     fn every_global_snapshot_holds_all_money_though_no_shard_waits_for_another() {
-        let mut whole = 0;
+        let mut complete_snapshots = 0;
         for seed in 0..40 {
             let mut rng = Pcg64Mcg::seed_from_u64(seed);
             let mut draw = |below: u64| (rng.next_u64() % below) as u16;
@@ -409,11 +409,11 @@ mod tests {
                 if let Some(states) = states {
                     let all = i64::from(SHARDS) * START;
                     assert_eq!(total(&states), all, "seed {seed}, snapshot {number}");
-                    whole += 1;
+                    complete_snapshots += 1;
                 }
             }
         }
-        assert!(whole > 200, "{whole}");
+        assert!(complete_snapshots > 200, "{complete_snapshots}");
     }
 
     #[test]

@@ -503,15 +503,15 @@ mod tests {
             }
             Command::decode(&bytes).unwrap().op
         };
-        let of = |snapshot| {
+        let expected = |snapshot| {
             KvOp::Channel(ChannelOp::Taken {
                 by: ShardId(2),
                 up_to: 7,
                 snapshot,
             })
         };
-        assert_eq!(taken(10, &[2, 7]), of(0));
-        assert_eq!(taken(12, &[5, 2, 7]), of(5));
+        assert_eq!(taken(10, &[2, 7]), expected(0));
+        assert_eq!(taken(12, &[5, 2, 7]), expected(5));
     }
 
     #[test]

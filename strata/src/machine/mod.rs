@@ -160,13 +160,13 @@ impl Machine {
             Some(to) => stored::user(to),
             None => vec![stored::USER + 1],
         };
-        let (mut found, mut taken) = (Vec::new(), 0);
+        let (mut found, mut scanned_bytes) = (Vec::new(), 0);
         let next = self.pages.scan(&stored::user(&scan.from), |key, value| {
             if key >= end.as_slice() {
                 return ControlFlow::Break(None);
             }
-            taken += key.len() + value.len();
-            if found.len() as u64 >= scan.limit || (taken > bytes && !found.is_empty()) {
+            scanned_bytes += key.len() + value.len();
+            if found.len() as u64 >= scan.limit || (scanned_bytes > bytes && !found.is_empty()) {
                 return ControlFlow::Break(Some(text(&key[1..])));
             }
             found.push(Entry {
@@ -250,8 +250,8 @@ impl Machine {
                 }
             }
             KvOp::Append { key, value } => {
-                let held = self.get(key).map_or(0, |held| held.len());
-                match held + value.len() {
+                let current = self.get(key).map_or(0, |current| current.len());
+                match current + value.len() {
                     0..=MAX_STORED => Applied::Done { index },
                     _ => Applied::Refused {
                         step: None,

@@ -30,7 +30,7 @@ pub struct ReplaySummary {
 }
 
 /// The last buffered write to each key.
-type Waiting<'a> = HashMap<&'a str, (Index, Option<&'a str>), SeededHasher>;
+type BufferedWrites<'a> = HashMap<&'a str, (Index, Option<&'a str>), SeededHasher>;
 
 /// A fast hasher with a random seed, so that clients cannot choose colliding keys.
 struct SeededHasher(u64);
@@ -94,7 +94,7 @@ impl Machine {
         threads: usize,
     ) -> Result<ReplaySummary, ReplayError> {
         let mut summary = ReplaySummary::default();
-        let mut waiting = Waiting::default();
+        let mut buffered = BufferedWrites::default();
         for entries in entries.chunks(READ_AHEAD) {
             let read = read_ahead(entries, threads)?;
             for (entry, read) in entries.iter().zip(read) {
@@ -109,15 +109,15 @@ impl Machine {
                     self.applied = index;
                     self.prepare_to_settle();
                     if origin.is_none_or(|origin| self.origins.admit(&origin)) {
-                        waiting.insert(key, (index, value));
+                        buffered.insert(key, (index, value));
                     }
-                    if waiting.len() >= MAX_BUFFERED_KEYS {
-                        self.flush_all(&mut waiting, threads);
+                    if buffered.len() >= MAX_BUFFERED_KEYS {
+                        self.flush_all(&mut buffered, threads);
                     }
                 } else {
                     let command = Command::decode(&entry.data)
                         .map_err(|error| ReplayError::new(index, error))?;
-                    self.flush_touched(index, &command.op, &mut waiting, threads);
+                    self.flush_touched(index, &command.op, &mut buffered, threads);
                     self.apply(index, &command);
                     if let KvOp::Channel(op) = command.op {
                         summary.channels.push(op);
@@ -125,7 +125,7 @@ impl Machine {
                 }
             }
         }
-        self.flush_all(&mut waiting, threads);
+        self.flush_all(&mut buffered, threads);
         self.pages.prioritize_deferred();
         Ok(summary)
     }
@@ -135,7 +135,7 @@ impl Machine {
         &mut self,
         index: Index,
         op: &KvOp,
-        waiting: &mut Waiting<'_>,
+        buffered: &mut BufferedWrites<'_>,
         threads: usize,
     ) {
         if planted(Bug::WritesWaitTooLong) {
@@ -143,11 +143,11 @@ impl Machine {
         }
         // Messages may touch any key.
         if matches!(op, KvOp::Channel(_)) {
-            return self.flush_all(waiting, threads);
+            return self.flush_all(buffered, threads);
         }
         for key in op.keys() {
             // Use the current index, because a page's LSN must never decrease.
-            match waiting.remove(key) {
+            match buffered.remove(key) {
                 Some((_, Some(value))) => self.set(index, key, value.as_bytes()),
                 Some((_, None)) => self.remove(index, key),
                 None => {}
@@ -155,8 +155,8 @@ impl Machine {
         }
     }
 
-    fn flush_all(&mut self, waiting: &mut Waiting<'_>, threads: usize) {
-        let mut writes: Vec<_> = waiting.drain().collect();
+    fn flush_all(&mut self, buffered: &mut BufferedWrites<'_>, threads: usize) {
+        let mut writes: Vec<_> = buffered.drain().collect();
         writes.sort_unstable_by_key(|(key, _)| *key);
         // Build all stored keys in one buffer.
         let length: usize = writes.iter().map(|(key, _)| key.len() + 1).sum();
@@ -229,11 +229,11 @@ mod tests {
                 boot: 1,
                 sequence: index,
             });
-            let again = rng
+            let duplicate = rng
                 .random_ratio(1, 20)
                 .then(|| commands.last().cloned())
                 .flatten();
-            let command = again.unwrap_or(Command {
+            let command = duplicate.unwrap_or(Command {
                 origin,
                 session,
                 op,

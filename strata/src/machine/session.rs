@@ -38,7 +38,8 @@ pub(super) struct SessionRecord {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub known: u64,
-    /// Number of sessions whose response was dropped. They are exactly those last used at or before `unanswered_to`.
+    /// Number of sessions whose response was dropped. They are exactly those last used at or before
+    /// `results_expired_to`.
     pub expired_results: u64,
     pub results_expired_to: Index,
     /// The highest sequence number of any expired client that chose its own ID.
@@ -48,7 +49,7 @@ pub(super) struct Totals {
 impl Machine {
     fn remembered(&self, client: ClientId) -> Option<SessionRecord> {
         // Decoding cannot fail, because this program encoded the value.
-        stored::remembered_from(self.pages.get(&stored::session(client))?).ok()
+        stored::decode_session(self.pages.get(&stored::session(client))?).ok()
     }
 
     /// Returns the response to a request that was or may have been applied before, or `None` if it is new.
@@ -353,12 +354,12 @@ mod tests {
             };
             ClientId::Registered(index)
         };
-        let (one, encode_pair) = (register(&mut counter), register(&mut counter));
-        assert_ne!(one, encode_pair);
-        let first = counter.add(one, 1);
-        assert_eq!(counter.add(one, 1), first);
+        let (first_client, second_client) = (register(&mut counter), register(&mut counter));
+        assert_ne!(first_client, second_client);
+        let first = counter.add(first_client, 1);
+        assert_eq!(counter.add(first_client, 1), first);
         // A client that chose the same number as its ID is a different client.
-        let ClientId::Registered(number) = one else {
+        let ClientId::Registered(number) = first_client else {
             unreachable!("it was registered");
         };
         assert!(matches!(
@@ -367,7 +368,7 @@ mod tests {
         ));
         counter.forget_clients(4);
         for sequence in [1, 2] {
-            assert_eq!(counter.add(one, sequence), Applied::Duplicate);
+            assert_eq!(counter.add(first_client, sequence), Applied::Duplicate);
         }
         // This ID was never assigned.
         assert_eq!(

@@ -216,7 +216,7 @@ pub fn remembered(remembered: &SessionRecord) -> Vec<u8> {
     out
 }
 
-pub fn remembered_from(bytes: &[u8]) -> Result<SessionRecord, CommandError> {
+pub fn decode_session(bytes: &[u8]) -> Result<SessionRecord, CommandError> {
     let mut input = Input(bytes);
     let (sequence, used) = (input.u64()?, input.u64()?);
     let result = match input.u8()? {
@@ -265,7 +265,7 @@ fn seen(seen: &Seen) -> Vec<u8> {
     out
 }
 
-fn seen_from(bytes: &[u8]) -> Result<Seen, CommandError> {
+fn decode_seen(bytes: &[u8]) -> Result<Seen, CommandError> {
     let mut input = Input(bytes);
     let mut seen = Seen {
         boot: input.u64()?,
@@ -356,7 +356,7 @@ impl Machine {
                 return ControlFlow::Break(None);
             };
             let server = u64::from_be_bytes(server.try_into().expect("eight bytes"));
-            match seen_from(value) {
+            match decode_seen(value) {
                 Ok(seen) => {
                     origins.seen.insert(ServerId(server), seen);
                     ControlFlow::Continue(())

@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 pub(super) type Writes<'a> = BTreeMap<&'a str, Option<String>>;
 
 /// Adds `amount` to a stored value. An absent key counts as 0.
-pub(super) fn sum(held: Option<&str>, amount: i64) -> Result<i64, Refusal> {
-    number(held)?.checked_add(amount).ok_or(Refusal::Overflow)
+pub(super) fn sum(current_value: Option<&str>, amount: i64) -> Result<i64, Refusal> {
+    number(current_value)?.checked_add(amount).ok_or(Refusal::Overflow)
 }
 
 /// Parses a stored number. Only the canonical form is accepted, so that adding 0 never changes a value.
-fn number(held: Option<&str>) -> Result<i64, Refusal> {
-    let Some(text) = held else {
+fn number(current_value: Option<&str>) -> Result<i64, Refusal> {
+    let Some(text) = current_value else {
         return Ok(0);
     };
     text.parse()
@@ -54,7 +54,7 @@ impl Machine {
         let mut writes = Writes::new();
         let mut given = Vec::with_capacity(transaction.steps.len());
         for (at, step) in transaction.steps.iter().enumerate() {
-            match self.take(step, &mut read_budget, &mut writes) {
+            match self.evaluate_step(step, &mut read_budget, &mut writes) {
                 Ok(value) => given.push(value),
                 Err(why) => {
                     let step = Some(at as u32);
@@ -78,13 +78,13 @@ impl Machine {
         match condition {
             Condition::Is { key, value } => self.get(key).as_deref() == value.as_deref(),
             Condition::AtLeast { key, amount } => {
-                number(self.get(key).as_deref()).is_ok_and(|held| held >= *amount)
+                number(self.get(key).as_deref()).is_ok_and(|current_value| current_value >= *amount)
             }
         }
     }
 
     /// Evaluates one step on top of the writes of the earlier steps.
-    fn take<'a>(
+    fn evaluate_step<'a>(
         &self,
         step: &'a Step,
         read_budget: &mut usize,
@@ -92,7 +92,7 @@ impl Machine {
     ) -> Result<Option<String>, Refusal> {
         match step {
             Step::Get { key } => {
-                let value = self.held(key, writes).map(Cow::into_owned);
+                let value = self.current_value(key, writes).map(Cow::into_owned);
                 let bytes = value.as_ref().map_or(0, String::len);
                 *read_budget = read_budget
                     .checked_sub(bytes)
@@ -107,7 +107,7 @@ impl Machine {
             }
             Step::Append { key, value } => {
                 let mut whole = self
-                    .held(key, writes)
+                    .current_value(key, writes)
                     .map_or_else(String::new, Cow::into_owned);
                 if whole.len() + value.len() > MAX_STORED {
                     return Err(Refusal::TooLong);
@@ -116,7 +116,7 @@ impl Machine {
                 writes.insert(key, Some(whole));
             }
             Step::Add { key, amount } => {
-                let sum = sum(self.held(key, writes).as_deref(), *amount)?.to_string();
+                let sum = sum(self.current_value(key, writes).as_deref(), *amount)?.to_string();
                 writes.insert(key, Some(sum.clone()));
                 return Ok(Some(sum));
             }
@@ -124,7 +124,7 @@ impl Machine {
         Ok(None)
     }
 
-    fn held<'b>(&'b self, key: &str, writes: &'b Writes<'_>) -> Option<Cow<'b, str>> {
+    fn current_value<'b>(&'b self, key: &str, writes: &'b Writes<'_>) -> Option<Cow<'b, str>> {
         match writes.get(key) {
             Some(written) => written.as_deref().map(Cow::Borrowed),
             None => self.get(key),
@@ -225,7 +225,7 @@ mod tests {
 
     #[test]
     fn an_addition_requires_a_canonical_number() {
-        for (held, amount, expected) in [
+        for (current_value, amount, expected) in [
             (None, 3, Ok(3)),
             (Some("-4"), 3, Ok(-1)),
             (Some("+4"), 3, Err(Refusal::NotANumber)),
@@ -234,7 +234,7 @@ mod tests {
             (Some(""), 3, Err(Refusal::NotANumber)),
             (Some("9223372036854775807"), 1, Err(Refusal::Overflow)),
         ] {
-            assert_eq!(sum(held, amount), expected, "{held:?}");
+            assert_eq!(sum(current_value, amount), expected, "{current_value:?}");
         }
     }
 

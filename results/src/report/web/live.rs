@@ -16,7 +16,7 @@ pub use crate::compat::report_web_live::*;
 /// Maximum number of faults to show, newest first.
 const FAULTS_MAX: usize = 50;
 
-/// The state of a run, beyond what its records contain.
+/// The parts of a run's state that its records do not contain.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LiveState {
     /// Planned duration of the load phase, or 0 if unknown.
@@ -31,7 +31,7 @@ pub struct LiveState {
 /// Renders the page, both during the run and after it has ended.
 pub fn render(row: &Row, follow: &Follow, live_state: &LiveState) -> String {
     let live = row.state == State::Live;
-    let more = html! {
+    let extra_head = html! {
         @if live {
             noscript { meta http-equiv="refresh" content="3"; }
             script src="/assets/live.js" defer {}
@@ -44,7 +44,7 @@ pub fn render(row: &Row, follow: &Follow, live_state: &LiveState) -> String {
     with_head(
         &format!("{} {}", row.state.word(), row.name),
         Section::Runs,
-        more,
+        extra_head,
         content,
     )
 }

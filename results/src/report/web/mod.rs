@@ -47,8 +47,8 @@ pub fn asset(name: &str) -> Option<(&'static str, String)> {
 }
 
 fn style() -> String {
-    let own = include_str!("style.css");
-    checker::page::frame::style() + own
+    let page_style = include_str!("style.css");
+    checker::page::frame::style() + page_style
 }
 
 /// The navigation entry that a page belongs to.
@@ -67,7 +67,7 @@ pub(crate) fn page(title: &str, section: Section, content: Markup) -> String {
     with_head(title, section, html! {}, content)
 }
 
-pub(crate) fn with_head(title: &str, section: Section, more: Markup, content: Markup) -> String {
+pub(crate) fn with_head(title: &str, section: Section, extra_head: Markup, content: Markup) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
         ("Suite runs", "/nights", Section::Nights),
@@ -80,14 +80,14 @@ pub(crate) fn with_head(title: &str, section: Section, more: Markup, content: Ma
         link rel="icon" href="data:,";
         link rel="stylesheet" href="/assets/style.css";
         script src="/assets/keys.js" defer {}
-        (more)
+        (extra_head)
     };
     let body = html! {
         a.skip href="#content" { "Skip to the content" }
         div.bar { nav aria-label="Pages" {
             strong { "shakedown" }
-            @for (name, target, there) in links {
-                a href=(target) aria-current=[(there == section).then_some("page")] { (name) }
+            @for (name, target, link_section) in links {
+                a href=(target) aria-current=[(link_section == section).then_some("page")] { (name) }
             }
             span.hint { kbd { "?" } " keys" }
         } }

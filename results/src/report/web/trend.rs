@@ -29,20 +29,20 @@ pub fn render(rows: &[Row], name: &str, metric: &str) -> String {
         form.filter method="get" action="/trend" {
             (choice("name", "Runs named", names, name))
             label { "Metric" select name="metric" {
-                @for each in metrics::ALL { option value=(each.name) selected[each.name == metric.name] { (each.name) } }
+                @for candidate in metrics::ALL { option value=(candidate.name) selected[candidate.name == metric.name] { (candidate.name) } }
             } }
             button { "Show" }
         }
         @if name.is_empty() { p.lead { "Choose the name of the runs." } }
-        @else { (over(rows, name, metric)) }
+        @else { (trend_section(rows, name, metric)) }
     };
     page("Trend", Section::Trend, content)
 }
 
-fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
+fn trend_section(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
     let at = metrics::ALL
         .iter()
-        .position(|each| each.name == metric.name);
+        .position(|candidate| candidate.name == metric.name);
     let number = |row: &Row| *row.measured.as_ref()?.metrics.get(at?)?;
     let mut series: Vec<(&Row, Reading)> = rows
         .iter()
@@ -50,8 +50,8 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
         .filter_map(|row| Some((row, number(row)?)))
         .collect();
     series.sort_by_cached_key(|(row, _)| row.moment());
-    let earlier = series.len().saturating_sub(MAX_POINTS);
-    let series = &series[earlier..];
+    let omitted = series.len().saturating_sub(MAX_POINTS);
+    let series = &series[omitted..];
     let readings: Vec<Reading> = series.iter().map(|(_, reading)| *reading).collect();
     let changes = change_points(&censored::ranked(&readings), ALPHA, 1);
     let levels = levels(&readings, &changes);
@@ -69,15 +69,15 @@ fn over(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
         .last()
         .map(|(row, _)| resolution(row))
         .unwrap_or_default();
-    let known = |of: Reading| latest.format_in_table(of, metric);
+    let format_reading = |metric_value: Reading| latest.format_in_table(metric_value, metric);
     let title = format!("{} of {name}, run after run", metric.name);
     html! {
         p.lead { (metric.help) "." }
         @if series.is_empty() { p.reason { "No run named " (name) " has this metric." } }
         @else {
-            @if earlier > 0 { p.lead { "The newest " (MAX_POINTS) " runs; " (earlier) " earlier ones are left out." } }
+            @if omitted > 0 { p.lead { "The newest " (MAX_POINTS) " runs; " (omitted) " earlier ones are left out." } }
             (figure(&plots::progression(&title, &dots, &changes, metric.unit)))
-            (found(series, &changes, &levels, &known))
+            (change_point_list(series, &changes, &levels, &format_reading))
             div.scroll.tall { table.fit {
                 thead { tr { th { "started, UTC" } th { "run" } th { "verdict" } th.n { (metric.name) } } }
                 tbody { @for (row, number) in series.iter().rev() {
@@ -99,11 +99,11 @@ fn dot(row: &Row, reading: Reading) -> Dot {
     }
 }
 
-fn found(
+fn change_point_list(
     series: &[(&Row, Reading)],
     changes: &[ChangePoint],
     levels: &[(usize, usize, Reading)],
-    known: &dyn Fn(Reading) -> String,
+    format_reading: &dyn Fn(Reading) -> String,
 ) -> Markup {
     html! {
         @if changes.is_empty() {
@@ -111,7 +111,7 @@ fn found(
         } @else {
             ul { @for (change, pair) in changes.iter().zip(levels.windows(2)) {
                 li {
-                    "From " (known(pair[0].2)) " to " (known(pair[1].2)) " (medians) with "
+                    "From " (format_reading(pair[0].2)) " to " (format_reading(pair[1].2)) " (medians) with "
                     a href={ "/run/" (series[change.at].0.id) } { (series[change.at].0.id) }
                     ", p " (format!("{:.3}", change.p))
                 }

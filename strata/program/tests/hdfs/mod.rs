@@ -13,15 +13,15 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 pub struct Hdfs {
     pub url: String,
     child: Child,
-    orders: usize,
+    commands_sent: usize,
     dir: tempfile::TempDir,
 }
 
 impl Hdfs {
     /// Starts HDFS. Returns `None`, after reporting the skip, if it is not installed.
     pub fn start() -> Option<Self> {
-        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let jars = here.join("../../target/hdfs");
+        let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let jars = manifest_dir.join("../../target/hdfs");
         // Running a Java source file also needs the compiler.
         if !has(&["java", "javac"]) {
             return None;
@@ -32,7 +32,7 @@ impl Hdfs {
         }
         let dir = tempfile::tempdir().unwrap();
         let addresses = [(); 4].map(|()| free_address());
-        let message = File::create(dir.path().join("said")).unwrap();
+        let output = File::create(dir.path().join("said")).unwrap();
         let child = Command::new("java")
             .args([
                 "-Xmx512m",
@@ -42,20 +42,20 @@ impl Hdfs {
                 "-Djava.io.tmpdir=.",
                 "-cp",
             ])
-            .args([jars.join("*"), here.join("tests/hdfs/Hdfs.java")])
+            .args([jars.join("*"), manifest_dir.join("tests/hdfs/Hdfs.java")])
             .args(addresses.map(|address| address.port().to_string()))
             .env("HADOOP_USER_NAME", "strata")
             .current_dir(&dir)
             .stdin(Stdio::piped())
-            .stdout(message.try_clone().unwrap())
-            .stderr(message)
+            .stdout(output.try_clone().unwrap())
+            .stderr(output)
             .spawn()
             .expect("java");
         let url = format!("webhdfs://{},{}/backup/strata", addresses[1], addresses[3]);
         let mut hdfs = Self {
             url,
             child,
-            orders: 0,
+            commands_sent: 0,
             dir,
         };
         hdfs.await_ready();
@@ -64,21 +64,21 @@ impl Hdfs {
 
     pub fn order(&mut self, order: &str) {
         writeln!(self.child.stdin.as_ref().unwrap(), "{order}").unwrap();
-        self.orders += 1;
+        self.commands_sent += 1;
         self.await_ready();
     }
 
     fn await_ready(&mut self) {
         let end = Instant::now() + TIMEOUT;
         loop {
-            let runs = self.child.try_wait().unwrap().is_none();
-            let message = fs::read_to_string(self.dir.path().join("said")).unwrap();
-            if message.lines().filter(|line| *line == "ready").count() > self.orders {
+            let is_running = self.child.try_wait().unwrap().is_none();
+            let output = fs::read_to_string(self.dir.path().join("said")).unwrap();
+            if output.lines().filter(|line| *line == "ready").count() > self.commands_sent {
                 return;
             }
             assert!(
-                runs && Instant::now() < end,
-                "HDFS is not ready:\n{message}"
+                is_running && Instant::now() < end,
+                "HDFS is not ready:\n{output}"
             );
             std::thread::sleep(Duration::from_millis(100));
         }

@@ -144,8 +144,8 @@ impl Drop for Server {
 pub fn until<T>(what: &str, condition: impl Fn() -> Option<T>) -> T {
     let end = Instant::now() + TIMEOUT;
     loop {
-        if let Some(met) = condition() {
-            return met;
+        if let Some(value) = condition() {
+            return value;
         }
         assert!(Instant::now() < end, "timed out waiting for: {what}");
         std::thread::sleep(Duration::from_millis(10));

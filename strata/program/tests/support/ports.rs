@@ -9,11 +9,11 @@ const PORTS: Range<u32> = 12_000..32_000;
 
 /// Returns an unused loopback address, different on each call.
 pub fn free_address() -> SocketAddr {
-    static GIVEN: AtomicU32 = AtomicU32::new(0);
+    static ATTEMPTS: AtomicU32 = AtomicU32::new(0);
     loop {
         // Concurrent test processes start at different ports.
         let first = std::process::id().wrapping_mul(101);
-        let next = first.wrapping_add(GIVEN.fetch_add(1, Ordering::Relaxed));
+        let next = first.wrapping_add(ATTEMPTS.fetch_add(1, Ordering::Relaxed));
         let port = PORTS.start + next % (PORTS.end - PORTS.start);
         let address = SocketAddr::from(([127, 0, 0, 1], port as u16));
         if TcpListener::bind(address).is_ok() {

@@ -74,8 +74,7 @@ impl LogMatching {
         }
     }
 
-    /// Returns whether the log that ends with `last` contains `entry`. If the log's history is unknown, it is assumed
-    /// to.
+    /// Returns whether the log that ends with `last` contains `entry`. Returns true if the log's history is unknown.
     pub fn contains(&self, mut last: EntryId, entry: EntryId) -> bool {
         while last.index > entry.index && last.term > entry.term {
             match self.predecessors.get(&last) {

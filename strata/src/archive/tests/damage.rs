@@ -1,6 +1,6 @@
 //! Tests with corrupt or missing objects.
 
-use super::history::{Counter, EAGER_MERGE, NEVER, Watched, broken, count, time_of, to};
+use super::history::{Counter, EAGER_MERGE, NEVER_MERGE, RecordingStorage, verify_errors, count, entry_time_ms, to};
 use super::{latest, restore_replica};
 use crate::archive::restore::{ClusterSelector, RestoreTarget, accepting_loss, restore};
 use crate::archive::verify::VerifyReport;
@@ -34,13 +34,13 @@ fn chunk(objects: &MemoryObjects, index: u64) -> String {
 fn a_log_gap_is_reported_and_an_earlier_state_is_restored_only_on_request() {
     for damage_object in DAMAGES {
         let objects = MemoryObjects::default();
-        Counter::new(&objects, 100, NEVER).count_to(29);
+        Counter::new(&objects, 100, NEVER_MERGE).count_to(29);
         damage_object(&objects, &chunk(&objects, 25));
         for point in [
             Point::Latest,
             Point::Index(27),
-            Point::Time(time_of(25)),
-            Point::Time(time_of(28)),
+            Point::Time(entry_time_ms(25)),
+            Point::Time(entry_time_ms(28)),
         ] {
             let error = count(&objects, &to(point)).unwrap_err();
             assert!(
@@ -49,8 +49,8 @@ fn a_log_gap_is_reported_and_an_earlier_state_is_restored_only_on_request() {
             );
         }
         assert_eq!(count(&objects, &to(Point::Index(24))), Ok(24));
-        assert_eq!(count(&objects, &to(Point::Time(time_of(23)))), Ok(23));
-        assert!(broken(&objects).contains("25"));
+        assert_eq!(count(&objects, &to(Point::Time(entry_time_ms(23)))), Ok(23));
+        assert!(verify_errors(&objects).contains("25"));
     }
 }
 
@@ -67,7 +67,7 @@ fn no_single_object_goes_unnoticed_or_leads_to_another_state() {
             let objects = valid.copy();
             damage_object(&objects, &name);
             assert!(
-                name.contains("/manifest/") || !broken(&objects).is_empty(),
+                name.contains("/manifest/") || !verify_errors(&objects).is_empty(),
                 "{name}"
             );
             match count(&objects, &latest()) {
@@ -98,7 +98,7 @@ fn skipped_objects_are_reported_and_the_next_leader_continues() {
         counter.claim.term += 1;
         counter.count_to(45);
         assert_eq!(count(&objects, &latest()), Ok(45));
-        assert_eq!(broken(&objects).is_empty(), part != "/log/", "{part}");
+        assert_eq!(verify_errors(&objects).is_empty(), part != "/log/", "{part}");
     }
 }
 
@@ -115,7 +115,7 @@ fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped
         other.time_ms += u64::from(is_newest) * 100_000;
         other.count_to(5);
         damage_object(&objects, &object(&objects, "/manifest/"));
-        let of = |cluster| {
+        let restore_count = |cluster| {
             count(
                 &objects,
                 &RestoreTarget {
@@ -124,22 +124,22 @@ fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped
                 },
             )
         };
-        assert_eq!(of(ClusterSelector::Named(ClusterId(7))), Ok(25));
+        assert_eq!(restore_count(ClusterSelector::Named(ClusterId(7))), Ok(25));
         assert!(
-            of(ClusterSelector::Named(ClusterId(8)))
+            restore_count(ClusterSelector::Named(ClusterId(8)))
                 .unwrap_err()
                 .contains("can't be restored")
         );
         if is_newest {
             assert!(
-                of(ClusterSelector::Newest)
+                restore_count(ClusterSelector::Newest)
                     .unwrap_err()
                     .contains("--cluster 0000000000000007")
             )
         } else {
-            assert_eq!(of(ClusterSelector::Newest), Ok(25))
+            assert_eq!(restore_count(ClusterSelector::Newest), Ok(25))
         }
-        assert_eq!(broken(&objects).lines().count(), 1);
+        assert_eq!(verify_errors(&objects).lines().count(), 1);
     }
 }
 
@@ -147,11 +147,11 @@ fn a_cluster_without_a_valid_manifest_hides_no_other_and_is_not_silently_skipped
 fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
     let objects = MemoryObjects::default();
     for shard in [0, 1] {
-        Counter::shard(&objects, shard, NEVER).count_to(29);
+        Counter::shard(&objects, shard, NEVER_MERGE).count_to(29);
     }
     objects.damage(&chunk(&objects, 25), 30);
     let disk = Arc::new(SimDisk::new());
-    let restore = |wanted: &RestoreTarget| restore(&objects, wanted, disk.clone());
+    let restore = |target: &RestoreTarget| restore(&objects, target, disk.clone());
     let error = restore(&latest()).unwrap_err().to_string();
     assert!(
         error.contains("in shard 1 the log from 25 to 25 is missing"),
@@ -183,7 +183,7 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
 
 #[test]
 fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
-    let mut objects = Watched::default();
+    let mut objects = RecordingStorage::default();
     for (cluster, end) in [(7, 15), (8, 25)] {
         let mut counter = Counter::new(&objects, 100, EAGER_MERGE);
         counter.claim.cluster = ClusterId(cluster);
@@ -204,7 +204,7 @@ fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
                     .all(|finding| finding.state.is_ok()),
             "{verified:?}"
         );
-        let of = |cluster| {
+        let restore_count = |cluster| {
             count(
                 &objects,
                 &RestoreTarget {
@@ -214,11 +214,11 @@ fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
             )
         };
         assert!(
-            of(ClusterSelector::Newest)
+            restore_count(ClusterSelector::Newest)
                 .unwrap_err()
                 .ends_with("not now")
         );
-        assert_eq!(of(ClusterSelector::Named(ClusterId(7))), Ok(15));
+        assert_eq!(restore_count(ClusterSelector::Named(ClusterId(7))), Ok(15));
     }
 }
 
@@ -226,7 +226,7 @@ fn unreachable_objects_count_as_neither_corrupt_nor_lost() {
 fn a_restored_cluster_that_is_lost_before_all_shards_are_archived_names_the_one_before() {
     let objects = MemoryObjects::default();
     for (cluster, lineage, shard) in [(7, 0, 0), (7, 0, 1), (8, 2, 0)] {
-        let mut counter = Counter::shard(&objects, shard, NEVER);
+        let mut counter = Counter::shard(&objects, shard, NEVER_MERGE);
         (counter.claim.cluster, counter.claim.lineage) = (ClusterId(cluster), Lineage(lineage));
         counter.count_to(5);
     }
@@ -244,7 +244,7 @@ fn a_restored_cluster_that_is_lost_before_all_shards_are_archived_names_the_one_
 #[test]
 fn storage_that_seems_empty_for_a_while_loses_no_restore_point() {
     let objects = MemoryObjects::default();
-    let mut counter = Counter::new(&objects, 100, NEVER);
+    let mut counter = Counter::new(&objects, 100, NEVER_MERGE);
     counter.count_to(30);
     for seen in [MemoryObjects::default(), objects.copy()] {
         for name in objects.names() {

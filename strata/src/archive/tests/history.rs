@@ -26,7 +26,7 @@ pub const EAGER_MERGE: MergeSettings = MergeSettings {
     per_folder: 3,
     at_once: 1,
 };
-pub const NEVER: MergeSettings = MergeSettings {
+pub const NEVER_MERGE: MergeSettings = MergeSettings {
     pieces: usize::MAX,
     ..EAGER_MERGE
 };
@@ -46,7 +46,7 @@ impl Counter {
     pub fn new(
         objects: &(impl Objects + Clone + 'static),
         last: usize,
-        joining: MergeSettings,
+        merge_settings: MergeSettings,
     ) -> Self {
         let keep = RetentionPolicy {
             last,
@@ -54,7 +54,7 @@ impl Counter {
         };
         Self {
             writer: Writer::new(Arc::new(objects.clone()), 0, keep, None, Default::default())
-                .with_merge_settings(joining),
+                .with_merge_settings(merge_settings),
             machine: Machine::new(),
             claim: Claim {
                 cluster: ClusterId(7),
@@ -62,12 +62,12 @@ impl Counter {
                 server: ServerId(1),
                 term: 1,
             },
-            time_ms: time_of(0),
+            time_ms: entry_time_ms(0),
             is_one_of_two: false,
         }
     }
 
-    pub fn shard(objects: &MemoryObjects, shard: u32, joining: MergeSettings) -> Self {
+    pub fn shard(objects: &MemoryObjects, shard: u32, merge_settings: MergeSettings) -> Self {
         let keep = RetentionPolicy {
             last: 100,
             ..RetentionPolicy::default()
@@ -81,15 +81,15 @@ impl Counter {
         );
         Self {
             writer: writer
-                .with_merge_settings(joining)
+                .with_merge_settings(merge_settings)
                 .with_bounds(&["m".into()]),
             is_one_of_two: true,
-            ..Self::new(objects, 1, joining)
+            ..Self::new(objects, 1, merge_settings)
         }
     }
 
     /// Runs archive work. Returns false if it failed.
-    fn order(&mut self, work: ArchiveWork) -> bool {
+    fn execute_work(&mut self, work: ArchiveWork) -> bool {
         let report = self.writer.execute(
             ArchiveRequest {
                 claim: self.claim,
@@ -129,9 +129,9 @@ impl Counter {
             members: Membership::from_voters([ServerId(1)]),
         };
         let capture = Box::new(self.machine.capture());
-        self.order(ArchiveWork::Log { entries, snapshot })
+        self.execute_work(ArchiveWork::Log { entries, snapshot })
             && (index % 10 != 1
-                || self.order(ArchiveWork::Checkpoint {
+                || self.execute_work(ArchiveWork::Checkpoint {
                     meta,
                     capture,
                     missing: None,
@@ -146,7 +146,7 @@ impl Counter {
 }
 
 /// Returns the time of an entry if the clock is correct.
-pub fn time_of(index: u64) -> u64 {
+pub fn entry_time_ms(index: u64) -> u64 {
     1_000_000 + index * 1_000
 }
 
@@ -154,12 +154,12 @@ pub fn to(point: Point) -> RestoreTarget {
     RestoreTarget { point, ..latest() }
 }
 
-pub fn count(objects: &dyn Objects, wanted: &RestoreTarget) -> std::result::Result<u64, String> {
-    let (replica, _) = restore_replica(objects, wanted)?;
+pub fn count(objects: &dyn Objects, target: &RestoreTarget) -> std::result::Result<u64, String> {
+    let (replica, _) = restore_replica(objects, target)?;
     Ok(value(&replica, "count").unwrap().parse().unwrap())
 }
 
-pub fn broken(objects: &dyn Objects) -> String {
+pub fn verify_errors(objects: &dyn Objects) -> String {
     let findings = verify(objects).unwrap().into_iter();
     findings
         .filter_map(|finding| finding.state.err())
@@ -169,7 +169,7 @@ pub fn broken(objects: &dyn Objects) -> String {
 
 /// Storage that records the objects read and counts the names listed.
 #[derive(Clone, Default)]
-pub struct Watched {
+pub struct RecordingStorage {
     /// Reads of objects whose names contain this string fail.
     pub withheld: Option<&'static str>,
     objects: MemoryObjects,
@@ -177,7 +177,7 @@ pub struct Watched {
     listed: Arc<Mutex<usize>>,
 }
 
-impl Objects for Watched {
+impl Objects for RecordingStorage {
     fn put(&self, name: &str, bytes: Bytes) -> Result<()> {
         self.objects.put(name, bytes)
     }
@@ -211,10 +211,10 @@ impl Objects for Watched {
 
 #[test]
 fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
-    for joining in [NEVER, EAGER_MERGE] {
+    for merge_settings in [NEVER_MERGE, EAGER_MERGE] {
         for (behind, term) in [(0, 1), (5, 2), (30, 2), (120, 2), (5, 1), (30, 1)] {
             let objects = MemoryObjects::default();
-            let mut counter = Counter::new(&objects, 100, joining);
+            let mut counter = Counter::new(&objects, 100, merge_settings);
             counter.count_to(28);
             counter.claim.term = term;
             counter.time_ms -= behind * 1_000;
@@ -225,11 +225,11 @@ fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
                 } else {
                     79.min(second + behind)
                 };
-                let found = count(&objects, &to(Point::Time(time_of(second) + 500)));
+                let found = count(&objects, &to(Point::Time(entry_time_ms(second) + 500)));
                 assert_eq!(
                     found,
                     Ok(expected),
-                    "second {second}, {behind} s behind, {joining:?}"
+                    "second {second}, {behind} s behind, {merge_settings:?}"
                 );
             }
         }
@@ -238,10 +238,10 @@ fn a_restore_by_time_ignores_a_clock_that_went_backwards() {
 
 #[test]
 fn nothing_is_fetched_beyond_the_first_late_chunk() {
-    let watched = Watched::default();
-    Counter::new(&watched, 100, NEVER).count_to(79);
-    assert_eq!(count(&watched, &to(Point::Time(time_of(12)))), Ok(12));
-    let read = watched.read.lock();
+    let storage = RecordingStorage::default();
+    Counter::new(&storage, 100, NEVER_MERGE).count_to(79);
+    assert_eq!(count(&storage, &to(Point::Time(entry_time_ms(12)))), Ok(12));
+    let read = storage.read.lock();
     let last = read
         .iter()
         .filter(|name| name.contains("/log/"))
@@ -282,26 +282,26 @@ fn a_server_that_joined_under_an_earlier_version_archives_too() {
 
 #[test]
 fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
-    let watched = Watched::default();
-    let mut counter = Counter::new(&watched, 40, EAGER_MERGE);
+    let storage = RecordingStorage::default();
+    let mut counter = Counter::new(&storage, 40, EAGER_MERGE);
     counter.count_to(600);
-    *watched.listed.lock() = 0;
+    *storage.listed.lock() = 0;
     counter.count_to(601);
-    let listed = *watched.listed.lock();
+    let listed = *storage.listed.lock();
     assert!(
         listed < 40 + 60,
         "{listed} names, for 40 checkpoints and 400 chunks"
     );
     let shard = Shard::new(ClusterId(7), 0);
-    assert!(watched.list(&shard.log()).unwrap().len() < 2 * EAGER_MERGE.pieces);
+    assert!(storage.list(&shard.log()).unwrap().len() < 2 * EAGER_MERGE.pieces);
     assert!(
-        watched.folders(&shard.joined()).unwrap().len() < 40,
+        storage.folders(&shard.joined()).unwrap().len() < 40,
         "old directories are removed"
     );
     for index in (220..=601).step_by(23) {
-        assert_eq!(count(&watched, &to(Point::Index(index))), Ok(index));
+        assert_eq!(count(&storage, &to(Point::Index(index))), Ok(index));
     }
-    assert_eq!(broken(&watched), "");
+    assert_eq!(verify_errors(&storage), "");
 }
 
 #[test]
@@ -315,10 +315,10 @@ fn an_interrupted_merge_loses_nothing() {
         objects.set_unreachable(false);
         for end in [21, 35] {
             counter.count_to(end);
-            assert_eq!(broken(&objects), "", "{changes}");
+            assert_eq!(verify_errors(&objects), "", "{changes}");
             for index in [10, 13, 16, 20] {
                 assert_eq!(
-                    count(&objects, &to(Point::Time(time_of(index)))),
+                    count(&objects, &to(Point::Time(entry_time_ms(index)))),
                     Ok(index),
                     "{changes}"
                 );
@@ -341,9 +341,9 @@ fn snapshots_are_found_within_joined_objects_and_can_be_named() {
     )
     .count_to(35);
     for second in 1..40 {
-        let wanted = to(Point::Time(time_of(second) + 500));
-        let (point, _) = named::save(&objects, &format!("at{second}"), &wanted, 0).unwrap();
-        let direct = restore(&objects, &wanted, Arc::new(SimDisk::new())).unwrap();
+        let target = to(Point::Time(entry_time_ms(second) + 500));
+        let (point, _) = named::save(&objects, &format!("at{second}"), &target, 0).unwrap();
+        let direct = restore(&objects, &target, Arc::new(SimDisk::new())).unwrap();
         let retained = restore(
             &point.archive(&objects),
             &point.restore_target(&objects).unwrap(),
@@ -355,7 +355,7 @@ fn snapshots_are_found_within_joined_objects_and_can_be_named() {
         );
         assert_eq!(retained.unwrap(), direct);
     }
-    assert_eq!(broken(&objects), "");
+    assert_eq!(verify_errors(&objects), "");
 }
 
 #[test]
@@ -389,7 +389,7 @@ fn a_named_point_outlasts_retention_until_it_is_released() {
         .into_iter()
         .rfind(|name| name.contains("/log/"));
     objects.remove(&last.unwrap()).unwrap();
-    assert!(broken(&objects).contains("15 can't be reached"));
+    assert!(verify_errors(&objects).contains("15 can't be reached"));
     let unknown = named::release(&objects, "v1").unwrap_err().to_string();
     assert!(unknown.contains("the archive has: v1.2"), "{unknown}");
     named::release(&objects, "v1.2").unwrap();
