@@ -337,11 +337,11 @@ fn reconcile(
     // The log may disagree with the checkpoint if the checkpoint was a leader's snapshot and the server crashed before
     // marking the log, or if the log lost its unsynced tail (sync policies other than `always`). Term 0 means unknown.
     let known = replayed.term(at.0);
-    let trusted = planted(Bug::LogAndCheckpointApart);
-    let matches = known.is_some_and(|term| term == at.1 || term == 0) || trusted;
+    let skips_term_check = planted(Bug::LogAndCheckpointApart);
+    let matches = known.is_some_and(|term| term == at.1 || term == 0) || skips_term_check;
     let (base, entries) = if !matches {
         (at, Vec::new())
-    } else if replayed.base.0 == at.0 && !trusted {
+    } else if replayed.base.0 == at.0 && !skips_term_check {
         (at, replayed.entries)
     } else {
         (replayed.base, replayed.entries)

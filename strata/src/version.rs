@@ -8,8 +8,8 @@ pub fn check(version: u32, known: RangeInclusive<u32>) -> Result<(), String> {
     }
     let (oldest, newest) = known.into_inner();
     Err(if oldest == newest {
-        format!("version {version} is not known; version {newest} is")
+        format!("unsupported version {version} (supported: {newest})")
     } else {
-        format!("version {version} is not known; versions {oldest} to {newest} are")
+        format!("unsupported version {version} (supported: {oldest} to {newest})")
     })
 }

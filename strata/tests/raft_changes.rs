@@ -30,7 +30,7 @@ struct World {
     leaders: BTreeMap<Term, ServerId>,
     committed: BTreeMap<Index, Term>,
     tickets: u64,
-    seen: Coverage,
+    coverage: Coverage,
     healed: bool,
 }
 
@@ -59,7 +59,7 @@ impl World {
             leaders: BTreeMap::new(),
             committed: BTreeMap::new(),
             tickets: 0,
-            seen: Coverage::default(),
+            coverage: Coverage::default(),
             healed: false,
         };
         for id in (1..=SERVERS).map(ServerId) {
@@ -146,13 +146,13 @@ impl World {
             }
             let disk = self.disks.get_mut(&id).unwrap();
             if let Some((meta, _)) = raft.installing().cloned() {
-                self.seen.installs += 1;
+                self.coverage.installs += 1;
                 disk.snapshot = meta.clone();
                 raft.installed(meta);
             }
             if let Some(batch) = ready.store {
                 let sequence = batch.sequence;
-                self.seen.truncated += u64::from(store(disk, batch));
+                self.coverage.truncated += u64::from(store(disk, batch));
                 raft.stored(sequence).unwrap();
             }
             let send = ready.send.into_iter();
@@ -187,9 +187,9 @@ impl World {
         }
         let members = raft.members();
         if members.is_joint() {
-            self.seen.joint += 1;
+            self.coverage.joint += 1;
         } else {
-            self.seen.settled.insert(members.voters.clone());
+            self.coverage.settled.insert(members.voters.clone());
         }
     }
 
@@ -199,7 +199,7 @@ impl World {
             && raft.holds_lease()
             && raft.term_at(raft.commit()) == Some(raft.term())
         {
-            self.seen.lease_reads += 1;
+            self.coverage.lease_reads += 1;
             let newest = self
                 .committed
                 .last_key_value()
@@ -282,11 +282,11 @@ impl World {
                 self.tickets += 1;
                 let (ticket, to) = (self.tickets, self.random_server());
                 for leader in (1..=SERVERS).map(ServerId) {
-                    let mut begun = false;
+                    let mut started = false;
                     self.act(leader, |raft| {
-                        begun = raft.transfer(ticket, Some(to)).is_ok();
+                        started = raft.transfer(ticket, Some(to)).is_ok();
                     });
-                    self.seen.transfers += u64::from(begun);
+                    self.coverage.transfers += u64::from(started);
                 }
             }
             50..54 => {
@@ -314,15 +314,15 @@ impl World {
 
     /// Splits the servers into two sides, cuts random links, or isolates one server.
     fn partition(&mut self) {
-        let (kind, side, away) = (self.random(3), self.rng.next_u64(), self.random_server());
+        let (kind, random_bits, isolated) = (self.random(3), self.rng.next_u64(), self.random_server());
         let pairs = (1..=SERVERS).flat_map(|from| (1..=SERVERS).map(move |to| (from, to)));
         for (from, to) in pairs {
-            let apart = match kind {
-                0 => (side >> from) & 1 != (side >> to) & 1,
-                1 => (side >> (from * 8 + to)) & 1 == 1,
-                _ => (from == away.0) != (to == away.0),
+            let is_cut = match kind {
+                0 => (random_bits >> from) & 1 != (random_bits >> to) & 1,
+                1 => (random_bits >> (from * 8 + to)) & 1 == 1,
+                _ => (from == isolated.0) != (to == isolated.0),
             };
-            if apart {
+            if is_cut {
                 self.cut.insert((ServerId(from), ServerId(to)));
             }
         }
@@ -363,7 +363,7 @@ impl World {
 
     /// Returns the membership of the leader with the highest term, if it is not joint and all members have nearly
     /// caught up.
-    fn agreed(&self) -> Option<Membership> {
+    fn converged_membership(&self) -> Option<Membership> {
         let servers = self.servers.values().flatten();
         let leader = servers
             .filter(|raft| raft.role() == Role::Leader)
@@ -374,16 +374,16 @@ impl World {
             let raft = self.servers[id].as_ref().expect("all servers are running");
             raft.members() == members && raft.commit() + 30 >= leader.last_index()
         });
-        let own = leader.term_at(leader.commit()) == Some(leader.term());
-        (all && own && !members.is_joint()).then(|| members.clone())
+        let committed_in_term = leader.term_at(leader.commit()) == Some(leader.term());
+        (all && committed_in_term && !members.is_joint()).then(|| members.clone())
     }
 }
 
 /// Writes a batch to the disk. Returns true if entries were overwritten.
 fn store(disk: &mut RecoveredLog, batch: Batch) -> bool {
     if let Some(base) = batch.mark {
-        let keeps = disk.entries.iter().any(|e| (e.index, e.term) == base);
-        disk.entries.retain(|entry| keeps && entry.index > base.0);
+        let log_matches = disk.entries.iter().any(|e| (e.index, e.term) == base);
+        disk.entries.retain(|entry| log_matches && entry.index > base.0);
         disk.base = base;
     }
     let before = disk.entries.len();
@@ -396,14 +396,14 @@ fn store(disk: &mut RecoveredLog, batch: Batch) -> bool {
     replaced
 }
 
-fn play(seed: u64) -> Coverage {
+fn run_seed(seed: u64) -> Coverage {
     let mut world = World::new(seed);
     for _ in 0..3_000 {
         world.step();
     }
     world.heal();
     let mut steps_left = 3_000;
-    while world.agreed().is_none() {
+    while world.converged_membership().is_none() {
         steps_left -= 1;
         if steps_left == 0 {
             let servers = world.servers.values().flatten();
@@ -425,8 +425,8 @@ fn play(seed: u64) -> Coverage {
         }
         world.step();
     }
-    world.seen.leaders = world.leaders.len();
-    world.seen
+    world.coverage.leaders = world.leaders.len();
+    world.coverage
 }
 
 #[test]
@@ -434,15 +434,15 @@ fn invariants_hold_while_membership_changes_under_faults() {
     let seeds = std::env::var("STRATA_SEEDS").map_or(20, |seeds| seeds.parse().expect("a number"));
     let mut total = Coverage::default();
     for seed in 0..seeds {
-        let seen = std::panic::catch_unwind(|| play(seed))
+        let coverage = std::panic::catch_unwind(|| run_seed(seed))
             .unwrap_or_else(|_| panic!("seed {seed} failed"));
-        total.leaders += seen.leaders;
-        total.joint += seen.joint;
-        total.settled.extend(seen.settled);
-        total.transfers += seen.transfers;
-        total.lease_reads += seen.lease_reads;
-        total.installs += seen.installs;
-        total.truncated += seen.truncated;
+        total.leaders += coverage.leaders;
+        total.joint += coverage.joint;
+        total.settled.extend(coverage.settled);
+        total.transfers += coverage.transfers;
+        total.lease_reads += coverage.lease_reads;
+        total.installs += coverage.installs;
+        total.truncated += coverage.truncated;
     }
     println!("{total:?}");
     assert!(total.settled.len() > 5 && total.joint > 0, "{total:?}");

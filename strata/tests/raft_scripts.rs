@@ -577,18 +577,18 @@ fn text(key: &[u8]) -> String {
 }
 
 /// Runs a script and returns it with the actual output.
-fn play(script: &str) -> String {
+fn run_script(script: &str) -> String {
     let mut world = Cluster::default();
-    let mut now = String::new();
+    let mut actual = String::new();
     for block in script.trim().split("\n\n") {
         let commands = block.split("\n---").next().unwrap_or_default();
         for line in commands.lines().filter(|line| !line.starts_with('#')) {
             world.command(line);
         }
         let out = std::mem::take(&mut world.out);
-        now += &format!("{commands}\n---\n{out}\n");
+        actual += &format!("{commands}\n---\n{out}\n");
     }
-    now
+    actual
 }
 
 #[test]
@@ -601,18 +601,18 @@ fn every_script_produces_its_expected_output() {
     scripts.sort();
     assert!(scripts.len() >= 20, "{scripts:?}");
     for path in scripts {
-        let written = std::fs::read_to_string(&path).unwrap();
-        let now = play(&written);
+        let expected = std::fs::read_to_string(&path).unwrap();
+        let actual = run_script(&expected);
         if std::env::var("STRATA_SCRIPTS").is_ok_and(|mode| mode == "write") {
-            std::fs::write(&path, &now).unwrap();
+            std::fs::write(&path, &actual).unwrap();
         } else {
-            assert_eq!(written.trim(), now.trim(), "{}", path.display());
+            assert_eq!(expected.trim(), actual.trim(), "{}", path.display());
         }
     }
 }
 
-/// A mark restarts the stored log at its index. That would drop later entries, which the server has already
-/// acknowledged.
+/// A snapshot mark (`Batch::mark`) restarts the stored log at its index. Writing one here would drop later entries that
+/// the server has already acknowledged.
 #[test]
 fn a_snapshot_within_the_log_keeps_the_stored_entries_after_it() {
     let entries = (1..=5).map(|index| Entry {

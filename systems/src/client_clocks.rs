@@ -33,9 +33,9 @@ impl ClientClocks {
     /// Returns the node's client time in microseconds since the Unix epoch.
     pub fn read(&self, node: &NodeId) -> i64 {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
-        let is_its_turn = |turn: Duration| (now / turn.as_micros().max(1)).is_multiple_of(2);
+        let is_skewed_phase = |turn: Duration| (now / turn.as_micros().max(1)).is_multiple_of(2);
         match self.0.lock().get_mut(node) {
-            Some((skew, readings)) if skew.turn.is_none_or(is_its_turn) => {
+            Some((skew, readings)) if skew.turn.is_none_or(is_skewed_phase) => {
                 *readings += 1;
                 now as i64 + skew.ahead_ms * 1_000
             }

@@ -209,15 +209,15 @@ pub trait System: Send + Sync {
     fn archive(&self) -> Option<&dyn Archive> {
         None
     }
-    /// Returns how its snapshots are triggered and their transfers recognized, beyond what its status reports.
+    /// Returns the interface for triggering snapshots and detecting their transfer, beyond what the status reports.
     fn snapshots(&self) -> Option<&dyn Snapshots> {
         None
     }
-    /// Returns how it is backed up and restored.
+    /// Returns the interface for taking and restoring backups.
     fn backups(&self) -> Option<&dyn Backups> {
         None
     }
-    /// Returns how a tuning loads and inspects its state, if that state can be cloned.
+    /// Returns the interface that tuning uses to load and inspect the state, if that state can be cloned.
     fn tunable(&self) -> Option<&dyn Tunable> {
         None
     }
@@ -263,7 +263,7 @@ pub trait Servers: Send + Sync {
     async fn prepare_empty(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
         Ok(())
     }
-    /// Completes the return of a running server that [rejoins empty](Self::rejoins_empty).
+    /// Completes the rejoin of a running server that [rejoins without data](Self::rejoins_empty).
     async fn finish_rejoin(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
         Ok(())
     }

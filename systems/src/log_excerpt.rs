@@ -8,7 +8,7 @@ pub use crate::compat::log_excerpt::*;
 pub const BYTES: u64 = 256 << 10;
 const LINES: usize = 5;
 const LINE_CHARS: usize = 500;
-/// A log level is among the first words of its line, after a time and perhaps the name of a thread.
+/// Number of words at the start of a line to search for a log level, which follows a time and perhaps a thread name.
 const LEVEL_WORDS: usize = 8;
 
 /// Markers of the first line of a crash report.
@@ -64,16 +64,16 @@ pub fn cause(text: &str) -> String {
             (*root.unwrap_or(&lines[at])).to_owned()
         }
         None => {
-            let worst = unindented(0).max_by_key(|line| severity(line));
+            let most_severe = unindented(0).max_by_key(|line| severity(line));
             // A last line without a log level was printed at exit, and is more relevant than an earlier warning.
-            let parting = lines
+            let final_message = lines
                 .last()
                 .filter(|line| !is_frame(line) && level(&line.to_lowercase()).is_none());
             let is_leveled_warning =
                 |line: &&&str| level(&line.to_lowercase()) == Some(Severity::Warning);
-            let worst = worst.filter(|line| parting.is_none() || !is_leveled_warning(line));
+            let most_severe = most_severe.filter(|line| final_message.is_none() || !is_leveled_warning(line));
             let root = root_cause_at_end(&lines);
-            root.or(worst).or(lines.last()).unwrap_or(&"").to_string()
+            root.or(most_severe).or(lines.last()).unwrap_or(&"").to_string()
         }
     };
     let cause = cause.trim().trim_start_matches("Caused by: ");
@@ -242,9 +242,9 @@ mod tests {
     }
 
     #[test]
-    fn a_parting_message_explains_an_exit_better_than_a_warning_but_not_than_an_error() {
-        let parting = "store: entries 7 to 9 are missing";
-        assert_eq!(super::cause(&format!("WARN slow disk\n{parting}")), parting);
+    fn a_final_message_outranks_a_warning_but_not_an_error() {
+        let final_message = "store: entries 7 to 9 are missing";
+        assert_eq!(super::cause(&format!("WARN slow disk\n{final_message}")), final_message);
         assert_eq!(super::cause("ERROR no port\nbye"), "ERROR no port");
         assert_eq!(super::cause("WARN no port\nINFO bye"), "WARN no port");
     }

@@ -77,8 +77,8 @@ mod tests {
     async fn clients_of_all_nodes_share_one_register_and_list_store() {
         let system = Null::new();
         let limit = Duration::from_secs(1);
-        let mut one = system.connect(&NodeId::new("n1")).await.unwrap();
-        let mut two = system.connect(&NodeId::new("n2")).await.unwrap();
+        let mut first = system.connect(&NodeId::new("n1")).await.unwrap();
+        let mut second = system.connect(&NodeId::new("n2")).await.unwrap();
         let key = Key::from(7);
         let read = Op::Read { key: key.clone() };
         let cas = |from: i64, to: i64| Op::Cas {
@@ -88,30 +88,30 @@ mod tests {
         };
 
         assert_eq!(
-            two.invoke(&read, limit).await,
+            second.invoke(&read, limit).await,
             Outcome::Ok(Ret::Value(Value::Nil))
         );
         let write = Op::Write {
             key: key.clone(),
             value: 1.into(),
         };
-        assert_eq!(one.invoke(&write, limit).await, Outcome::Ok(Ret::Done));
-        assert_eq!(two.invoke(&cas(1, 2), limit).await, Outcome::Ok(Ret::Done));
+        assert_eq!(first.invoke(&write, limit).await, Outcome::Ok(Ret::Done));
+        assert_eq!(second.invoke(&cas(1, 2), limit).await, Outcome::Ok(Ret::Done));
         assert_eq!(
-            one.invoke(&cas(1, 3), limit).await,
+            first.invoke(&cas(1, 3), limit).await,
             Outcome::Fail(Reason::new("cas-mismatch: holds 2"))
         );
         let append = Op::Append {
             key: key.clone(),
             value: 5,
         };
-        assert_eq!(one.invoke(&append, limit).await, Outcome::Ok(Ret::Done));
+        assert_eq!(first.invoke(&append, limit).await, Outcome::Ok(Ret::Done));
         assert_eq!(
-            two.invoke(&Op::List { key }, limit).await,
+            second.invoke(&Op::List { key }, limit).await,
             Outcome::Ok(Ret::List(vec![5]))
         );
         assert_eq!(
-            one.invoke(&read, limit).await,
+            first.invoke(&read, limit).await,
             Outcome::Ok(Ret::Value(2.into()))
         );
     }

@@ -174,8 +174,8 @@ impl Server {
             Err(error) => return format!("its log cannot be read: {error}"),
         };
         let before_tail = length(&self.log).saturating_sub(tail.len() as u64);
-        let own = tail.get(self.log_start.saturating_sub(before_tail) as usize..);
-        let text = String::from_utf8_lossy(own.filter(|own| !own.is_empty()).unwrap_or(&tail));
+        let since_start = tail.get(self.log_start.saturating_sub(before_tail) as usize..);
+        let text = String::from_utf8_lossy(since_start.filter(|since_start| !since_start.is_empty()).unwrap_or(&tail));
         if text.trim().is_empty() {
             return format!("its log {log} is empty");
         }

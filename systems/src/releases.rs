@@ -26,7 +26,7 @@ impl Releases {
 
     /// Sets the new release. The path is its server program, or a directory that contains it, directly or in `bin`.
     pub fn offer(&self, location: &Path) -> Result<()> {
-        let runs = |path: &PathBuf| {
+        let is_executable = |path: &PathBuf| {
             path.metadata()
                 .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
         };
@@ -37,7 +37,7 @@ impl Releases {
         ];
         let found = candidates
             .into_iter()
-            .find(runs)
+            .find(is_executable)
             .and_then(|path| std::path::absolute(path).ok());
         let missing = || {
             Error::Setting(format!(

@@ -351,7 +351,7 @@ fn an_older_file_version_is_read_and_a_newer_one_is_rejected() {
     assert_eq!(open(&disk).load(1).unwrap().machine, machine(50));
     rewrite(5);
     let error = open(&disk).load(1).map(|_| ()).unwrap_err().to_string();
-    let expected = "corrupt at byte 8: version 5 is not known; versions 2 to 4 are";
+    let expected = "corrupt at byte 8: unsupported version 5 (supported: 2 to 4)";
     assert!(error.ends_with(expected), "{error}");
 }
 

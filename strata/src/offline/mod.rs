@@ -146,7 +146,7 @@ fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Repla
 }
 
 /// Joins the items with commas, or returns `none` if there are none.
-fn listed(items: impl Iterator<Item = String>) -> String {
+fn join_or_none(items: impl Iterator<Item = String>) -> String {
     let all = items.reduce(|all, next| all + ", " + &next);
     all.unwrap_or_else(|| "none".into())
 }
@@ -204,7 +204,7 @@ impl Contents {
             manifest.boot,
             manifest.lineage,
             manifest.installed_total,
-            listed(manifest.chain().iter().map(FileRef::describe))
+            join_or_none(manifest.chain().iter().map(FileRef::describe))
         );
         let _ = writeln!(
             text,
@@ -228,7 +228,7 @@ impl Contents {
 /// Formats a segment's entry range as `1..=50`, or by shard as `0: 1..=50, 2: 3..=9`.
 fn entries(segment: &SegmentInfo, by_shard: bool) -> String {
     let shards = segment.of_shards.iter();
-    listed(shards.map(|(shard, (low, high))| {
+    join_or_none(shards.map(|(shard, (low, high))| {
         if by_shard {
             format!("{}: {low}..={high}", shard.0)
         } else {

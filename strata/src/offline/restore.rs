@@ -5,7 +5,7 @@
 //! of the original history. It belongs to no server or cluster yet. To restore a cluster, give every server a copy, or
 //! give one server a copy and let the others join with empty directories.
 
-use super::{OfflineError, listed, manifest, whole_log};
+use super::{OfflineError, join_or_none, manifest, whole_log};
 use crate::checkpoint::chain::Plan;
 use crate::checkpoint::{Captured, Checkpoints, Manifest, Policy, leftover, restore as load};
 use crate::disk::{Disk, RealDisk};
@@ -58,27 +58,27 @@ pub fn restore_dir(
     point: Point,
     threads: usize,
 ) -> Result<Restored, OfflineError> {
-    let about = |directory: &Path| {
+    let in_directory = |directory: &Path| {
         let directory = directory.display().to_string();
         move |error: OfflineError| OfflineError::In {
             folder: directory,
             source: Box::new(error),
         }
     };
-    let source = super::open(from).map_err(|error| about(from)(error.into()))?;
+    let source = super::open(from).map_err(|error| in_directory(from)(error.into()))?;
     if absolute_path(out).starts_with(absolute_path(from)) {
         let what = "inside the directory to restore from; choose another one";
-        return Err(about(out)(OfflineError::NotPossible(what.into())));
+        return Err(in_directory(out)(OfflineError::NotPossible(what.into())));
     }
     if out.is_dir() {
-        let found = RealDisk::open_shared(out).map_err(|error| about(out)(error.into()))?;
-        ensure_empty(&found).map_err(about(out))?;
+        let found = RealDisk::open_shared(out).map_err(|error| in_directory(out)(error.into()))?;
+        ensure_empty(&found).map_err(in_directory(out))?;
     }
     // Create nothing until it is certain that there is a state to restore.
-    let layout = data_dir::read(&source).map_err(|error| about(from)(error.into()))?;
-    let rebuilt = rebuild_all(&source, &layout, point, threads).map_err(about(from))?;
-    let into = RealDisk::open_exclusive(out).map_err(|error| about(out)(error.into()))?;
-    write_all(Arc::new(into), &layout, rebuilt).map_err(about(out))
+    let layout = data_dir::read(&source).map_err(|error| in_directory(from)(error.into()))?;
+    let rebuilt = rebuild_all(&source, &layout, point, threads).map_err(in_directory(from))?;
+    let into = RealDisk::open_exclusive(out).map_err(|error| in_directory(out)(error.into()))?;
+    write_all(Arc::new(into), &layout, rebuilt).map_err(in_directory(out))
 }
 
 /// Returns the absolute path, with symbolic links resolved as far as the path exists.
@@ -86,9 +86,9 @@ fn absolute_path(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let known = path
         .ancestors()
-        .find_map(|level| Some((level, level.canonicalize().ok()?)));
+        .find_map(|ancestor| Some((ancestor, ancestor.canonicalize().ok()?)));
     match known {
-        Some((level, followed)) => followed.join(path.strip_prefix(level).unwrap_or(&path)),
+        Some((ancestor, canonical)) => canonical.join(path.strip_prefix(ancestor).unwrap_or(&path)),
         None => path,
     }
 }
@@ -163,7 +163,7 @@ fn rebuild(
 ) -> Result<Rebuilt, OfflineError> {
     let manifest = manifest(from)?;
     let commit = replayed.hard_state.commit;
-    let end = wanted_index(&manifest, replayed, lost, point)?;
+    let end = target_index(&manifest, replayed, lost, point)?;
     let newest = manifest.files.iter().rfind(|file| file.meta.index <= end);
     let checkpoint = newest.map(|file| file.meta.clone()).unwrap_or_default();
     if end > commit.max(checkpoint.index) {
@@ -209,7 +209,7 @@ fn rebuild(
         meta: SnapshotMeta {
             index: end,
             term,
-            members: settle(members),
+            members: finalize_membership(members),
         },
         lineage: next_lineage(manifest.lineage, end, term),
         checkpoint: checkpoint.index,
@@ -218,10 +218,10 @@ fn rebuild(
 
 fn points(manifest: &Manifest) -> String {
     let files = manifest.files.iter();
-    listed(files.map(|file| file.meta.index.to_string()))
+    join_or_none(files.map(|file| file.meta.index.to_string()))
 }
 
-fn wanted_index(
+fn target_index(
     manifest: &Manifest,
     replayed: &Replayed,
     lost: Option<&str>,
@@ -230,14 +230,14 @@ fn wanted_index(
     let tip = manifest.files.last().map_or(0, |file| file.meta.index);
     let known = replayed.hard_state.commit.max(tip);
     // If the log's tail is lost, require an explicit index, so that the user knowingly accepts the loss.
-    let whole = |index: Index| match &lost {
+    let reject_lost_tail = |index: Index| match &lost {
         Some(lost) if index == known && known > 0 => Err(OfflineError::NotPossible(format!(
             "{lost}. What is left can be restored with --to {known}"
         ))),
         _ => Ok(index),
     };
     match point {
-        Point::Latest => whole(known),
+        Point::Latest => reject_lost_tail(known),
         Point::Index(index) => Ok(index),
         Point::Time(time_ms) => {
             // Stop at the first entry after the target time, even if the clock later went backwards.
@@ -261,14 +261,14 @@ fn wanted_index(
                     points(manifest)
                 ))
             });
-            found.and_then(whole)
+            found.and_then(reject_lost_tail)
         }
     }
 }
 
 /// Returns the membership of the restored cluster. A joint membership is completed, since the old voters no longer
 /// matter. The cluster ID is cleared, because the restored cluster gets its own.
-fn settle(members: Membership) -> Membership {
+fn finalize_membership(members: Membership) -> Membership {
     Membership {
         cluster: None,
         outgoing: Default::default(),

@@ -106,7 +106,7 @@ fn restored(from: &SimDisk, point: Point) -> Result<Machine, OfflineError> {
 }
 
 #[test]
-fn any_index_since_the_oldest_restore_point_comes_back_if_the_log_is_archived() {
+fn any_index_since_the_oldest_restore_point_is_restorable_if_the_log_is_archived() {
     let disk = directory(true);
     let oldest = Manifest::read(&disk).unwrap().oldest();
     for index in [oldest, oldest + 7, 250, 299, 300, 301, 320] {
@@ -150,10 +150,10 @@ fn an_impossible_restore_is_rejected_with_the_reason() {
 #[test]
 fn a_directory_is_restored_into_once_and_has_no_owner() {
     let (from, into) = (directory(false), SimDisk::new());
-    let again = |point| restore(&from, Arc::new(into.clone()), point, 1);
-    again(Point::Latest).unwrap();
+    let restore_to = |point| restore(&from, Arc::new(into.clone()), point, 1);
+    restore_to(Point::Latest).unwrap();
     for point in [Point::Latest, Point::Index(250)] {
-        let error = again(point).unwrap_err().to_string();
+        let error = restore_to(point).unwrap_err().to_string();
         assert!(
             error.contains("already contains data (MANIFEST)"),
             "{error}"
@@ -179,12 +179,12 @@ fn other_directories_are_neither_verified_nor_restored() {
     let empty = SimDisk::new();
     let other = SimDisk::new();
     other.create("letter.txt").unwrap();
-    let half = directory(false);
-    half.remove("MANIFEST").unwrap();
+    let no_manifest = directory(false);
+    no_manifest.remove("MANIFEST").unwrap();
     for (disk, expected) in [
         (&empty, "not a strata data directory"),
         (&other, "not a strata data directory"),
-        (&half, "MANIFEST: missing, though there is checkpoint/"),
+        (&no_manifest, "MANIFEST: missing, though there is checkpoint/"),
     ] {
         let inspected = inspect(disk).map(|_| ()).unwrap_err().to_string();
         let restored = restored(disk, Point::Latest).unwrap_err().to_string();
@@ -222,18 +222,18 @@ fn a_lost_log_tail_is_detected_and_restoring_requires_an_explicit_index() {
     let last = disk.list(log::DIR).unwrap().pop().unwrap();
     disk.remove(&format!("{}/{last}", log::DIR)).unwrap();
     let findings = verify(&disk, 1).unwrap();
-    let wrong: Vec<_> = findings
+    let failures: Vec<_> = findings
         .iter()
         .filter_map(|f| f.state.as_ref().err())
         .collect();
     assert!(
-        wrong.len() == 1 && wrong[0].contains(&format!("{last}: missing")),
-        "{wrong:?}"
+        failures.len() == 1 && failures[0].contains(&format!("{last}: missing")),
+        "{failures:?}"
     );
     let refused = restored(&disk, Point::Latest).unwrap_err().to_string();
-    let left = refused.rsplit(' ').next().unwrap().parse().unwrap();
-    assert!((300..=320).contains(&left), "{refused}");
-    assert_eq!(restored(&disk, Point::Index(left)).unwrap(), machine(left));
+    let last_index = refused.rsplit(' ').next().unwrap().parse().unwrap();
+    assert!((300..=320).contains(&last_index), "{refused}");
+    assert_eq!(restored(&disk, Point::Index(last_index)).unwrap(), machine(last_index));
 }
 
 #[test]

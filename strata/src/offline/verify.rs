@@ -25,14 +25,14 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
     let mut findings = Vec::new();
     let layout = match data_dir::read(disk) {
         Ok(layout) => layout,
-        Err(error) => return Ok(vec![broken(data_dir::NAME, error.to_string())]),
+        Err(error) => return Ok(vec![failed_finding(data_dir::NAME, error.to_string())]),
     };
     let owner = owner::read(disk);
-    let mut used = matches!(owner, Ok(Some(_)) | Err(_));
-    let mut tips = Vec::new();
+    let mut expects_log = matches!(owner, Ok(Some(_)) | Err(_));
+    let mut checkpoint_indexes = Vec::new();
     for shard in layout.all() {
         let part = data_dir::view_shard(disk, shard);
-        let before = match layout.shards() {
+        let prefix = match layout.shards() {
             1 => String::new(),
             _ => format!("shard {}: ", shard.0),
         };
@@ -41,14 +41,14 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
             Err(OfflineError::Checkpoint(error))
                 if !matches!(error, CheckpointError::Io { .. }) =>
             {
-                findings.push(broken(&format!("{before}MANIFEST"), error.to_string()));
+                findings.push(failed_finding(&format!("{prefix}MANIFEST"), error.to_string()));
                 return Ok(findings);
             }
             Err(error) => return Err(error),
         };
-        used |= !manifest.files.is_empty();
-        tips.push(manifest.files.last().map_or(0, |file| file.meta.index));
-        checkpoints(&part, &manifest, &before, threads, &mut findings);
+        expects_log |= !manifest.files.is_empty();
+        checkpoint_indexes.push(manifest.files.last().map_or(0, |file| file.meta.index));
+        checkpoints(&part, &manifest, &prefix, threads, &mut findings);
     }
     let owner = Finding {
         what: owner::NAME.into(),
@@ -60,11 +60,11 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
         },
     };
     findings.insert(0, owner);
-    log(disk, &tips, used, threads, &mut findings)?;
+    log(disk, &checkpoint_indexes, expects_log, threads, &mut findings)?;
     Ok(findings)
 }
 
-fn broken(what: &str, why: String) -> Finding {
+fn failed_finding(what: &str, why: String) -> Finding {
     Finding {
         what: what.to_owned(),
         bytes: 0,
@@ -76,13 +76,13 @@ fn broken(what: &str, why: String) -> Finding {
 fn checkpoints(
     disk: &dyn Disk,
     manifest: &Manifest,
-    before: &str,
+    prefix: &str,
     threads: usize,
     findings: &mut Vec<Finding>,
 ) {
     for file in &manifest.files {
         findings.push(Finding {
-            what: format!("{before}{}", file.name),
+            what: format!("{prefix}{}", file.name),
             bytes: file.bytes,
             state: blocks(disk, &file.name)
                 .map(|(blocks, pages)| format!("{blocks} blocks, {pages} pages"))
@@ -94,7 +94,7 @@ fn checkpoints(
         let chain = manifest.chain_to(index);
         let loaded = restore::load(disk, manifest.lineage, &chain, threads);
         findings.push(Finding {
-            what: format!("{before}chain to {index}"),
+            what: format!("{prefix}chain to {index}"),
             bytes: chain.iter().map(|file| file.bytes).sum(),
             state: match (chain.is_empty(), loaded) {
                 (true, _) => Err(format!("a base of {} is missing", file.describe())),
@@ -112,8 +112,8 @@ fn checkpoints(
 /// Verifies the log, and that it continues from each shard's newest checkpoint.
 fn log(
     disk: &dyn Disk,
-    tips: &[Index],
-    used: bool,
+    checkpoint_indexes: &[Index],
+    expects_log: bool,
     threads: usize,
     findings: &mut Vec<Finding>,
 ) -> Result<(), OfflineError> {
@@ -127,11 +127,11 @@ fn log(
                 what: info.name,
                 bytes: info.bytes,
             })),
-            Err(error) => findings.push(broken(directory, error.to_string())),
+            Err(error) => findings.push(failed_finding(directory, error.to_string())),
         }
     }
-    let replayed = match whole_log(disk, tips.len(), threads) {
-        Ok(_) if used && log::is_gone(disk)? => Err(StoreError::NoLog.to_string()),
+    let replayed = match whole_log(disk, checkpoint_indexes.len(), threads) {
+        Ok(_) if expects_log && log::is_gone(disk)? => Err(StoreError::NoLog.to_string()),
         Ok(mut replayed) => match replayed[0].lost.take() {
             Some(lost) => Err(lost.to_string()),
             None => Ok(replayed),
@@ -139,12 +139,12 @@ fn log(
         Err(error) => Err(error.to_string()),
     };
     let replayed = replayed.unwrap_or_else(|why| {
-        findings.push(broken("log", why));
+        findings.push(failed_finding("log", why));
         Vec::new()
     });
-    for (shard, (replayed, tip)) in replayed.iter().zip(tips).enumerate() {
+    for (shard, (replayed, tip)) in replayed.iter().zip(checkpoint_indexes).enumerate() {
         findings.push(Finding {
-            what: match tips.len() {
+            what: match checkpoint_indexes.len() {
                 1 => "log".into(),
                 _ => format!("log of shard {shard}"),
             },

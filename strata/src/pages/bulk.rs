@@ -32,7 +32,7 @@ pub struct Growth {
 }
 
 impl Growth {
-    fn and(self, other: Self) -> Self {
+    fn plus(self, other: Self) -> Self {
         Self {
             keys: self.keys + other.keys,
             content: self.content + other.content,
@@ -50,13 +50,13 @@ impl Growth {
 struct BulkResult {
     growth: Growth,
     /// First keys of the unloaded parts whose changes were deferred.
-    waits: Vec<Key>,
+    deferred_parts: Vec<Key>,
 }
 
 impl BulkResult {
     fn add(&mut self, mut other: Self) {
-        self.growth = self.growth.and(other.growth);
-        self.waits.append(&mut other.waits);
+        self.growth = self.growth.plus(other.growth);
+        self.deferred_parts.append(&mut other.deferred_parts);
     }
 }
 
@@ -71,10 +71,10 @@ impl Counters {
     }
 
     /// Like `grow`, for deferred changes. Also records them for [`Pages::take_late`].
-    pub(super) fn grow_late(&mut self, growth: &Growth) {
+    pub(super) fn grow_deferred(&mut self, growth: &Growth) {
         self.grow(growth);
-        self.late.keys += growth.keys;
-        self.late.content += growth.content;
+        self.deferred_delta.keys += growth.keys;
+        self.deferred_delta.content += growth.content;
     }
 }
 
@@ -90,7 +90,7 @@ impl Pages {
         let mut result = BulkResult::default();
         let captured = self.counters.captured;
         let low = Key::from([]);
-        merge_whole(
+        merge_subtree(
             &mut self.root,
             &low,
             changes,
@@ -99,7 +99,7 @@ impl Pages {
             &mut result,
         );
         self.counters.grow(&result.growth);
-        self.waits.append(&mut result.waits);
+        self.deferred_parts.append(&mut result.deferred_parts);
         result.growth
     }
 }
@@ -113,12 +113,12 @@ pub(super) fn changed(
     captured: Lsn,
 ) -> (Arc<Node>, Growth) {
     let mut result = BulkResult::default();
-    merge_whole(&mut node, low, changes, captured, 1, &mut result);
+    merge_subtree(&mut node, low, changes, captured, 1, &mut result);
     (node, result.growth)
 }
 
 /// Applies changes to a subtree, adding levels above it until it has a single root again.
-fn merge_whole(
+fn merge_subtree(
     node: &mut Arc<Node>,
     low: &Key,
     changes: &[Change<'_>],
@@ -126,14 +126,14 @@ fn merge_whole(
     threads: usize,
     result: &mut BulkResult,
 ) {
-    let following = merge(node, low, changes, captured, threads, result);
-    if !following.is_empty() {
+    let new_siblings = merge(node, low, changes, captured, threads, result);
+    if !new_siblings.is_empty() {
         let first = Child {
             low: low.clone(),
             lsn: node.lsn(),
             node: node.clone(),
         };
-        *node = above([vec![first], following].concat()).node;
+        *node = above([vec![first], new_siblings].concat()).node;
     }
 }
 
@@ -150,10 +150,10 @@ fn merge(
         && let Node::Unloaded(unloaded) = Arc::make_mut(node)
     {
         unloaded.wait(changes, captured);
-        result.waits.push(low.clone());
+        result.deferred_parts.push(low.clone());
         return Vec::new();
     }
-    match own(node, |late| result.growth = result.growth.and(*late)) {
+    match own(node, |deferred_delta| result.growth = result.growth.plus(*deferred_delta)) {
         Node::Unloaded(_) => unreachable!("it was loaded"),
         Node::Leaf(leaf) => {
             let Merged {
@@ -166,7 +166,7 @@ fn merge(
             let after: usize = pages.iter().map(|(_, page)| page.bytes().len()).sum();
             let more = pages.len() as i64 - 1;
             let first_change = leaf.lsn <= captured;
-            result.growth = result.growth.and(Growth {
+            result.growth = result.growth.plus(Growth {
                 keys,
                 content,
                 pages: more,
@@ -179,12 +179,12 @@ fn merge(
             if let Some((_, first)) = pages.next() {
                 *leaf = first;
             }
-            let following = pages.map(|(low, page)| Child {
+            let new_siblings = pages.map(|(low, page)| Child {
                 low,
                 lsn: page.lsn,
                 node: Arc::new(Node::Leaf(page)),
             });
-            following.collect()
+            new_siblings.collect()
         }
         Node::Inner(inner) => {
             inner.used.set();
@@ -194,14 +194,14 @@ fn merge(
                 inner.children = children;
                 return Vec::new();
             }
-            let mut following = Vec::new();
+            let mut new_siblings = Vec::new();
             while children.len() > FAN {
                 let rest = children.split_off(children.len() - FAN * 3 / 4);
-                following.push(Child::over(rest));
+                new_siblings.push(Child::over(rest));
             }
             inner.children = children;
-            following.reverse();
-            following
+            new_siblings.reverse();
+            new_siblings
         }
     }
 }
@@ -245,13 +245,13 @@ fn merge_children(
         };
         let (own, later) = rest.split_at(end);
         rest = later;
-        let mut following = Vec::new();
+        let mut new_siblings = Vec::new();
         if let Some(newest) = own.iter().map(|change| change.lsn).max() {
-            following = merge(&mut child.node, &child.low, own, captured, threads, result);
+            new_siblings = merge(&mut child.node, &child.low, own, captured, threads, result);
             child.lsn = child.lsn.max(newest);
         }
         merged.push(child);
-        merged.extend(following);
+        merged.extend(new_siblings);
     }
     merged
 }

@@ -38,9 +38,9 @@ struct Sweep<'a> {
     files: &'a Files,
     absent: &'a Arc<Absent>,
     /// Bytes still to be evicted.
-    surplus: u64,
+    surplus_bytes: u64,
     /// Number of subtrees that may still be examined.
-    left: usize,
+    subtrees_left: usize,
 }
 
 impl Pages {
@@ -60,15 +60,15 @@ impl Pages {
 
     /// Evicts pages in excess of `bytes`. Examines at most `max_subtrees`; the next call continues from there.
     pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
-        let surplus = self.bytes_in_memory().saturating_sub(bytes);
-        let Some(files) = self.files.as_mut().filter(|files| files.new || surplus > 0) else {
+        let surplus_bytes = self.bytes_in_memory().saturating_sub(bytes);
+        let Some(files) = self.files.as_mut().filter(|files| files.new || surplus_bytes > 0) else {
             return;
         };
         let mut sweep = Sweep {
             files,
             absent: &self.absent,
-            surplus,
-            left: max_subtrees,
+            surplus_bytes,
+            subtrees_left: max_subtrees,
         };
         let next = sweep.sweep_children(&mut self.root, None, &files.hand);
         files.new &= next.is_some();
@@ -94,25 +94,25 @@ impl Sweep<'_> {
             let next = inner.children.get(at + 1).map(|next| next.low.clone());
             let end = next.or_else(|| high.cloned());
             let child = &mut inner.children[at];
-            if self.left == 0 {
+            if self.subtrees_left == 0 {
                 return Some(child.low.clone());
             }
             // A node directly above the leaves is evicted as a unit.
-            let is_above = match &*child.node {
+            let is_upper_level = match &*child.node {
                 Node::Inner(below) => {
                     let first = below.children.first().map(|first| &*first.node);
                     !matches!(first, Some(Node::Leaf(_)))
                 }
                 Node::Leaf(_) | Node::Unloaded(_) => false,
             };
-            if is_above {
+            if is_upper_level {
                 let stopped = self.sweep_children(&mut child.node, end.as_ref(), from);
                 if stopped.is_some() {
                     return stopped;
                 }
                 continue;
             }
-            self.left -= 1;
+            self.subtrees_left -= 1;
             self.visit(child, end);
         }
         None
@@ -143,12 +143,12 @@ impl Sweep<'_> {
                     part.bytes()
                 }
             }
-            Node::Unloaded(part) if self.surplus == 0 || part.used.take() => return,
-            Node::Inner(inner) if self.surplus == 0 || inner.used.take() => return,
-            Node::Leaf(_) if self.surplus == 0 => return,
+            Node::Unloaded(part) if self.surplus_bytes == 0 || part.used.take() => return,
+            Node::Inner(inner) if self.surplus_bytes == 0 || inner.used.take() => return,
+            Node::Leaf(_) if self.surplus_bytes == 0 => return,
             loaded => {
                 let bytes = loaded.bytes();
-                self.surplus = self.surplus.saturating_sub(bytes);
+                self.surplus_bytes = self.surplus_bytes.saturating_sub(bytes);
                 bytes
             }
         };

@@ -8,7 +8,7 @@
 use super::{Change, Key, Lsn, PAGE_BYTES, PageError};
 use std::sync::Arc;
 
-const HEAD: usize = 6;
+const HEADER_BYTES: usize = 6;
 /// Maximum key length in bytes.
 pub const MAX_KEY: usize = u16::MAX as usize;
 
@@ -83,7 +83,7 @@ impl Leaf {
         let (mut rest, mut entries, mut sum, mut last) = (bytes, 0u32, 0u128, None);
         while !rest.is_empty() {
             let len = entry_len(rest).ok_or(PageError::Cut)?;
-            let key = key_of(rest);
+            let key = entry_key(rest);
             if last.is_some_and(|last| last >= key) {
                 return Err(PageError::Order);
             }
@@ -122,24 +122,24 @@ impl Leaf {
     /// Returns the sum of the hashes of all entries. Sums over several pages do not depend on the page boundaries.
     pub fn sum(&self) -> u128 {
         self.sum
-            .unwrap_or_else(|| self.packed().map(hash).fold(0, u128::wrapping_add))
+            .unwrap_or_else(|| self.encoded_entries().map(hash).fold(0, u128::wrapping_add))
     }
 
     /// Iterates over the encoded entries.
-    fn packed(&self) -> impl Iterator<Item = &[u8]> {
+    fn encoded_entries(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.bytes();
         std::iter::from_fn(move || rest.split_off(..entry_len(rest)?))
     }
 
     /// Keys and values in order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.packed()
-            .map(|entry| entry[HEAD..].split_at(key_of(entry).len()))
+        self.encoded_entries()
+            .map(|entry| entry[HEADER_BYTES..].split_at(entry_key(entry).len()))
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         match self.find_slot(key) {
-            Slot::At { start, end } => Some(&self.bytes()[start + HEAD + key.len()..end]),
+            Slot::At { start, end } => Some(&self.bytes()[start + HEADER_BYTES + key.len()..end]),
             Slot::Before(_) => None,
         }
     }
@@ -148,7 +148,7 @@ impl Leaf {
         let bytes = self.bytes();
         let mut at = 0;
         while let Some(len) = entry_len(&bytes[at..]) {
-            match key_of(&bytes[at..]).cmp(key) {
+            match entry_key(&bytes[at..]).cmp(key) {
                 std::cmp::Ordering::Less => at += len,
                 std::cmp::Ordering::Equal => {
                     return Slot::At {
@@ -163,7 +163,7 @@ impl Leaf {
     }
 
     /// Returns the buffer for writing, copying it first if it is a slice of a block.
-    fn own(&mut self) -> &mut Vec<u8> {
+    fn bytes_mut(&mut self) -> &mut Vec<u8> {
         self.sum = None;
         if let Bytes::Part(..) = self.bytes {
             self.bytes = Bytes::Own(self.bytes().to_vec());
@@ -177,21 +177,21 @@ impl Leaf {
     /// Sets a key.
     pub fn put(&mut self, lsn: Lsn, key: &[u8], value: &[u8]) -> Put {
         self.lsn = lsn;
-        let find_slot = self.find_slot(key);
-        let bytes = self.own();
-        let (start, end, old) = match find_slot {
-            Slot::At { start, end } => (start, end, Some(end - start - HEAD - key.len())),
+        let slot = self.find_slot(key);
+        let bytes = self.bytes_mut();
+        let (start, end, old) = match slot {
+            Slot::At { start, end } => (start, end, Some(end - start - HEADER_BYTES - key.len())),
             Slot::Before(at) => (at, at, None),
         };
-        let new = HEAD + key.len() + value.len();
+        let new = HEADER_BYTES + key.len() + value.len();
         let tail = bytes.len() - end;
         let before = old.map_or(0, |_| hash(&bytes[start..end]));
         resize_gap(bytes, start, end, new);
         let entry = &mut bytes[start..start + new];
         entry[..2].copy_from_slice(&(key.len() as u16).to_le_bytes());
-        entry[2..HEAD].copy_from_slice(&(value.len() as u32).to_le_bytes());
-        entry[HEAD..HEAD + key.len()].copy_from_slice(key);
-        entry[HEAD + key.len()..].copy_from_slice(value);
+        entry[2..HEADER_BYTES].copy_from_slice(&(value.len() as u32).to_le_bytes());
+        entry[HEADER_BYTES..HEADER_BYTES + key.len()].copy_from_slice(key);
+        entry[HEADER_BYTES + key.len()..].copy_from_slice(value);
         let sum = hash(entry).wrapping_sub(before);
         self.entries += u32::from(old.is_none());
         Put {
@@ -208,7 +208,7 @@ impl Leaf {
         let mut merged = Merged::default();
         let mut bytes = Vec::with_capacity(self.bytes().len() + 64);
         // The offset of each entry in the new buffer.
-        let mut begins = Vec::with_capacity(self.len() + changes.len());
+        let mut offsets = Vec::with_capacity(self.len() + changes.len());
         let mut rest = self.bytes();
         for change in changes {
             lsn = lsn.max(change.lsn);
@@ -216,9 +216,9 @@ impl Leaf {
             let mut before = 0;
             let mut old = None;
             while let Some(len) = entry_len(&rest[before..]) {
-                match key_of(&rest[before..]).cmp(change.key) {
+                match entry_key(&rest[before..]).cmp(change.key) {
                     std::cmp::Ordering::Less => {
-                        begins.push(bytes.len() + before);
+                        offsets.push(bytes.len() + before);
                         before += len;
                     }
                     std::cmp::Ordering::Equal => {
@@ -233,28 +233,28 @@ impl Leaf {
             if let Some(len) = old {
                 merged.sum = merged.sum.wrapping_sub(hash(&rest[..len]));
                 merged.keys -= 1;
-                merged.content -= (len - HEAD) as i64;
+                merged.content -= (len - HEADER_BYTES) as i64;
                 rest = &rest[len..];
             }
             if let Some(value) = change.value {
                 let begin = bytes.len();
-                begins.push(begin);
+                offsets.push(begin);
                 bytes.extend_from_slice(&(change.key.len() as u16).to_le_bytes());
                 bytes.extend_from_slice(&(value.len() as u32).to_le_bytes());
                 bytes.extend_from_slice(change.key);
                 bytes.extend_from_slice(value);
                 merged.sum = merged.sum.wrapping_add(hash(&bytes[begin..]));
                 merged.keys += 1;
-                merged.content += (bytes.len() - begin - HEAD) as i64;
+                merged.content += (bytes.len() - begin - HEADER_BYTES) as i64;
             }
         }
         let mut at = 0;
         while let Some(len) = entry_len(&rest[at..]) {
-            begins.push(bytes.len() + at);
+            offsets.push(bytes.len() + at);
             at += len;
         }
         bytes.extend_from_slice(rest);
-        merged.pages = split_into_pages(lsn, bytes, &begins);
+        merged.pages = split_into_pages(lsn, bytes, &offsets);
         merged
     }
 
@@ -264,11 +264,11 @@ impl Leaf {
             return None;
         };
         self.lsn = lsn;
-        let bytes = self.own();
-        let lost = hash(&bytes[start..end]);
+        let bytes = self.bytes_mut();
+        let removed_hash = hash(&bytes[start..end]);
         bytes.drain(start..end);
         self.entries -= 1;
-        Some((end - start - HEAD - key.len(), lost))
+        Some((end - start - HEADER_BYTES - key.len(), removed_hash))
     }
 
     /// Splits the page near its middle, or near its end if `at_end` is set. Returns the second page and its first key,
@@ -278,19 +278,19 @@ impl Leaf {
             return None;
         }
         let bytes = self.bytes();
-        let goal = if at_end { bytes.len() } else { bytes.len() / 2 };
+        let split_offset = if at_end { bytes.len() } else { bytes.len() / 2 };
         let (mut at, mut before) = (0, 0u32);
         while let Some(len) = entry_len(&bytes[at..]) {
             let end = at + len;
-            if before > 0 && (end > goal || before + 1 == self.entries) {
+            if before > 0 && (end > split_offset || before + 1 == self.entries) {
                 break;
             }
             at = end;
             before += 1;
         }
-        let key = key_of(&bytes[at..]).to_vec();
+        let key = entry_key(&bytes[at..]).to_vec();
         let second = Leaf::from_bytes(self.lsn, self.entries - before, bytes[at..].to_vec());
-        let bytes = self.own();
+        let bytes = self.bytes_mut();
         bytes.truncate(at);
         bytes.shrink_to_fit();
         self.entries = before;
@@ -301,15 +301,15 @@ impl Leaf {
     pub fn absorb(&mut self, lsn: Lsn, next: &Leaf) {
         self.lsn = lsn;
         self.entries += next.entries;
-        self.own().extend_from_slice(next.bytes());
+        self.bytes_mut().extend_from_slice(next.bytes());
     }
 
     /// Returns the entries within `[low, high)` as a page with the same LSN.
     pub fn clip(&self, low: &[u8], high: Option<&[u8]>) -> Leaf {
         let mut bytes = Vec::new();
         let mut entries = 0;
-        for entry in self.packed() {
-            let key = key_of(entry);
+        for entry in self.encoded_entries() {
+            let key = entry_key(entry);
             if key >= low && high.is_none_or(|high| key < high) {
                 bytes.extend_from_slice(entry);
                 entries += 1;
@@ -328,27 +328,27 @@ impl Leaf {
 }
 
 /// Splits a buffer into pages of about equal size. Only a page with a single entry may exceed the maximum.
-fn split_into_pages(lsn: Lsn, bytes: Vec<u8>, begins: &[usize]) -> Vec<(Key, Leaf)> {
-    if bytes.len() <= PAGE_BYTES || begins.len() < 2 {
-        let low = Key::from(if begins.is_empty() {
+fn split_into_pages(lsn: Lsn, bytes: Vec<u8>, offsets: &[usize]) -> Vec<(Key, Leaf)> {
+    if bytes.len() <= PAGE_BYTES || offsets.len() < 2 {
+        let low = Key::from(if offsets.is_empty() {
             &[][..]
         } else {
-            key_of(&bytes)
+            entry_key(&bytes)
         });
-        return vec![(low, Leaf::from_bytes(lsn, begins.len() as u32, bytes))];
+        return vec![(low, Leaf::from_bytes(lsn, offsets.len() as u32, bytes))];
     }
     // Fill pages to three quarters, to leave room for later entries.
-    let wanted = bytes.len() / (bytes.len() / (PAGE_BYTES * 3 / 4)).max(2);
+    let target_bytes = bytes.len() / (bytes.len() / (PAGE_BYTES * 3 / 4)).max(2);
     let mut pages = Vec::new();
     let mut first = 0;
-    for at in 1..=begins.len() {
-        let end = begins.get(at + 1).copied().unwrap_or(bytes.len());
-        let from = begins[first];
+    for at in 1..=offsets.len() {
+        let end = offsets.get(at + 1).copied().unwrap_or(bytes.len());
+        let from = offsets[first];
         // End the page if the entry at `at` would make it too large, or if there are no more entries.
-        if at == begins.len() || end - from > wanted.min(PAGE_BYTES) {
-            let to = begins.get(at).copied().unwrap_or(bytes.len());
+        if at == offsets.len() || end - from > target_bytes.min(PAGE_BYTES) {
+            let to = offsets.get(at).copied().unwrap_or(bytes.len());
             let part = bytes[from..to].to_vec();
-            let low = Key::from(key_of(&part));
+            let low = Key::from(entry_key(&part));
             pages.push((low, Leaf::from_bytes(lsn, (at - first) as u32, part)));
             first = at;
         }
@@ -378,14 +378,14 @@ fn hash(entry: &[u8]) -> u128 {
 
 /// Returns the length of the first entry, if it is complete.
 fn entry_len(bytes: &[u8]) -> Option<usize> {
-    let head = bytes.get(..HEAD)?;
+    let head = bytes.get(..HEADER_BYTES)?;
     let key = u16::from_le_bytes([head[0], head[1]]) as usize;
     let value = u32::from_le_bytes([head[2], head[3], head[4], head[5]]) as usize;
-    let len = HEAD + key + value;
+    let len = HEADER_BYTES + key + value;
     (bytes.len() >= len).then_some(len)
 }
 
-fn key_of(entry: &[u8]) -> &[u8] {
+fn entry_key(entry: &[u8]) -> &[u8] {
     let len = u16::from_le_bytes([entry[0], entry[1]]) as usize;
-    &entry[HEAD..HEAD + len]
+    &entry[HEADER_BYTES..HEADER_BYTES + len]
 }

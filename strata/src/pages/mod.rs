@@ -65,7 +65,7 @@ pub struct Pages {
     files: Option<Files>,
     absent: Arc<Absent>,
     /// First keys of the unloaded parts that have deferred changes.
-    waits: Vec<Key>,
+    deferred_parts: Vec<Key>,
 }
 
 /// Size counters, updated on every change.
@@ -81,7 +81,7 @@ pub struct Counters {
     /// Number of pages changed since the last capture. `changed_bytes` is their current size.
     pub changed_pages: u64,
     pub changed_bytes: u64,
-    late: DeferredDelta,
+    deferred_delta: DeferredDelta,
 }
 
 /// The change in key count and in key and value bytes that resulted from applying deferred changes.
@@ -130,7 +130,7 @@ impl Default for Pages {
             },
             files: None,
             absent: Arc::default(),
-            waits: Vec::new(),
+            deferred_parts: Vec::new(),
         }
     }
 }
@@ -190,7 +190,7 @@ impl Pages {
 
     /// Returns whether changes are deferred until their parts are loaded. The sizes and the checksum exclude them.
     pub fn has_waiting(&self) -> bool {
-        !self.waits.is_empty()
+        !self.deferred_parts.is_empty()
     }
 
     /// Requests that parts with deferred changes be loaded first.
@@ -198,9 +198,9 @@ impl Pages {
         let Some(files) = &self.files else {
             return;
         };
-        self.waits.sort_unstable();
-        self.waits.dedup();
-        let parts = self.waits.iter().filter_map(|low| {
+        self.deferred_parts.sort_unstable();
+        self.deferred_parts.dedup();
+        let parts = self.deferred_parts.iter().filter_map(|low| {
             let node = tree::unloaded(&self.root, low)?;
             Some(Part(node.clone()))
         });
@@ -210,7 +210,7 @@ impl Pages {
     /// Applies the deferred changes of up to `max_parts` parts, stopping at one that is still being loaded.
     pub fn apply_deferred(&mut self, max_parts: usize) {
         for _ in 0..max_parts {
-            let Some(low) = self.waits.last() else {
+            let Some(low) = self.deferred_parts.last() else {
                 return;
             };
             let node = tree::unloaded(&self.root, low);
@@ -218,20 +218,20 @@ impl Pages {
                 return;
             }
             tree::load(&mut self.root, low, &mut self.counters);
-            self.waits.pop();
+            self.deferred_parts.pop();
         }
     }
 
     /// Applies all deferred changes, loading parts as necessary.
     pub fn apply_all_deferred(&mut self) {
-        for low in std::mem::take(&mut self.waits) {
+        for low in std::mem::take(&mut self.deferred_parts) {
             tree::load(&mut self.root, &low, &mut self.counters);
         }
     }
 
     /// Returns the effect of deferred changes on the number and size of entries since the last call.
     pub fn take_late(&mut self) -> DeferredDelta {
-        std::mem::take(&mut self.counters.late)
+        std::mem::take(&mut self.counters.deferred_delta)
     }
 
     /// Removes a key; returns the length of its value.
@@ -294,18 +294,18 @@ impl Pages {
         pages
     }
 
-    /// Visits pages in order, starting with the one that holds `from`. `wanted` can skip a subtree based on its key
+    /// Visits pages in order, starting with the one that holds `from`. `should_visit` can skip a subtree by its key
     /// range (an end of `None` is unbounded) and highest LSN. Unloaded pages are read but not cached.
     pub fn visit<B>(
         &self,
         from: &[u8],
-        wanted: impl Fn(&[u8], Option<&[u8]>, Lsn) -> bool,
+        should_visit: impl Fn(&[u8], Option<&[u8]>, Lsn) -> bool,
         mut visit: impl FnMut(&Key, Option<&Key>, &Leaf) -> ControlFlow<B>,
     ) -> Option<B> {
         self.walk(
             from,
             false,
-            |range, lsn| wanted(range.low, range.high.map(|high| &**high), lsn),
+            |range, lsn| should_visit(range.low, range.high.map(|high| &**high), lsn),
             |range, _, leaf| visit(range.low, range.high, leaf),
         )
     }
@@ -314,7 +314,7 @@ impl Pages {
         &self,
         from: &[u8],
         keep: bool,
-        wanted: impl Fn(Range<'_>, Lsn) -> bool,
+        should_visit: impl Fn(Range<'_>, Lsn) -> bool,
         mut visit: impl FnMut(Range<'_>, &Arc<Node>, &Leaf) -> ControlFlow<B>,
     ) -> Option<B> {
         let first: Key = Arc::from([]);
@@ -322,6 +322,6 @@ impl Pages {
             low: &first,
             high: None,
         };
-        tree::walk(&self.root, whole, from, keep, &wanted, &mut visit).break_value()
+        tree::walk(&self.root, whole, from, keep, &should_visit, &mut visit).break_value()
     }
 }

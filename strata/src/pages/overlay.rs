@@ -45,16 +45,16 @@ impl Page {
         if ends_by(self.high.as_ref(), low) || ends_by(high, &self.low) {
             return None;
         }
-        let begins = if *self.low < **low { low } else { &self.low };
+        let start = if *self.low < **low { low } else { &self.low };
         let ends = match (self.high.as_ref(), high) {
-            (Some(own), Some(high)) => Some(if *own < *high { own } else { high }),
-            (own, high) => own.or(high),
+            (Some(page_high), Some(high)) => Some(if *page_high < *high { page_high } else { high }),
+            (page_high, high) => page_high.or(high),
         };
-        if *begins == self.low && ends == self.high.as_ref() {
+        if *start == self.low && ends == self.high.as_ref() {
             return Some(self.clone());
         }
-        let part = self.leaf().clip(begins, ends.map(|end| &**end));
-        Some(Page::new(begins.clone(), ends.cloned(), part))
+        let part = self.leaf().clip(start, ends.map(|end| &**end));
+        Some(Page::new(start.clone(), ends.cloned(), part))
     }
 }
 
@@ -125,7 +125,7 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
             clipped = true;
             let next = over.next().expect("peeked");
             let end = next.high.clone();
-            let reaches = end
+            let covers_rest = end
                 .as_ref()
                 .is_none_or(|end| ends_by(page.high.as_ref(), end));
             covered = Some(end.clone());
@@ -133,7 +133,7 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
                 low = end;
             }
             out.push(next);
-            if reaches {
+            if covers_rest {
                 continue 'under;
             }
         }
@@ -234,7 +234,7 @@ impl Pages {
             },
             files: Some(Files::new(source, lsn)),
             absent,
-            waits: Vec::new(),
+            deferred_parts: Vec::new(),
         };
         (pages, parts)
     }

@@ -20,8 +20,8 @@ impl PageSelection<'_> {
     ) -> Result<(), E> {
         match self {
             PageSelection::Since(pages, base) => {
-                let wanted = |_: &_, _: Option<&_>, lsn| base == 0 || lsn > base;
-                let failed = pages.visit(&[], wanted, |low, high, leaf| {
+                let should_visit = |_: &_, _: Option<&_>, lsn| base == 0 || lsn > base;
+                let failed = pages.visit(&[], should_visit, |low, high, leaf| {
                     match visit(low, high, leaf) {
                         Ok(()) => ControlFlow::Continue(()),
                         Err(error) => ControlFlow::Break(error),

@@ -59,11 +59,11 @@ fn a_capture_is_unaffected_by_later_changes() {
     for lsn in 1..5_000 {
         change(&mut rng, lsn, 500, &mut pages, &mut model);
     }
-    let (capture, then, sum) = (pages.clone(), model.clone(), pages.sum());
+    let (capture, captured_model, sum) = (pages.clone(), model.clone(), pages.sum());
     for lsn in 5_000..9_000 {
         change(&mut rng, lsn, 500, &mut pages, &mut model);
     }
-    assert_eq!(content(&capture), then);
+    assert_eq!(content(&capture), captured_model);
     assert_eq!(capture.sum(), sum);
     assert_ne!(pages.sum(), sum);
 }
@@ -94,27 +94,27 @@ fn older_pages_with_different_boundaries_are_clipped() {
     // Both maps get the same history, but one is first filled and emptied so that its page boundaries differ.
     let mut rng = Pcg64Mcg::seed_from_u64(4);
     for round in 0..50 {
-        let (mut one, mut other, mut model) = (Pages::default(), Pages::default(), Model::new());
+        let (mut first_map, mut second_map, mut model) = (Pages::default(), Pages::default(), Model::new());
         for number in 0..400u64 {
-            other.put(0, format!("key{number:05}").as_bytes(), &[0; 150]);
+            second_map.put(0, format!("key{number:05}").as_bytes(), &[0; 150]);
         }
         for number in 0..400u64 {
-            other.remove(0, format!("key{number:05}").as_bytes());
+            second_map.remove(0, format!("key{number:05}").as_bytes());
         }
         for lsn in 1..600 {
-            let mut twin = model.clone();
-            let mut same = rng.clone();
-            change(&mut rng, lsn, 300, &mut one, &mut model);
-            change(&mut same, lsn, 300, &mut other, &mut twin);
+            let mut second_model = model.clone();
+            let mut second_rng = rng.clone();
+            change(&mut rng, lsn, 300, &mut first_map, &mut model);
+            change(&mut second_rng, lsn, 300, &mut second_map, &mut second_model);
         }
-        let base = other.clone();
+        let base = second_map.clone();
         for lsn in 600..600 + round * 10 {
-            change(&mut rng, lsn, 300, &mut one, &mut model);
+            change(&mut rng, lsn, 300, &mut first_map, &mut model);
         }
-        let changed = one.changed_since(599, false);
+        let changed = first_map.changed_since(599, false);
         let built = Pages::build(overlay(changed, base.all())).unwrap();
         assert_eq!(content(&built), model);
-        assert_eq!(built.sum(), one.sum());
+        assert_eq!(built.sum(), first_map.sum());
     }
 }
 

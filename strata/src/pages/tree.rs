@@ -133,7 +133,7 @@ impl Node {
     }
 
     /// Returns whether the node is small enough to merge with a neighbour, its size, and the maximum merged size.
-    fn weight(&self) -> (bool, usize, usize) {
+    fn merge_sizes(&self) -> (bool, usize, usize) {
         match self {
             Node::Leaf(leaf) => {
                 let size = leaf.bytes().len();
@@ -156,13 +156,13 @@ impl Inner {
 
     /// Merges a small child with a neighbour if both fit into one node.
     fn merge_small_child(&mut self, at: usize, lsn: Lsn, counters: &mut Counters) {
-        let (small, size, limit) = self.children[at].node.weight();
+        let (small, size, limit) = self.children[at].node.merge_sizes();
         if !small || self.children.len() < 2 {
             return;
         }
         let first = if at > 0 { at - 1 } else { 0 };
         let other = if at > 0 { first } else { 1 };
-        let (_, other_size, _) = self.children[other].node.weight();
+        let (_, other_size, _) = self.children[other].node.merge_sizes();
         // Lazily loaded parts may be deeper than their neighbours, or not loaded yet.
         let same_kind = matches!(
             (&*self.children[at].node, &*self.children[other].node),
@@ -190,11 +190,12 @@ impl Inner {
     }
 }
 
-/// Loads the node and makes it unique, so that it can be modified. `grown` receives the effect of its deferred changes.
-pub fn own(node: &mut Arc<Node>, grown: impl FnOnce(&Growth)) -> &mut Node {
+/// Loads the node and makes it unique, so that it can be modified. `on_growth` receives the effect of its deferred
+/// changes.
+pub fn own(node: &mut Arc<Node>, on_growth: impl FnOnce(&Growth)) -> &mut Node {
     if let Node::Unloaded(unloaded) = &**node {
         let (loaded, growth) = unloaded.take();
-        grown(&growth);
+        on_growth(&growth);
         *node = loaded;
     }
     Arc::make_mut(node)
@@ -219,7 +220,7 @@ pub fn load(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
             Node::Inner(_) => false,
             Node::Unloaded(_) => true,
         };
-        match own(node, |growth| counters.grow_late(growth)) {
+        match own(node, |growth| counters.grow_deferred(growth)) {
             Node::Inner(inner) if !was_unloaded => {
                 let at = inner.child(key);
                 node = &mut inner.children[at].node;
@@ -232,7 +233,7 @@ pub fn load(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
 /// Copies the nodes on the path to `key` that a capture still holds, so that the next change there copies nothing.
 pub fn unshare(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
     loop {
-        match own(node, |growth| counters.grow_late(growth)) {
+        match own(node, |growth| counters.grow_deferred(growth)) {
             Node::Leaf(_) | Node::Unloaded(_) => return,
             Node::Inner(inner) => {
                 let at = inner.child(key);
@@ -249,7 +250,7 @@ pub fn put(
     value: &[u8],
     counters: &mut Counters,
 ) -> Changed {
-    match own(node, |growth| counters.grow_late(growth)) {
+    match own(node, |growth| counters.grow_deferred(growth)) {
         Node::Unloaded(_) => unreachable!("it was loaded"),
         Node::Leaf(leaf) => {
             counters.touch(leaf);
@@ -303,13 +304,13 @@ pub fn remove(
     key: &[u8],
     counters: &mut Counters,
 ) -> Option<usize> {
-    match own(node, |growth| counters.grow_late(growth)) {
+    match own(node, |growth| counters.grow_deferred(growth)) {
         Node::Unloaded(_) => unreachable!("it was loaded"),
         Node::Leaf(leaf) => {
             counters.touch(leaf);
             let before = leaf.bytes().len();
-            let (old, lost) = leaf.remove(lsn, key)?;
-            counters.sum = counters.sum.wrapping_sub(lost);
+            let (old, removed_hash) = leaf.remove(lsn, key)?;
+            counters.sum = counters.sum.wrapping_sub(removed_hash);
             counters.resize(before, leaf.bytes().len());
             Some(old)
         }
@@ -335,32 +336,32 @@ pub struct Range<'a> {
     pub high: Option<&'a Key>,
 }
 
-/// Visits, in order, the pages whose range ends after `from` and that `wanted` accepts. `wanted` first sees the range
+/// Visits, in order, the pages whose range ends after `from` and that `should_visit` accepts. It first sees the range
 /// and highest LSN of each subtree, so that it can skip it. If `keep` is set, loaded pages stay in memory.
 pub fn walk<B>(
     node: &Arc<Node>,
     range: Range<'_>,
     from: &[u8],
     keep: bool,
-    wanted: &impl Fn(Range<'_>, Lsn) -> bool,
+    should_visit: &impl Fn(Range<'_>, Lsn) -> bool,
     visit: &mut impl FnMut(Range<'_>, &Arc<Node>, &Leaf) -> ControlFlow<B>,
 ) -> ControlFlow<B> {
     match &**node {
-        Node::Leaf(leaf) if wanted(range, leaf.lsn) => visit(range, node, leaf),
+        Node::Leaf(leaf) if should_visit(range, leaf.lsn) => visit(range, node, leaf),
         Node::Leaf(_) => ControlFlow::Continue(()),
-        Node::Unloaded(unloaded) if keep => walk(unloaded.node(), range, from, keep, wanted, visit),
-        Node::Unloaded(unloaded) => walk(&unloaded.read(), range, from, keep, wanted, visit),
+        Node::Unloaded(unloaded) if keep => walk(unloaded.node(), range, from, keep, should_visit, visit),
+        Node::Unloaded(unloaded) => walk(&unloaded.read(), range, from, keep, should_visit, visit),
         Node::Inner(inner) => {
             for (at, child) in inner.children.iter().enumerate() {
                 let next = inner.children.get(at + 1);
-                let below = Range {
+                let child_range = Range {
                     low: &child.low,
                     high: next.map(|next| &next.low).or(range.high),
                 };
-                if below.high.is_some_and(|high| **high <= *from) || !wanted(below, child.lsn) {
+                if child_range.high.is_some_and(|high| **high <= *from) || !should_visit(child_range, child.lsn) {
                     continue;
                 }
-                walk(&child.node, below, from, keep, wanted, visit)?;
+                walk(&child.node, child_range, from, keep, should_visit, visit)?;
             }
             ControlFlow::Continue(())
         }

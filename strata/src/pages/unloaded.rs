@@ -83,7 +83,7 @@ impl Drop for Stored {
 pub struct Unloaded {
     stored: Arc<Stored>,
     /// Deferred changes, sorted by key.
-    waiting: Vec<Waiting>,
+    deferred: Vec<DeferredChange>,
     /// LSN of the last capture, passed to [`changed`].
     captured: Lsn,
     /// The subtree with the deferred changes applied.
@@ -92,7 +92,7 @@ pub struct Unloaded {
 }
 
 #[derive(Clone, Debug)]
-struct Waiting {
+struct DeferredChange {
     key: Box<[u8]>,
     value: Option<Box<[u8]>>,
     lsn: Lsn,
@@ -118,7 +118,7 @@ impl Unloaded {
         };
         Self {
             stored: Arc::new(stored),
-            waiting: Vec::new(),
+            deferred: Vec::new(),
             captured: 0,
             changed: OnceLock::new(),
             used: Used::default(),
@@ -127,10 +127,10 @@ impl Unloaded {
 
     fn changed(&self) -> &(Arc<Node>, Growth) {
         self.changed.get_or_init(|| {
-            let changes = self.waiting.iter().map(|waiting| Change {
-                key: &waiting.key,
-                value: waiting.value.as_deref(),
-                lsn: waiting.lsn,
+            let changes = self.deferred.iter().map(|deferred| Change {
+                key: &deferred.key,
+                value: deferred.value.as_deref(),
+                lsn: deferred.lsn,
             });
             let changes: Vec<Change<'_>> = changes.collect();
             let node = self.stored.node().clone();
@@ -141,7 +141,7 @@ impl Unloaded {
     /// Returns the current subtree, loading it if necessary.
     pub fn node(&self) -> &Arc<Node> {
         self.used.set();
-        if self.waiting.is_empty() {
+        if self.deferred.is_empty() {
             self.stored.node()
         } else {
             &self.changed().0
@@ -150,8 +150,8 @@ impl Unloaded {
 
     /// Like [`Self::node`], for a single use: the subtree is not necessarily kept in memory.
     pub fn read(&self) -> Arc<Node> {
-        let stays = self.is_loaded() || self.has_waiting() || self.stored.source.keeps_all();
-        if stays {
+        let should_cache = self.is_loaded() || self.has_waiting() || self.stored.source.keeps_all();
+        if should_cache {
             self.node().clone()
         } else {
             self.stored.read()
@@ -160,7 +160,7 @@ impl Unloaded {
 
     /// Returns the subtree that replaces this placeholder, and the effect of the deferred changes on its size.
     pub fn take(&self) -> (Arc<Node>, Growth) {
-        if self.waiting.is_empty() {
+        if self.deferred.is_empty() {
             (self.stored.node().clone(), Growth::default())
         } else {
             self.changed().clone()
@@ -172,7 +172,7 @@ impl Unloaded {
     }
 
     pub fn has_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.deferred.is_empty()
     }
 
     /// Returns whether the background loader has yet to load this part.
@@ -190,14 +190,14 @@ impl Unloaded {
 
     /// Defers changes. They must be sorted by key and newer than those already deferred.
     pub fn wait(&mut self, changes: &[Change<'_>], captured: Lsn) {
-        let changes = changes.iter().map(|change| Waiting {
+        let changes = changes.iter().map(|change| DeferredChange {
             key: change.key.into(),
             value: change.value.map(Box::from),
             lsn: change.lsn,
         });
-        self.waiting.extend(changes);
-        self.waiting.sort_by(|a, b| a.key.cmp(&b.key));
-        self.waiting.dedup_by(|later, retained| {
+        self.deferred.extend(changes);
+        self.deferred.sort_by(|a, b| a.key.cmp(&b.key));
+        self.deferred.dedup_by(|later, retained| {
             let same = later.key == retained.key;
             if same {
                 std::mem::swap(later, retained);

@@ -11,9 +11,9 @@ impl Raft {
         self.tick_suspicion();
         // A sole voter need not wait for an election timeout. It must still wait out any lease, because the last leader
         // may have led a larger cluster.
-        let alone = self.members().has_quorum(|id| id == self.config.id);
-        let waits = self.ticks_since_election < self.randomized_timeout() && !alone;
-        if waits || self.is_bound_by_lease() || self.receiving.installing.is_some() {
+        let is_sole_voter = self.members().has_quorum(|id| id == self.config.id);
+        let timer_running = self.ticks_since_election < self.randomized_timeout() && !is_sole_voter;
+        if timer_running || self.is_bound_by_lease() || self.receiving.installing.is_some() {
             return Ok(());
         }
         if !self.configs.may_campaign(self.config.id, self.log.commit) {
@@ -64,7 +64,7 @@ impl Raft {
                 self.send_when_durable(peer, message);
             }
         }
-        let own = Message::VoteReply {
+        let own_vote = Message::VoteReply {
             term,
             pre,
             granted: true,
@@ -72,7 +72,7 @@ impl Raft {
         if pre {
             self.receive_vote_reply(self.config.id, term, true, true)
         } else {
-            self.send_when_durable(self.config.id, own);
+            self.send_when_durable(self.config.id, own_vote);
             Ok(())
         }
     }
@@ -102,8 +102,8 @@ impl Raft {
         // Entries from earlier terms commit only together with one from this term (Raft, 5.4.2). A cluster's first
         // entry is its membership, so the servers' static configuration is irrelevant afterwards. If the cluster has no
         // ID yet, the same membership is appended again with one.
-        let unnamed = self.members().cluster.is_none() && self.config.cluster.is_some();
-        if self.log.last() == 0 || unnamed {
+        let needs_cluster_id = self.members().cluster.is_none() && self.config.cluster.is_some();
+        if self.log.last() == 0 || needs_cluster_id {
             let members = Membership {
                 cluster: self.members().cluster.or(self.config.cluster),
                 ..self.members().clone()
@@ -244,11 +244,11 @@ impl Raft {
             self.send(from, Message::VoteReply { term, pre, granted });
             return;
         }
-        let bound = !transfer && self.is_bound_by_lease();
+        let lease_blocks_vote = !transfer && self.is_bound_by_lease();
         let votes_twice = planted(Bug::SecondVoteInHaste) && self.leaderless.is_some();
-        let unbound = votes_twice || self.vote.is_none_or(|vote| vote == from);
-        let free = unbound && self.leader.is_none() && !bound;
-        let granted = free && up_to_date;
+        let vote_available = votes_twice || self.vote.is_none_or(|vote| vote == from);
+        let may_vote = vote_available && self.leader.is_none() && !lease_blocks_vote;
+        let granted = may_vote && up_to_date;
         if granted {
             self.vote = Some(from);
             self.hard_state_changed = true;
@@ -300,10 +300,10 @@ impl Raft {
         }
     }
 
-    /// Returns whether this leader and the followers that satisfy `holds` form a quorum.
-    pub(super) fn has_quorum_with(&self, holds: impl Fn(&Progress) -> bool) -> bool {
+    /// Returns whether this leader and the followers that satisfy `predicate` form a quorum.
+    pub(super) fn has_quorum_with(&self, predicate: impl Fn(&Progress) -> bool) -> bool {
         self.members()
-            .has_quorum(|id| id == self.config.id || self.progress.get(&id).is_some_and(&holds))
+            .has_quorum(|id| id == self.config.id || self.progress.get(&id).is_some_and(&predicate))
     }
 
     /// Steps down if a majority has not responded, so that clients stop waiting for this leader and another can be

@@ -29,13 +29,13 @@ impl Raft {
         self.check_committed_entries(from, (prev_index, prev_term), &entries)?;
         if prev_index < self.log.commit {
             // Committed entries match the leader's log, so skip them.
-            let known = (self.log.commit - prev_index).min(entries.len() as u64);
-            entries.drain(..known as usize);
-            if known == 0 || entries.is_empty() {
+            let committed_count = (self.log.commit - prev_index).min(entries.len() as u64);
+            entries.drain(..committed_count as usize);
+            if committed_count == 0 || entries.is_empty() {
                 self.acknowledge(from, self.log.commit, commit);
                 return Ok(());
             }
-            prev_index += known;
+            prev_index += committed_count;
         } else if self.log.term(prev_index) != Some(prev_term)
             && !(planted(Bug::UnknownTermMatches) && self.log.term(prev_index).is_none())
         {
@@ -83,13 +83,13 @@ impl Raft {
             if index > self.log.commit {
                 break;
             }
-            let Some(own) = self.log.term(index) else {
+            let Some(local_term) = self.log.term(index) else {
                 continue;
             };
-            // The term before the first entry of a log may be unknown; it is 0 then.
-            if own != term && own != 0 && term != 0 {
+            // The term of the entry before a log's first one may be unknown, which is represented as 0.
+            if local_term != term && local_term != 0 && term != 0 {
                 return Err(InvariantViolation(format!(
-                    "{from} is the leader of term {} and sent entry {index} of term {term}, committed here in term {own}",
+                    "{from} is the leader of term {} and sent entry {index} of term {term}, committed here in term {local_term}",
                     self.term
                 )));
             }

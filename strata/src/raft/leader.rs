@@ -32,7 +32,7 @@ impl Raft {
     }
 
     pub(super) fn broadcast_heartbeat(&mut self) {
-        self.note_round();
+        self.start_lease_round();
         let round = self.reads.round();
         for (&peer, follower) in &self.progress {
             let commit = commit_within(self.log.commit, follower.matched);
@@ -187,17 +187,17 @@ impl Raft {
                     _ => {}
                 }
                 // Skip all entries from terms that the follower does not have, since they cannot match.
-                let agree = self
+                let possible_match = self
                     .log
                     .last_not_after(last.min(at.saturating_sub(1)), term);
                 if at <= follower.matched {
                     // The follower lost entries that it had acknowledged, which is possible with sync policies other
                     // than `always`. Lowering the match index is safe; keeping it would repeat the same request
                     // forever.
-                    follower.matched = follower.matched.min(agree);
+                    follower.matched = follower.matched.min(possible_match);
                 }
                 follower.probe();
-                follower.next = (agree + 1).max(follower.matched + 1);
+                follower.next = (possible_match + 1).max(follower.matched + 1);
                 self.send_entries(from);
             }
         }
@@ -240,9 +240,9 @@ impl Raft {
             members.voters.append(&mut members.learners);
             index = index.max(members.agreed(stored));
         }
-        let of_this_term = self.log.term(index) == Some(self.term)
+        let is_current_term = self.log.term(index) == Some(self.term)
             || InternalBug::EarlierTermCommitted.is_planted();
-        if index > self.log.commit && of_this_term {
+        if index > self.log.commit && is_current_term {
             self.commit_to(index);
             self.admit_waiting_reads();
             // This includes removed servers, so that they learn of their removal.

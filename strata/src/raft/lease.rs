@@ -73,7 +73,7 @@ impl Raft {
     }
 
     /// Starts a new round for the heartbeats about to be sent, so that their responses can extend the lease.
-    pub(super) fn note_round(&mut self) {
+    pub(super) fn start_lease_round(&mut self) {
         if let Some(duration_ms) = self.config.lease_ms {
             self.reads.next_round();
             self.lease

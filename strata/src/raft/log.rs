@@ -22,7 +22,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// `base` is the index and term before the first of `entries`; all of them are durable.
+    /// Creates a log of durable entries. `base` is the index and term of the entry before the first one.
     pub fn new(
         base: (Index, Term),
         entries: Vec<Entry>,
@@ -165,7 +165,7 @@ impl Log {
     /// match there.
     pub fn last_not_after(&self, last: Index, term: Term) -> Index {
         let mut index = last.min(self.last());
-        while index > self.base_index && self.term(index).is_some_and(|own| own > term) {
+        while index > self.base_index && self.term(index).is_some_and(|entry_term| entry_term > term) {
             index -= 1;
         }
         index

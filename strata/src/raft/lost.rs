@@ -18,15 +18,15 @@ const REQUEST_RETRY_HEARTBEATS: u32 = 4;
 /// The transfer number of a snapshot request that does not respond to an offer.
 pub(super) const NOT_OFFERED: u64 = 0;
 
-/// Sorts after every key of a state.
-const END: &[u8] = &[u8::MAX];
+/// A sentinel that sorts after every key in the state machine.
+const END_KEY: &[u8] = &[u8::MAX];
 
 #[derive(Clone, Debug)]
 pub(super) struct Lost {
     /// The index that the state or its checkpoint had reached. Only a later snapshot is accepted.
     reached: Index,
     /// Heartbeats since the last snapshot traffic.
-    idle: u32,
+    idle_heartbeats: u32,
     /// The unreadable key range of the checkpoint, if known.
     range: Option<(Key, Option<Key>)>,
 }
@@ -34,9 +34,9 @@ pub(super) struct Lost {
 impl Lost {
     /// Returns the intact ranges of the checkpoint at `index`, in the form sent to the leader, or `None` if it cannot
     /// serve as a base.
-    pub(super) fn has(&self, index: Index) -> Option<Vec<(Vec<u8>, Index)>> {
+    pub(super) fn intact_ranges(&self, index: Index) -> Option<Vec<(Vec<u8>, Index)>> {
         let (low, high) = self.range.as_ref()?;
-        let high = high.as_ref().map_or(END, |high| high);
+        let high = high.as_ref().map_or(END_KEY, |high| high);
         let before = (!low.is_empty()).then(|| (low.to_vec(), index));
         Some(before.into_iter().chain([(high.to_vec(), 0)]).collect())
     }
@@ -49,7 +49,7 @@ impl Raft {
         let reached = self.log.applied.saturating_sub(1).max(self.snapshot.index);
         self.lost = Some(Lost {
             reached,
-            idle: REQUEST_RETRY_HEARTBEATS,
+            idle_heartbeats: REQUEST_RETRY_HEARTBEATS,
             range,
         });
         self.ready.apply.clear();
@@ -65,21 +65,21 @@ impl Raft {
     }
 
     /// Records that a snapshot is arriving, so it need not be requested.
-    pub(super) fn note_snapshot_progress(&mut self) {
+    pub(super) fn record_snapshot_progress(&mut self) {
         if let Some(lost) = &mut self.lost {
-            lost.idle = 0;
+            lost.idle_heartbeats = 0;
         }
     }
 
     /// Requests a snapshot if the state is lost and none is arriving. Called on every heartbeat.
     pub(super) fn request_snapshot(&mut self, leader: ServerId) {
-        let waits = self.receiving.is_complete();
-        let Some(lost) = self.lost.as_mut().filter(|_| !waits) else {
+        let has_full_snapshot = self.receiving.is_complete();
+        let Some(lost) = self.lost.as_mut().filter(|_| !has_full_snapshot) else {
             return;
         };
-        lost.idle += 1;
-        if lost.idle >= REQUEST_RETRY_HEARTBEATS {
-            lost.idle = 0;
+        lost.idle_heartbeats += 1;
+        if lost.idle_heartbeats >= REQUEST_RETRY_HEARTBEATS {
+            lost.idle_heartbeats = 0;
             let want = TransferResult::Want {
                 base: lost.reached,
                 have: Vec::new(),

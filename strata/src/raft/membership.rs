@@ -30,20 +30,20 @@ impl Membership {
         sets.into_iter().flatten().copied().collect()
     }
 
-    /// Returns whether the servers that satisfy `yes` are a majority of each set of voters.
-    pub fn has_quorum(&self, yes: impl Fn(ServerId) -> bool) -> bool {
+    /// Returns whether the servers that satisfy `predicate` are a majority of each set of voters.
+    pub fn has_quorum(&self, predicate: impl Fn(ServerId) -> bool) -> bool {
         self.sets()
-            .all(|set| set.iter().filter(|&&id| yes(id)).count() > set.len() / 2)
+            .all(|set| set.iter().filter(|&&id| predicate(id)).count() > set.len() / 2)
     }
 
-    /// The highest number that a majority of each set of voters has reached.
+    /// Returns the highest value, such as a match index, that a majority of each set of voters has reached.
     pub fn agreed(&self, reached: impl Fn(ServerId) -> u64) -> u64 {
-        let of_set = |set: &BTreeSet<ServerId>| {
+        let majority_value = |set: &BTreeSet<ServerId>| {
             let mut numbers: Vec<u64> = set.iter().map(|&id| reached(id)).collect();
             numbers.sort_unstable_by(|a, b| b.cmp(a));
             numbers.get(set.len() / 2).copied().unwrap_or(0)
         };
-        self.sets().map(of_set).min().unwrap_or(0)
+        self.sets().map(majority_value).min().unwrap_or(0)
     }
 
     /// Returns the sets that must each have a majority. Without voters there is never a quorum.
@@ -72,8 +72,8 @@ impl Membership {
             outgoing: BTreeSet::new(),
             ..self.clone()
         };
-        let left = next.all_servers();
-        next.addresses.retain(|id, _| left.contains(id));
+        let remaining = next.all_servers();
+        next.addresses.retain(|id, _| remaining.contains(id));
         next
     }
 
@@ -163,8 +163,8 @@ impl Configs {
     /// Returns the members of the committed membership and of all later ones. A removed server receives entries until
     /// its removal is committed.
     pub fn recipients(&self, commit: Index) -> BTreeSet<ServerId> {
-        let concerned = self.since(commit);
-        concerned.flat_map(Membership::all_servers).collect()
+        let memberships = self.since(commit);
+        memberships.flat_map(Membership::all_servers).collect()
     }
 
     /// Returns whether a server may campaign: it is a voter, or was one before a change that may not be committed yet.
@@ -177,8 +177,8 @@ impl Configs {
     /// Returns the membership in effect at `index` and all later ones.
     fn since(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let begin = self.list.iter().rposition(|(since, _)| *since <= index);
-        let concerned = self.list.iter().skip(begin.unwrap_or(0));
-        concerned.map(|(_, members)| members)
+        let memberships = self.list.iter().skip(begin.unwrap_or(0));
+        memberships.map(|(_, members)| members)
     }
 }
 
@@ -201,7 +201,7 @@ mod tests {
     #[test]
     fn a_joint_quorum_is_a_majority_of_both_sets() {
         let members = joint(&[3, 4, 5], &[1, 2, 3]);
-        let quorum = |yes: &[u64]| members.has_quorum(|id| yes.contains(&id.0));
+        let quorum = |acks: &[u64]| members.has_quorum(|id| acks.contains(&id.0));
         assert!(quorum(&[1, 3, 4]));
         assert!(quorum(&[1, 2, 4, 5]));
         assert!(!quorum(&[1, 2, 3]), "only one of the new voters");
@@ -251,31 +251,31 @@ mod tests {
             (0, ids(&[1, 2, 3]))
         );
         assert_eq!(joint.addresses.len(), 2);
-        let done = joint.leaving();
-        assert_eq!(done.voters, ids(&[1, 3, 4]));
+        let final_members = joint.leaving();
+        assert_eq!(final_members.voters, ids(&[1, 3, 4]));
         assert_eq!(
-            done.addresses.keys().copied().collect::<BTreeSet<_>>(),
+            final_members.addresses.keys().copied().collect::<BTreeSet<_>>(),
             ids(&[4])
         );
     }
 
     #[test]
     fn truncation_reverts_a_membership_and_a_snapshot_replaces_older_ones() {
-        let of = |count: u64| Membership::from_voters((1..=count).map(ServerId));
-        let mut configs = Configs::new(0, of(1));
-        configs.push(3, of(2));
-        configs.push(7, of(3));
+        let with_voters = |count: u64| Membership::from_voters((1..=count).map(ServerId));
+        let mut configs = Configs::new(0, with_voters(1));
+        configs.push(3, with_voters(2));
+        configs.push(7, with_voters(3));
         assert_eq!(
             (configs.at(2), configs.at(3), configs.at(9)),
-            (&of(1), &of(2), &of(3))
+            (&with_voters(1), &with_voters(2), &with_voters(3))
         );
         configs.truncate(7);
-        assert_eq!((configs.current(), configs.index()), (&of(2), 3));
-        configs.push(8, of(4));
-        configs.restore(5, of(5), 8);
-        assert_eq!((configs.at(7), configs.at(8)), (&of(5), &of(4)));
-        configs.restore(9, of(6), 9);
-        assert_eq!((configs.current(), configs.index()), (&of(6), 9));
+        assert_eq!((configs.current(), configs.index()), (&with_voters(2), 3));
+        configs.push(8, with_voters(4));
+        configs.restore(5, with_voters(5), 8);
+        assert_eq!((configs.at(7), configs.at(8)), (&with_voters(5), &with_voters(4)));
+        configs.restore(9, with_voters(6), 9);
+        assert_eq!((configs.current(), configs.index()), (&with_voters(6), 9));
     }
 
     #[test]

@@ -181,7 +181,7 @@ pub struct Raft {
     leaderless: Option<suspicion::Leaderless>,
     /// A pre-vote request that was ignored because the leader still seemed alive.
     deferred_vote_request: Option<(ServerId, Message)>,
-    wait: timeout::ElectionTimeout,
+    election_timer: timeout::ElectionTimeout,
     rng: Pcg64Mcg,
     votes: BTreeMap<ServerId, bool>,
 
@@ -238,7 +238,7 @@ impl Raft {
             silences: timeout::Silences::default(),
             leaderless: Some(suspicion::Leaderless::UNKNOWN),
             deferred_vote_request: None,
-            wait: timeout::ElectionTimeout::Adaptive(0),
+            election_timer: timeout::ElectionTimeout::Adaptive(0),
             rng,
             votes: BTreeMap::new(),
             progress: BTreeMap::new(),
@@ -301,12 +301,12 @@ impl Raft {
         self.log.last()
     }
 
-    /// The term of an entry that is still kept; for invariants in simulation.
+    /// Returns the term of a retained entry. The simulation uses it to check invariants.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term(index)
     }
 
-    /// Entries from `from` to `to` that are still kept, as many as fit into `max_bytes` but at least one.
+    /// Returns the retained entries from `from` to `to`: as many as fit into `max_bytes`, but at least one.
     pub fn entries(&self, from: Index, to: Index, max_bytes: usize) -> Vec<Entry> {
         self.log.read(from, to, max_bytes)
     }
@@ -349,7 +349,7 @@ impl Raft {
         self.configs.recipients(self.log.commit)
     }
 
-    /// Changes whenever the membership does.
+    /// Returns a counter that changes whenever the membership does.
     pub fn members_version(&self) -> u64 {
         self.configs.version
     }
@@ -378,7 +378,7 @@ impl Raft {
     /// Processes a message. Messages may be lost, duplicated or delayed.
     pub fn receive(&mut self, from: ServerId, message: Message) -> Result<(), InvariantViolation> {
         let is_vote_request = matches!(message, Message::VoteRequest { .. });
-        if !message.is_leader_only() && !is_vote_request && !self.belongs(from) {
+        if !message.is_leader_only() && !is_vote_request && !self.is_known_server(from) {
             return Ok(());
         }
         if let Some(term) = message.term()
@@ -524,13 +524,13 @@ impl Raft {
 
     /// Collects the state changes since the last batch into a new batch.
     fn flush_batch(&mut self) {
-        let promises = self
+        let has_waiting_messages = self
             .awaiting_storage
             .back()
             .is_some_and(|(sequence, ..)| *sequence == self.next_sequence);
-        let writes =
+        let has_writes =
             self.hard_state_changed || !self.unsaved.is_empty() || self.unsaved_mark.is_some();
-        if !writes && !promises {
+        if !has_writes && !has_waiting_messages {
             return;
         }
         let entries = std::mem::take(&mut self.unsaved);
@@ -546,7 +546,7 @@ impl Raft {
         self.ready.store = Some(Batch {
             sequence: self.next_sequence,
             mark,
-            hard_state: writes.then_some(hard_state),
+            hard_state: has_writes.then_some(hard_state),
             entries,
         });
         self.hard_state_changed = false;
@@ -575,7 +575,7 @@ impl Raft {
         recipients.filter(move |&member| member != id)
     }
 
-    fn belongs(&self, id: ServerId) -> bool {
+    fn is_known_server(&self, id: ServerId) -> bool {
         id == self.config.id
             || self.members().contains(id)
             || self.progress.contains_key(&id)

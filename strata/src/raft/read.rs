@@ -11,20 +11,20 @@ use crate::types::{Index, ServerId};
 #[derive(Clone, Debug, Default)]
 pub struct Reads {
     /// The most recently started round.
-    begun: u64,
+    latest_round: u64,
     /// Reads waiting for a round to be confirmed, as (requester, read ID, index, round).
     waiting: Vec<(ServerId, u64, Index, u64)>,
     /// Reads that came before this term's first commit.
-    early: Vec<(ServerId, u64)>,
+    before_first_commit: Vec<(ServerId, u64)>,
 }
 
 impl Reads {
     pub fn round(&self) -> u64 {
-        self.begun
+        self.latest_round
     }
 
     pub fn next_round(&mut self) {
-        self.begun += 1;
+        self.latest_round += 1;
     }
 }
 
@@ -52,7 +52,7 @@ impl Raft {
         if self.log.term(self.log.commit) != Some(self.term) && !planted(Bug::ReadBeforeFirstCommit)
         {
             // A leader does not know the latest commit index until it has committed an entry in its own term.
-            self.reads.early.push((from, id));
+            self.reads.before_first_commit.push((from, id));
             return;
         }
         if self.holds_lease() || planted(Bug::ReadWithoutRound) {
@@ -63,8 +63,8 @@ impl Raft {
             .reads
             .waiting
             .iter()
-            .any(|&(.., round)| round == self.reads.begun);
-        let round = self.reads.begun + 1;
+            .any(|&(.., round)| round == self.reads.latest_round);
+        let round = self.reads.latest_round + 1;
         self.reads.waiting.push((from, id, self.log.commit, round));
         if !in_progress {
             self.begin_round();
@@ -80,7 +80,7 @@ impl Raft {
     }
 
     pub(super) fn admit_waiting_reads(&mut self) {
-        for (from, id) in std::mem::take(&mut self.reads.early) {
+        for (from, id) in std::mem::take(&mut self.reads.before_first_commit) {
             self.receive_read_index(from, id);
         }
     }
@@ -98,7 +98,7 @@ impl Raft {
     pub(super) fn confirm_reads(&mut self) {
         let confirmed = self.members().agreed(|id| {
             if id == self.config.id {
-                return self.reads.begun;
+                return self.reads.latest_round;
             }
             self.progress.get(&id).map_or(0, |follower| follower.round)
         });
@@ -109,7 +109,7 @@ impl Raft {
         for (from, id, index, _) in ready {
             self.admit_read(from, id, index);
         }
-        let next = self.reads.begun + 1;
+        let next = self.reads.latest_round + 1;
         let in_progress = self.reads.waiting.iter().any(|&(.., round)| round < next);
         if !in_progress && self.reads.waiting.iter().any(|&(.., round)| round == next) {
             self.begin_round();

@@ -90,7 +90,7 @@ pub struct SnapshotFlow {
     base: Index,
     have: Vec<(Vec<u8>, Index)>,
     /// Whether the follower has accepted the offer.
-    wanted: bool,
+    accepted: bool,
     /// The key at which reading continues, or `None` once everything has been read.
     next: Option<Vec<u8>>,
     reading: bool,
@@ -100,7 +100,7 @@ pub struct SnapshotFlow {
     inflight: VecDeque<(Option<Vec<u8>>, usize)>,
     /// Whether sending has already been rewound to `reached`. It is rewound only once for each loss.
     rewound: bool,
-    idle: u32,
+    idle_heartbeats: u32,
 }
 
 impl SnapshotFlow {
@@ -112,7 +112,7 @@ impl SnapshotFlow {
             self.meta.as_ref().map(|meta| meta.index),
             self.base,
             self.inflight.len(),
-            self.idle
+            self.idle_heartbeats
         )
     }
 
@@ -132,9 +132,9 @@ pub struct Receiving {
     /// Key ranges already received, in order, each as its end key and the index of its state.
     have: Vec<(Vec<u8>, Index)>,
     /// The key up to which chunks of the current transfer have arrived in order.
-    taken: Vec<u8>,
+    received_key: Vec<u8>,
     /// The snapshot's checksum, set once all chunks have arrived.
-    whole: Option<StateChecksum>,
+    final_checksum: Option<StateChecksum>,
     /// Set after a delta snapshot failed verification, so that a full one is requested.
     needs_full_snapshot: bool,
     /// Set when the complete snapshot is staged and about to replace the state.
@@ -154,11 +154,11 @@ impl Receiving {
 
     /// Returns whether a snapshot has arrived completely but is not installed yet.
     pub fn is_complete(&self) -> bool {
-        self.whole.is_some() || self.installing.is_some()
+        self.final_checksum.is_some() || self.installing.is_some()
     }
 
     /// Records that the state at `target` has been received up to `key`.
-    fn reach(&mut self, key: &[u8], target: Index) {
+    fn record_received(&mut self, key: &[u8], target: Index) {
         self.have.retain(|(end, _)| end.as_slice() > key);
         self.have.insert(0, (key.to_vec(), target));
         self.have.truncate(MAX_HAVE);
@@ -211,7 +211,7 @@ impl Raft {
             .snapshot_to(to)
             .filter(|transfer| transfer.meta.is_none())?;
         transfer.meta = Some(meta);
-        transfer.idle = 0;
+        transfer.idle_heartbeats = 0;
         let number = transfer.number;
         self.send_offer(to);
         Some(number)
@@ -253,15 +253,15 @@ impl Raft {
             let Some(transfer) = self.snapshot_to(peer) else {
                 continue;
             };
-            transfer.idle += 1;
-            let idle = transfer.idle;
+            transfer.idle_heartbeats += 1;
+            let idle_heartbeats = transfer.idle_heartbeats;
             if planted(Bug::OfferNeverRepeated) {
                 continue;
             }
-            if idle.is_multiple_of(OFFER_RETRY_HEARTBEATS) {
+            if idle_heartbeats.is_multiple_of(OFFER_RETRY_HEARTBEATS) {
                 self.send_offer(peer);
             }
-            if idle >= ABANDON_HEARTBEATS {
+            if idle_heartbeats >= ABANDON_HEARTBEATS {
                 self.end_snapshot(peer);
             }
         }
@@ -291,7 +291,7 @@ impl Raft {
         let Some(next) = transfer.next.clone() else {
             return;
         };
-        if !transfer.wanted || transfer.reading || transfer.inflight_bytes() >= limits.window_bytes
+        if !transfer.accepted || transfer.reading || transfer.inflight_bytes() >= limits.window_bytes
         {
             return;
         }
@@ -396,25 +396,25 @@ impl Raft {
                 }
                 // Detect a duplicated response. A response to a repeated offer only comes after the transfer has been
                 // idle.
-                let repeated = transfer.wanted
-                    && transfer.idle < OFFER_RETRY_HEARTBEATS
+                let is_duplicate = transfer.accepted
+                    && transfer.idle_heartbeats < OFFER_RETRY_HEARTBEATS
                     && (transfer.base, &transfer.reached) == (base, &reached);
-                if !repeated {
+                if !is_duplicate {
                     resent = transfer.inflight_bytes();
                     transfer.inflight.clear();
-                    transfer.wanted = true;
+                    transfer.accepted = true;
                     transfer.base = base;
                     transfer.have = have;
                     transfer.next = Some(reached.clone());
                     transfer.reached = reached;
                     transfer.rewound = resent > 0;
-                    transfer.idle = 0;
+                    transfer.idle_heartbeats = 0;
                 }
             }
             TransferResult::Reached { key: None } => {
                 transfer.inflight.clear();
                 transfer.next = None;
-                transfer.idle = 0;
+                transfer.idle_heartbeats = 0;
             }
             TransferResult::Reached { key: Some(key) } => {
                 let known = transfer
@@ -425,8 +425,8 @@ impl Raft {
                     transfer.inflight.drain(..=at);
                     transfer.reached = key;
                     transfer.rewound = false;
-                    transfer.idle = 0;
-                } else if key == transfer.reached && !transfer.rewound && transfer.wanted {
+                    transfer.idle_heartbeats = 0;
+                } else if key == transfer.reached && !transfer.rewound && transfer.accepted {
                     // A chunk was lost. Every later chunk triggers this response, so rewind only once.
                     resent = transfer.inflight_bytes();
                     transfer.inflight.clear();
@@ -472,7 +472,7 @@ impl Raft {
             self.send_have_when_durable(from, transfer);
             return;
         }
-        self.note_snapshot_progress();
+        self.record_snapshot_progress();
         let receiving = &mut self.receiving;
         if receiving.is_complete() {
             self.reply_transfer(from, transfer, TransferResult::Reached { key: None });
@@ -480,24 +480,24 @@ impl Raft {
         }
         let index = self.snapshot.index;
         // The usable ranges of the checkpoint, or `None` if it cannot serve as a base.
-        let has = match &self.lost {
-            Some(lost) => lost.has(index),
+        let intact_ranges = match &self.lost {
+            Some(lost) => lost.intact_ranges(index),
             None => Some(Vec::new()),
         };
-        let has =
-            has.filter(|_| delta && lineage == self.lineage && !receiving.needs_full_snapshot);
-        let base = has.as_ref().map_or(0, |_| index);
-        let is_other = receiving.base != base || receiving.lineage != lineage;
-        if is_other || receiving.have.iter().any(|(_, at)| *at > meta.index) {
+        let intact_ranges =
+            intact_ranges.filter(|_| delta && lineage == self.lineage && !receiving.needs_full_snapshot);
+        let base = intact_ranges.as_ref().map_or(0, |_| index);
+        let base_changed = receiving.base != base || receiving.lineage != lineage;
+        if base_changed || receiving.have.iter().any(|(_, at)| *at > meta.index) {
             // The data received so far has a different base or is newer than this leader's snapshot.
             receiving.have.clear();
         }
         receiving.base = base;
         receiving.lineage = lineage;
         if receiving.have.is_empty() {
-            receiving.have = has.unwrap_or_default();
+            receiving.have = intact_ranges.unwrap_or_default();
         }
-        receiving.taken = received_up_to(&receiving.have, meta.index);
+        receiving.received_key = received_up_to(&receiving.have, meta.index);
         receiving.current = Some((from, transfer, meta));
         let have = receiving.have.clone();
         self.reply_transfer(from, transfer, TransferResult::Want { base, have });
@@ -519,7 +519,7 @@ impl Raft {
         if (*leader, *number, receiving.base) != (from, transfer, base) || receiving.is_complete() {
             return;
         }
-        if start != receiving.taken {
+        if start != receiving.received_key {
             // The chunk is a duplicate, or an earlier one is missing.
             let key = Some(received_up_to(&receiving.have, meta.index));
             self.reply_transfer(from, transfer, TransferResult::Reached { key });
@@ -532,10 +532,10 @@ impl Raft {
             data,
         };
         match reached {
-            Some(reached) => receiving.taken = reached,
-            None => receiving.whole = Some(root),
+            Some(reached) => receiving.received_key = reached,
+            None => receiving.final_checksum = Some(root),
         }
-        self.note_snapshot_progress();
+        self.record_snapshot_progress();
         self.ready.stage.push(chunk);
     }
 
@@ -551,9 +551,9 @@ impl Raft {
         let is_needed = self.needs_snapshot(meta.index);
         let receiving = &mut self.receiving;
         match &reached {
-            Some(key) => receiving.reach(key, target),
+            Some(key) => receiving.record_received(key, target),
             None => {
-                if let Some(root) = receiving.whole
+                if let Some(root) = receiving.final_checksum
                     && is_needed
                 {
                     receiving.installing = Some((meta, root));
@@ -585,8 +585,8 @@ impl Raft {
 
     /// Abandons an incoming snapshot because the leader has returned to log replication.
     pub(super) fn stop_receiving(&mut self) {
-        let is_needless = self.receiving.installing.is_none() && self.lost.is_none();
-        if is_needless && self.receiving.current.is_some() {
+        let can_abandon = self.receiving.installing.is_none() && self.lost.is_none();
+        if can_abandon && self.receiving.current.is_some() {
             self.receiving = Receiving::default();
         }
     }
@@ -599,11 +599,11 @@ impl Raft {
         let stale = InternalBug::StaleSnapshotInstalled.is_planted() && self.lost.is_none();
         if meta.index > self.log.commit || stale {
             self.unsaved.retain(|entry| entry.index > meta.index);
-            let keeps = self.log.term(meta.index) == Some(meta.term);
+            let log_matches = self.log.term(meta.index) == Some(meta.term);
             self.log.restore(meta.index, meta.term);
             self.configs
                 .restore(meta.index, meta.members.clone(), self.log.last());
-            if !keeps {
+            if !log_matches {
                 self.unsaved.clear();
             }
             let unsaved = self.unsaved.first();

@@ -41,10 +41,10 @@ impl Raft {
         if self.role != Role::Follower || self.leader != Some(server) {
             return Ok(());
         }
-        let early = self.deferred_vote_request.take();
+        let deferred_request = self.deferred_vote_request.take();
         self.become_follower(None);
         self.start_fast_failover(Some(server));
-        if let Some((from, request)) = early {
+        if let Some((from, request)) = deferred_request {
             self.receive_vote_request(from, &request);
         }
         self.campaign_in_turn(Some(server))
@@ -53,8 +53,8 @@ impl Raft {
     /// Reports that `server` accepts connections, for the first time or after a crash. If there was no majority, there
     /// may be one now. An existing leader is not disturbed, because its followers reject the pre-vote.
     pub fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
-        let waits = matches!(self.role, Role::Follower | Role::PreCandidate);
-        let Some(leaderless) = self.leaderless.filter(|_| waits && self.leader.is_none()) else {
+        let can_campaign = matches!(self.role, Role::Follower | Role::PreCandidate);
+        let Some(leaderless) = self.leaderless.filter(|_| can_campaign && self.leader.is_none()) else {
             return Ok(());
         };
         self.start_fast_failover(leaderless.crashed.filter(|crashed| *crashed != server));
@@ -74,18 +74,18 @@ impl Raft {
         });
     }
 
-    fn campaign_in_turn(&mut self, without: Option<ServerId>) -> Result<(), InvariantViolation> {
+    fn campaign_in_turn(&mut self, excluded: Option<ServerId>) -> Result<(), InvariantViolation> {
         self.ticks_since_election = 0;
         let voters = self.members().voters.iter();
-        let before = voters.filter(|id| **id < self.config.id && Some(**id) != without);
+        let lower_ids = voters.filter(|id| **id < self.config.id && Some(**id) != excluded);
         // The server with the lowest ID needs a tick to start, and some time to win.
-        match before.count() as u32 {
+        match lower_ids.count() as u32 {
             0 => {
-                self.wait = ElectionTimeout::Ticks(0);
+                self.election_timer = ElectionTimeout::Ticks(0);
                 self.tick_election()
             }
-            before => {
-                self.wait = ElectionTimeout::Ticks(before + 1);
+            lower_ids => {
+                self.election_timer = ElectionTimeout::Ticks(lower_ids + 1);
                 Ok(())
             }
         }

@@ -18,10 +18,10 @@ pub(super) enum ElectionTimeout {
     Adaptive(u64),
 }
 
-/// The longest times between two messages of one leader, in ticks.
+/// Tracks the longest gaps ("silences") between consecutive messages from one leader, in ticks.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Silences {
-    now: u32,
+    current_silence: u32,
     previous_window: u32,
     current_window: u32,
     /// Ticks since the current window began.
@@ -30,7 +30,7 @@ pub(super) struct Silences {
 
 impl Silences {
     pub fn tick(&mut self) {
-        self.now = self.now.saturating_add(1);
+        self.current_silence = self.current_silence.saturating_add(1);
         self.ticks += 1;
         if self.ticks >= WINDOW_TICKS {
             (self.previous_window, self.current_window, self.ticks) = (self.current_window, 0, 0);
@@ -39,13 +39,13 @@ impl Silences {
 
     /// Records a message from the leader.
     pub fn record_leader_contact(&mut self) {
-        self.current_window = self.current_window.max(self.now);
-        self.now = 0;
+        self.current_window = self.current_window.max(self.current_silence);
+        self.current_silence = 0;
     }
 
     /// Discards the current silence after a leader change, which says nothing about a healthy leader's timing.
     pub fn forget(&mut self) {
-        self.now = 0;
+        self.current_silence = 0;
     }
 
     fn longest(&self) -> u32 {
@@ -56,31 +56,31 @@ impl Silences {
 impl Raft {
     /// Returns the ticks of silence after which the leader is considered lost.
     pub(super) fn election_timeout(&self) -> u32 {
-        let seen = self.silences.longest().saturating_mul(SILENCE_FACTOR);
-        seen.max(self.config.patience_ticks)
+        let scaled_silence = self.silences.longest().saturating_mul(SILENCE_FACTOR);
+        scaled_silence.max(self.config.patience_ticks)
             .min(self.config.election_ticks)
             .max(1)
     }
 
     /// Returns the ticks of silence after which this server starts an election.
     pub(super) fn randomized_timeout(&self) -> u32 {
-        match self.wait {
+        match self.election_timer {
             ElectionTimeout::Ticks(ticks) => ticks,
-            ElectionTimeout::Adaptive(drawn) => {
+            ElectionTimeout::Adaptive(jitter) => {
                 let election_timeout = self.election_timeout();
-                election_timeout + (drawn % u64::from(election_timeout)) as u32
+                election_timeout + (jitter % u64::from(election_timeout)) as u32
             }
         }
     }
 
     pub(super) fn reset_election_timer(&mut self) {
         self.ticks_since_election = 0;
-        self.wait = match (self.fast_retry_ticks(), self.role) {
+        self.election_timer = match (self.fast_retry_ticks(), self.role) {
             (Some(fast_retry_ticks), _) => ElectionTimeout::Ticks(fast_retry_ticks),
             // Candidates use the full timeout, because votes are written to disk however fast the network is.
             (None, Role::Candidate) => {
-                let usual = self.config.election_ticks.max(1);
-                ElectionTimeout::Ticks(usual + (self.rng.next_u64() % u64::from(usual)) as u32)
+                let base_ticks = self.config.election_ticks.max(1);
+                ElectionTimeout::Ticks(base_ticks + (self.rng.next_u64() % u64::from(base_ticks)) as u32)
             }
             (None, _) => ElectionTimeout::Adaptive(self.rng.next_u64()),
         };

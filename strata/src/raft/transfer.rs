@@ -57,15 +57,15 @@ impl Raft {
     /// Returns whether this server is the leader and `id` could take over immediately: it is caught up, and no transfer
     /// or membership change is in progress.
     pub fn could_lead(&self, id: ServerId) -> bool {
-        let is_quiet =
+        let no_change_pending =
             self.transfer.is_none() && self.pending.is_none() && !self.members().is_joint();
-        let keeps_up = self.progress.get(&id).is_some_and(|follower| {
+        let is_caught_up = self.progress.get(&id).is_some_and(|follower| {
             follower.is_responsive()
                 && matches!(follower.flow, Flow::Replicate { .. })
                 && follower.snapshot_flow.is_none()
                 && follower.matched >= self.log.commit
         });
-        self.role == Role::Leader && id != self.config.id && is_quiet && keeps_up
+        self.role == Role::Leader && id != self.config.id && no_change_pending && is_caught_up
     }
 
     /// Returns the responsive voter with the longest log.
@@ -136,9 +136,9 @@ impl Raft {
         from: ServerId,
         term: Term,
     ) -> Result<(), InvariantViolation> {
-        let follows = self.role == Role::Follower && self.leader == Some(from);
-        let stands = self.members().is_voter(self.config.id) && self.installing().is_none();
-        if term == self.term && follows && stands {
+        let is_from_leader = self.role == Role::Follower && self.leader == Some(from);
+        let can_campaign = self.members().is_voter(self.config.id) && self.installing().is_none();
+        if term == self.term && is_from_leader && can_campaign {
             self.become_candidate(true)
         } else {
             Ok(())

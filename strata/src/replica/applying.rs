@@ -27,7 +27,7 @@ impl Replica {
                 .apply_entry(entry.index, entry.kind, &entry.data);
             match outcome.map_err(|error| InvariantViolation(error.to_string()))? {
                 EntryOutcome::Nothing => {}
-                EntryOutcome::Members => self.members.left = true,
+                EntryOutcome::Members => self.members.membership_applied = true,
                 EntryOutcome::Command(command, applied) => {
                     self.command_applied(entry.index, command, applied)
                 }
@@ -61,7 +61,7 @@ impl Replica {
         for entry in &entries {
             self.checkpointing.count(entry.data.len() as u64);
         }
-        self.members.left |= summary.members;
+        self.members.membership_applied |= summary.members;
         for op in &summary.channels {
             self.channel_applied(op);
         }

@@ -54,15 +54,15 @@ pub struct Archiving {
     /// Start of the contiguous archived log that ends before `next`.
     begin: Index,
     /// The last entry that can be restored.
-    reached: Index,
+    restorable_index: Index,
     /// The range of entries that were never archived, until a checkpoint records the gap.
     missing: Option<(Index, Index)>,
-    /// Samples of the applied index and the local time until which it was not exceeded, newest last.
+    /// Pairs of an applied index and the last local time at which it was current, newest last.
     samples: VecDeque<(Index, u64)>,
     /// The cluster ID, as reported by the first shard.
     pub cluster: Option<ClusterId>,
     /// The first checkpoint after which the archived log has no gaps, or 0 if there is none yet.
-    whole_from: Index,
+    gapless_from: Index,
     snapshots: Snapshots,
     status: ArchiveStatus,
 }
@@ -104,7 +104,7 @@ impl Archiving {
     }
 
     /// Records a sample of the applied index.
-    fn note(&mut self, applied: Index, now_ms: u64) {
+    fn record(&mut self, applied: Index, now_ms: u64) {
         let mut newest = self.samples.iter_mut().rev();
         match (newest.next(), newest.next()) {
             (Some((index, until)), _) if *index == applied => *until = now_ms,
@@ -135,31 +135,31 @@ impl Archiving {
         (newest.0 > index).then(|| known.map_or(0, |(_, until)| *until))
     }
 
-    /// Drops the samples before the last one that satisfies `is_past`.
-    fn forget(&mut self, is_past: impl Fn(&(Index, u64)) -> bool) {
-        while self.samples.get(1).is_some_and(&is_past) {
+    /// Drops the samples before the last one that satisfies `is_expired`.
+    fn forget(&mut self, is_expired: impl Fn(&(Index, u64)) -> bool) {
+        while self.samples.get(1).is_some_and(&is_expired) {
             self.samples.pop_front();
         }
     }
 
     /// Recomputes the last index that can be restored from the archive.
     fn update_restorable(&mut self) {
-        let joined = self.tip + 1 >= self.begin && self.tip > 0;
-        let end = if joined { self.next - 1 } else { 0 };
-        self.reached = self.reached.max(self.tip).max(end);
-        let reached = self.reached;
-        self.forget(|(applied, _)| *applied <= reached);
+        let is_contiguous = self.tip + 1 >= self.begin && self.tip > 0;
+        let end = if is_contiguous { self.next - 1 } else { 0 };
+        self.restorable_index = self.restorable_index.max(self.tip).max(end);
+        let restorable_index = self.restorable_index;
+        self.forget(|(applied, _)| *applied <= restorable_index);
     }
 
     fn open(&mut self, position: Position, applied: Index) {
         self.stage = Some(Stage::Open);
         self.tip = position.tip;
-        self.reached = position.end.0;
+        self.restorable_index = position.end.0;
         self.next = position.end.0 + 1;
         self.begin = self.tip + 1;
         self.log = LaneState::default();
         self.checkpoints = LaneState::default();
-        self.whole_from = position.tip;
+        self.gapless_from = position.tip;
         if position.tip == 0 {
             // The first checkpoint holds everything before it.
             (self.next, self.begin) = (applied + 1, applied + 1);
@@ -167,9 +167,9 @@ impl Archiving {
     }
 
     /// Records an archived checkpoint at `index`, which closes any earlier gap in the log.
-    fn closed_by(&mut self, index: Index) {
-        if self.whole_from == 0 && index + 1 >= self.begin {
-            self.whole_from = index;
+    fn close_gap_at(&mut self, index: Index) {
+        if self.gapless_from == 0 && index + 1 >= self.begin {
+            self.gapless_from = index;
         }
         self.missing = self.missing.filter(|(_, last)| *last > index);
     }
@@ -194,7 +194,7 @@ impl Archiving {
 
 /// Returns whether this server's log can be a continuation of the archived log that ends at `end`. `known` is the local
 /// term of that entry, or 0 or `None` if it is unknown, for example because it was compacted.
-fn agree(end: (Index, Term), known: Option<Term>, first: Index) -> bool {
+fn continues_archive(end: (Index, Term), known: Option<Term>, first: Index) -> bool {
     match known {
         Some(term) if term > 0 => term == end.1,
         _ => end.0 < first,
@@ -208,15 +208,15 @@ impl Replica {
             return;
         };
         let applied = self.machine.applied();
-        self.archiving.note(applied, self.now_ms);
+        self.archiving.record(applied, self.now_ms);
         let cut = self.machine.cut();
-        self.archiving.snapshots.note(cut, self.now_ms);
+        self.archiving.snapshots.record(cut, self.now_ms);
         let (term, commit) = (self.raft.term(), self.raft.commit());
-        let leads = self.raft.role() == Role::Leader && self.raft.term_at(commit) == Some(term);
-        if !leads {
+        let is_leader = self.raft.role() == Role::Leader && self.raft.term_at(commit) == Some(term);
+        if !is_leader {
             self.archiving.stage = None;
-            let spared = self.now_ms.saturating_sub(FOLLOWER_RETENTION_MS);
-            self.archiving.forget(|(_, until)| *until < spared);
+            let retention_start_ms = self.now_ms.saturating_sub(FOLLOWER_RETENTION_MS);
+            self.archiving.forget(|(_, until)| *until < retention_start_ms);
             return;
         }
         let Some(claim) = self.claim() else {
@@ -229,7 +229,7 @@ impl Replica {
         }
         match self.archiving.stage {
             Some(Stage::Opening) if self.archiving.checkpoints.may_begin(self.now_ms) => {
-                self.order(claim, ArchiveWork::Open);
+                self.submit(claim, ArchiveWork::Open);
             }
             Some(Stage::Open) => {
                 self.archive_log(claim, applied, settings);
@@ -239,11 +239,11 @@ impl Replica {
                 let Archiving {
                     snapshots,
                     next,
-                    whole_from,
+                    gapless_from,
                     ..
                 } = &mut self.archiving;
                 if self.config.shard.is_some()
-                    && snapshots.should_request(*next, *whole_from, self.now_ms)
+                    && snapshots.should_request(*next, *gapless_from, self.now_ms)
                 {
                     let after = self.machine.cut().snapshot;
                     self.effects.push(super::Effect::BeginSnapshot { after });
@@ -259,8 +259,8 @@ impl Replica {
             Some(shard) if shard != ShardId(0) => self.archiving.cluster?,
             _ => {
                 let cluster = self.members.cluster?;
-                let named = self.raft.members_at(self.machine.applied()).cluster;
-                Some(cluster).filter(|_| named == Some(cluster))?
+                let applied_cluster = self.raft.members_at(self.machine.applied()).cluster;
+                Some(cluster).filter(|_| applied_cluster == Some(cluster))?
             }
         };
         Some(Claim {
@@ -271,15 +271,15 @@ impl Replica {
         })
     }
 
-    fn order(&mut self, claim: Claim, work: ArchiveWork) {
+    fn submit(&mut self, claim: Claim, work: ArchiveWork) {
         self.archiving.lane_state(work.lane()).in_progress = true;
-        let order = Box::new(ArchiveRequest { claim, work });
-        self.effects.push(super::Effect::Archive(order));
+        let request = Box::new(ArchiveRequest { claim, work });
+        self.effects.push(super::Effect::Archive(request));
     }
 
     fn archive_log(&mut self, claim: Claim, applied: Index, settings: ArchiveTrigger) {
         let archiving = &mut self.archiving;
-        if archiving.snapshots.waits(archiving.next) && archiving.log.failures == 0 {
+        if archiving.snapshots.has_unarchived(archiving.next) && archiving.log.failures == 0 {
             archiving.log.due_ms = self.now_ms;
         }
         if archiving.next > applied || !archiving.log.may_begin(self.now_ms) {
@@ -297,12 +297,12 @@ impl Replica {
                 archiving.status.gaps += u64::from(archiving.missing.is_none());
                 archiving.missing = Some((before, gap.1));
                 (archiving.next, archiving.begin) = (applied + 1, applied + 1);
-                archiving.whole_from = 0;
+                archiving.gapless_from = 0;
                 archiving.checkpoints.due_ms = self.now_ms;
                 if archiving.tip >= applied {
                     // An archived checkpoint already covers the gap, and there may be no more writes to trigger
                     // another.
-                    archiving.closed_by(archiving.tip);
+                    archiving.close_gap_at(archiving.tip);
                     archiving.clear_failures(applied);
                 }
                 return;
@@ -319,14 +319,14 @@ impl Replica {
         } else {
             self.now_ms + settings.every_ms
         };
-        self.order(claim, ArchiveWork::Log { entries, snapshot });
+        self.submit(claim, ArchiveWork::Log { entries, snapshot });
     }
 
     fn archive_checkpoint(&mut self, claim: Claim, applied: Index, settings: ArchiveTrigger) {
         let archiving = &self.archiving;
         // A checkpoint before the start of the archived log would not connect to it.
-        let closes = applied + 1 >= archiving.begin;
-        if !archiving.checkpoints.may_begin(self.now_ms) || applied <= archiving.tip || !closes {
+        let connects_to_log = applied + 1 >= archiving.begin;
+        if !archiving.checkpoints.may_begin(self.now_ms) || applied <= archiving.tip || !connects_to_log {
             return;
         }
         if self.machine.has_waiting() {
@@ -338,7 +338,7 @@ impl Replica {
         self.archiving.checkpoints.due_ms = self.now_ms + settings.checkpoint_every_ms;
         let missing = self.archiving.missing;
         let capture = Box::new(self.machine.capture());
-        self.order(
+        self.submit(
             claim,
             ArchiveWork::Checkpoint {
                 meta,
@@ -369,22 +369,22 @@ impl Replica {
             }
             ArchiveOutcome::Superseded(why) => return archiving.stop(why),
             ArchiveOutcome::Opened(position) => {
-                let (end, its_term) = position.end;
+                let (end, end_term) = position.end;
                 // If the archive ends with an entry that this cluster does not have, it belongs to a different history.
-                if !agree(
+                if !continues_archive(
                     position.end,
                     self.raft.term_at(end),
                     self.raft.first_index(),
                 ) {
                     return archiving.stop(format!(
-                        "the archive holds entry {end} of term {its_term}, which this cluster does not have"
+                        "the archive holds entry {end} of term {end_term}, which this cluster does not have"
                     ));
                 }
                 archiving.open(position, self.machine.applied());
             }
             ArchiveOutcome::Logged { first, last, bytes } => {
                 archiving.next = archiving.next.max(last + 1);
-                archiving.snapshots.archived(first, archiving.whole_from);
+                archiving.snapshots.archived(first, archiving.gapless_from);
                 archiving.status.log_bytes += bytes;
             }
             ArchiveOutcome::Checkpointed {
@@ -393,7 +393,7 @@ impl Replica {
                 page_bytes,
             } => {
                 archiving.tip = archiving.tip.max(index);
-                archiving.closed_by(index);
+                archiving.close_gap_at(index);
                 let status = &mut archiving.status;
                 status.checkpoints += 1;
                 status.checkpoint_bytes += bytes;
@@ -410,7 +410,7 @@ impl Replica {
             return index;
         };
         let archiving = &self.archiving;
-        let done = match archiving.stage {
+        let archived_index = match archiving.stage {
             Some(Stage::Open) => archiving.next - 1,
             // This server may become the leader and have to continue the archive.
             None => archiving
@@ -420,8 +420,8 @@ impl Replica {
             Some(Stage::Opening) => 0,
             Some(Stage::Stopped) => index,
         };
-        let within = self.raft.lowest_within(index, settings.backlog_bytes);
-        done.max(within).min(index)
+        let backlog_limit = self.raft.lowest_within(index, settings.backlog_bytes);
+        archived_index.max(backlog_limit).min(index)
     }
 
     pub(super) fn archive_status(&self) -> ArchiveStatus {
@@ -442,10 +442,10 @@ impl Replica {
             ..archiving.status.clone()
         };
         if archiving.stage.is_some() {
-            status.index = archiving.reached;
+            status.index = archiving.restorable_index;
             status.checkpoint = archiving.tip;
-            status.lag_entries = self.machine.applied().saturating_sub(archiving.reached);
-            let since = archiving.since(archiving.reached);
+            status.lag_entries = self.machine.applied().saturating_sub(archiving.restorable_index);
+            let since = archiving.since(archiving.restorable_index);
             status.lag_ms = since.map_or(0, |since| self.now_ms.saturating_sub(since));
             status.missing = archiving.missing;
         }
@@ -472,11 +472,11 @@ mod tests {
 
     #[test]
     fn an_archive_continues_only_from_an_entry_of_this_log() {
-        assert!(agree((61, 7), Some(7), 40));
-        assert!(!agree((61, 7), Some(8), 40), "another entry is there");
-        assert!(!agree((61, 7), None, 40), "the log ends before");
+        assert!(continues_archive((61, 7), Some(7), 40));
+        assert!(!continues_archive((61, 7), Some(8), 40), "another entry is there");
+        assert!(!continues_archive((61, 7), None, 40), "the log ends before");
         // The log starts right after that entry, or later.
-        assert!(agree((61, 7), Some(0), 62) && agree((61, 7), None, 80));
-        assert!(agree((0, 0), Some(0), 1), "nothing is archived");
+        assert!(continues_archive((61, 7), Some(0), 62) && continues_archive((61, 7), None, 80));
+        assert!(continues_archive((0, 0), Some(0), 1), "nothing is archived");
     }
 }

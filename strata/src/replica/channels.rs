@@ -28,7 +28,7 @@ pub struct Channels {
     /// For each other shard, the last message it is known to have taken and the newest global snapshot it had passed by
     /// then.
     taken: BTreeMap<ShardId, (u64, u64)>,
-    forgot_ms: u64,
+    last_removal_ms: u64,
     snapshot: Snapshot,
 }
 
@@ -36,10 +36,10 @@ pub struct Channels {
 #[derive(Default)]
 struct Snapshot {
     /// The newest snapshot that was announced to all shards on this server.
-    ordered: u64,
-    /// The last snapshot that was proposed. `again_ms` is when the proposal may be repeated.
+    announced: u64,
+    /// The last snapshot that was proposed. `retry_at_ms` is when the proposal may be repeated.
     proposed: u64,
-    again_ms: u64,
+    retry_at_ms: u64,
 }
 
 /// The messages offered to one shard.
@@ -61,11 +61,11 @@ impl Replica {
         let waiting: Vec<_> = self.machine.outbox().collect();
         for (shard, first, last) in waiting {
             let offered = self.channels.offered.entry(shard).or_default();
-            let waits = offered.first == first;
-            if !waits || self.now_ms >= offered.since_ms + REOFFER_MS {
+            let no_progress = offered.first == first;
+            if !no_progress || self.now_ms >= offered.since_ms + REOFFER_MS {
                 offered.since_ms = self.now_ms;
                 offered.first = first;
-                if waits {
+                if no_progress {
                     offered.last = 0;
                 }
             }
@@ -139,7 +139,7 @@ impl Replica {
     /// Proposes to remove delivered messages from the outbox.
     pub(super) fn forget_taken(&mut self) -> Result<(), InvariantViolation> {
         if self.raft.role() != Role::Leader
-            || self.now_ms < self.channels.forgot_ms + FORGET_EVERY_MS
+            || self.now_ms < self.channels.last_removal_ms + FORGET_EVERY_MS
         {
             return Ok(());
         }
@@ -151,7 +151,7 @@ impl Replica {
                 taken = offered.map(|offered| (offered.last, 0));
             }
             if let Some((up_to, snapshot)) = taken.filter(|(up_to, _)| *up_to >= first) {
-                self.channels.forgot_ms = self.now_ms;
+                self.channels.last_removal_ms = self.now_ms;
                 let snapshot = if planted(Bug::ForgottenBeforeSnapshot) {
                     0
                 } else {
@@ -167,31 +167,31 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn order_snapshot(&mut self, number: u64) -> Result<(), InvariantViolation> {
+    pub(super) fn request_snapshot_marker(&mut self, number: u64) -> Result<(), InvariantViolation> {
         let snapshot = &mut self.channels.snapshot;
-        snapshot.ordered = number.max(snapshot.ordered);
-        self.pass_snapshot()
+        snapshot.announced = number.max(snapshot.announced);
+        self.propose_snapshot_marker()
     }
 
     /// Proposes the marker for the newest requested global snapshot, unless the log already has it.
-    pub(super) fn pass_snapshot(&mut self) -> Result<(), InvariantViolation> {
+    pub(super) fn propose_snapshot_marker(&mut self) -> Result<(), InvariantViolation> {
         let now_ms = self.now_ms;
         let snapshot = &mut self.channels.snapshot;
-        let number = snapshot.ordered;
-        let in_progress = snapshot.proposed == number && now_ms < snapshot.again_ms;
+        let number = snapshot.announced;
+        let in_progress = snapshot.proposed == number && now_ms < snapshot.retry_at_ms;
         if number <= self.machine.cut().snapshot || self.raft.role() != Role::Leader || in_progress
         {
             return Ok(());
         }
-        (snapshot.proposed, snapshot.again_ms) = (number, now_ms + REOFFER_MS);
+        (snapshot.proposed, snapshot.retry_at_ms) = (number, now_ms + REOFFER_MS);
         self.propose_channel(ChannelOp::Snapshot(number))
     }
 
     /// Announces a global snapshot that arrived through this shard's log to the other shards on this server.
     pub(super) fn announce_snapshot(&mut self) {
         let passed = self.machine.cut().snapshot;
-        if self.config.shard.is_some() && passed > self.channels.snapshot.ordered {
-            self.channels.snapshot.ordered = passed;
+        if self.config.shard.is_some() && passed > self.channels.snapshot.announced {
+            self.channels.snapshot.announced = passed;
             self.effects.push(Effect::Snapshot(passed));
         }
     }

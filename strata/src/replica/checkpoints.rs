@@ -19,7 +19,7 @@ pub struct CheckpointState {
     /// Whether a checkpoint is being written.
     pub writing: bool,
     /// Whether a checkpoint was requested, manually or in order to compact the log.
-    pub wanted: bool,
+    pub requested: bool,
     /// Whether a complete snapshot is being verified and committed.
     installing: bool,
     last_index: Index,
@@ -70,7 +70,7 @@ impl CheckpointState {
         self.writing || self.installing || !self.held.is_empty()
     }
 
-    fn began(&mut self, index: Index, now_ms: u64) {
+    fn record_start(&mut self, index: Index, now_ms: u64) {
         (self.last_index, self.last_ms, self.since_capture) = (index, now_ms, 0);
     }
 
@@ -98,7 +98,7 @@ impl Replica {
         let checkpointing = &self.checkpointing;
         // Regardless of the triggers, the log must not grow to the point where writes are rejected.
         let behind = self.checkpoints_fall_behind() || self.memory_wants_checkpoint();
-        let due = checkpointing.wanted
+        let due = checkpointing.requested
             || behind
             || reached(trigger.entries, applied - checkpointing.last_index)
             || reached(trigger.bytes, checkpointing.since_capture)
@@ -123,7 +123,7 @@ impl Replica {
             (counters.bytes, counters.changed_bytes)
         };
         let may_wait =
-            !self.checkpointing.wanted && !behind && !self.checkpointing.chain.is_empty();
+            !self.checkpointing.requested && !behind && !self.checkpointing.chain.is_empty();
         if may_wait && !self.is_worth_writing(state, changed) {
             // The checkpoint would cost more than it saves. Let the log grow until it outweighs the changed pages.
             if !std::mem::replace(&mut self.checkpointing.deferring, true) {
@@ -157,10 +157,10 @@ impl Replica {
             // A part loaded for the capture is corrupt. The next step deals with it.
             return;
         }
-        self.checkpointing.wanted = false;
+        self.checkpointing.requested = false;
         self.checkpointing.deferring = false;
         self.checkpointing.writing = true;
-        self.checkpointing.began(applied, self.now_ms);
+        self.checkpointing.record_start(applied, self.now_ms);
         self.checkpointing.checkpoint.bytes_changed += changed;
         self.machine.mark_captured();
         if planted(Bug::TruncateBeforeManifest) {
@@ -229,7 +229,7 @@ impl Replica {
             return;
         }
         if self.machine.applied() > self.checkpointing.checkpoint.index {
-            self.checkpointing.wanted |= self.machine.counters().changed_bytes <= worth;
+            self.checkpointing.requested |= self.machine.counters().changed_bytes <= worth;
         } else {
             self.compact_log_to_newest_checkpoint();
         }
@@ -278,8 +278,8 @@ impl Replica {
         match transfers.iter().map(|(_, index)| *index).min() {
             // A snapshot in transit is useful only together with the log after it.
             Some(in_progress) if in_progress < policy => {
-                let within = self.raft.lowest_within(policy, self.config.pinned_bytes);
-                in_progress.max(within).min(policy)
+                let pinned_limit = self.raft.lowest_within(policy, self.config.pinned_bytes);
+                in_progress.max(pinned_limit).min(policy)
             }
             _ => policy,
         }
@@ -370,7 +370,7 @@ impl Replica {
                 self.machine = machine;
             }
             self.lost = None;
-            self.checkpointing.began(meta.index, self.now_ms);
+            self.checkpointing.record_start(meta.index, self.now_ms);
             self.checkpointing.backlog = 0;
             self.respond_to_writes_in_snapshot()?;
         }

@@ -21,7 +21,7 @@ pub struct Config {
     pub ack: Ack,
     /// This replica's shard, or `None` if there is only one.
     pub shard: Option<ShardId>,
-    /// `None`: nothing is archived.
+    /// When to write to the archive, or `None` if archiving is disabled.
     pub archive: Option<ArchiveTrigger>,
     /// Maximum bytes of state to keep in memory, or `None` for no limit.
     pub memory: Option<u64>,

@@ -87,11 +87,11 @@ impl Replica {
             self.spread.in_progress = self.raft.transfer(spread::TICKET, None).is_ok();
         }
         let (now_ms, is_receiving) = (self.now_ms, self.raft.is_receiving());
-        let leads = self.raft.leader().is_some();
+        let has_leader = self.raft.leader().is_some();
         let Some(lost) = &mut self.lost else {
             return Ok(());
         };
-        if is_receiving || !leads {
+        if is_receiving || !has_leader {
             lost.since_ms = now_ms;
         }
         if now_ms.saturating_sub(lost.since_ms) < SNAPSHOT_TIMEOUT_MS {

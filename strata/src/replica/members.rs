@@ -28,7 +28,7 @@ pub struct Members {
     reported: BTreeSet<ServerId>,
     reported_version: u64,
     /// Set when a membership was applied, which makes removals final.
-    pub left: bool,
+    pub membership_applied: bool,
     /// The cluster ID, once it is committed.
     pub cluster: Option<ClusterId>,
 }
@@ -40,11 +40,11 @@ impl Replica {
         request: Admin,
         timeout_ms: u64,
     ) -> Result<(), InvariantViolation> {
-        let begun = match request {
+        let started = match request {
             Admin::Change(change) => self.raft.change(ticket, change)?,
             Admin::Transfer(to) => self.raft.transfer(ticket, to).map(|_| ()),
         };
-        match begun {
+        match started {
             Ok(()) => {
                 let deadline_ms = self.now_ms + timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
                 self.members.deadlines.insert(ticket, deadline_ms);
@@ -109,12 +109,12 @@ impl Replica {
 
     pub(super) fn expire_admin(&mut self) {
         let now_ms = self.now_ms;
-        let late: Vec<_> = self
+        let expired: Vec<_> = self
             .members
             .deadlines
             .extract_if(.., |_, deadline_ms| *deadline_ms <= now_ms)
             .collect();
-        for (ticket, _) in late {
+        for (ticket, _) in expired {
             let message = "timed out, but the operation continues; check `members` in the status";
             self.fail(ticket, "timeout", false, message);
         }
@@ -124,10 +124,10 @@ impl Replica {
     pub(super) fn report_peers(&mut self) {
         let version = self.raft.members_version();
         let reported = std::mem::replace(&mut self.members.reported_version, version) == version;
-        if reported && !self.members.left {
+        if reported && !self.members.membership_applied {
             return;
         }
-        self.members.left = false;
+        self.members.membership_applied = false;
         let cluster = self.raft.members_at(self.raft.commit()).cluster;
         if let Some(name) = cluster.filter(|_| cluster != self.members.cluster) {
             self.members.cluster = cluster;

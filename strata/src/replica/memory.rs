@@ -33,8 +33,8 @@ impl Replica {
     pub(super) fn memory_wants_checkpoint(&self) -> bool {
         let changed = self.machine.counters().changed_bytes;
         self.config.memory.is_some_and(|memory| {
-            let is_crowded = self.machine.bytes_in_memory() > memory + memory / 2;
-            changed > memory / 2 || (is_crowded && changed > memory / 64)
+            let is_far_over_limit = self.machine.bytes_in_memory() > memory + memory / 2;
+            changed > memory / 2 || (is_far_over_limit && changed > memory / 64)
         })
     }
 }

@@ -81,7 +81,7 @@ impl Replica {
             )));
         }
         let checkpoint = restored.snapshot.index;
-        let mut replica = Self::with(config, restored, machine, chain, boot)?;
+        let mut replica = Self::from_parts(config, restored, machine, chain, boot)?;
         replica.process_ready()?;
         replica.replayed = replica.machine.applied() - checkpoint;
         replica.compact_log_after_restart();
@@ -97,12 +97,12 @@ impl Replica {
         boot: u64,
         broken: String,
     ) -> Result<Self, InvariantViolation> {
-        let mut replica = Self::with(config, restored, Machine::default(), chain, boot)?;
+        let mut replica = Self::from_parts(config, restored, Machine::default(), chain, boot)?;
         replica.lose_state(broken, None)?;
         Ok(replica)
     }
 
-    fn with(
+    fn from_parts(
         config: Config,
         restored: raft::RecoveredLog,
         machine: Machine,
@@ -138,7 +138,7 @@ impl Replica {
             None => Some(input),
         };
         if let Some(input) = input {
-            self.take(input)?;
+            self.dispatch(input)?;
         }
         self.process_ready()?;
         if self.retry_requests()? {
@@ -158,7 +158,7 @@ impl Replica {
         Ok(std::mem::take(&mut self.effects))
     }
 
-    fn take(&mut self, input: Input) -> Result<(), InvariantViolation> {
+    fn dispatch(&mut self, input: Input) -> Result<(), InvariantViolation> {
         match input {
             Input::Tick { now_ms } => {
                 self.now_ms = now_ms;
@@ -170,7 +170,7 @@ impl Replica {
                 } else {
                     self.transfer_to_preferred_leader();
                     self.forget_taken()?;
-                    self.pass_snapshot()?;
+                    self.propose_snapshot_marker()?;
                 }
             }
             Input::Message { from, message } => self.receive_message(from, message)?,
@@ -202,7 +202,7 @@ impl Replica {
             // Another checkpoint is written once the state has been repaired.
             Input::CheckpointRefused => self.checkpointing.writing = false,
             Input::InFiles { files, index } => self.set_backing_files(files, index),
-            Input::Checkpoint => self.checkpointing.wanted = true,
+            Input::Checkpoint => self.checkpointing.requested = true,
             Input::ReleaseLog { worth } => self.release_log(worth),
             Input::Offered {
                 from,
@@ -215,7 +215,7 @@ impl Replica {
                 up_to,
                 snapshot,
             } => self.taken_by(by, up_to, snapshot),
-            Input::Snapshot(number) => self.order_snapshot(number)?,
+            Input::Snapshot(number) => self.request_snapshot_marker(number)?,
             Input::Named(cluster) => self.archiving.cluster = Some(cluster),
             Input::ChunkRead {
                 request,

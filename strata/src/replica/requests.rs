@@ -23,14 +23,14 @@ const RETRY_MS: u64 = 1_000;
 pub const INSUFFICIENT_FUNDS: &str = "`from` holds less than `amount`";
 
 /// Pending requests, by sequence number or read ID.
-type Waiting = BTreeMap<u64, Pending>;
+type PendingRequests = BTreeMap<u64, Pending>;
 
 #[derive(Default)]
 pub struct Requests {
     /// The term and leader to which the pending requests were sent.
     sent_to: Option<(Term, ServerId)>,
     /// Whether some requests are unsent and waiting for a leader, which may be the same as before.
-    waits: bool,
+    has_unsent: bool,
     /// When the pending requests were last checked for retries.
     checked_ms: u64,
     /// Sequence numbers of the last write and the last read. Writes have their own sequence, with as few gaps as
@@ -38,9 +38,9 @@ pub struct Requests {
     last_write: u64,
     last_read: u64,
     /// Writes by the sequence of their command.
-    writes: Waiting,
+    writes: PendingRequests,
     /// Reads by ID, until the leader returns an index.
-    reads: Waiting,
+    reads: PendingRequests,
     /// Reads that wait for this index to be applied.
     admitted: BTreeMap<Index, Vec<Pending>>,
 }
@@ -51,7 +51,7 @@ pub struct Pending {
     sent_ms: u64,
     /// Whether the request was sent to any leader. If not, it definitely had no effect.
     sent: bool,
-    what: RequestKind,
+    kind: RequestKind,
 }
 
 enum RequestKind {
@@ -73,11 +73,11 @@ impl Requests {
 
     /// Drops these requests without responding to them or retrying them.
     pub fn forget(&mut self, tickets: &BTreeSet<Ticket>) {
-        let wanted = |pending: &Pending| !tickets.contains(&pending.ticket);
-        self.writes.retain(|_, pending| wanted(pending));
-        self.reads.retain(|_, pending| wanted(pending));
+        let should_keep = |pending: &Pending| !tickets.contains(&pending.ticket);
+        self.writes.retain(|_, pending| should_keep(pending));
+        self.reads.retain(|_, pending| should_keep(pending));
         self.admitted.retain(|_, waiting| {
-            waiting.retain(wanted);
+            waiting.retain(should_keep);
             !waiting.is_empty()
         });
     }
@@ -94,12 +94,12 @@ impl Replica {
             .unwrap_or(MAX_TIMEOUT_MS)
             .min(MAX_TIMEOUT_MS);
         let (sent_ms, deadline_ms) = (self.now_ms, self.now_ms + timeout_ms);
-        let pending = |sent, what| Pending {
+        let pending = |sent, kind| Pending {
             ticket,
             deadline_ms,
             sent_ms,
             sent,
-            what,
+            kind,
         };
         match request.op {
             op if op.is_read_only() => {
@@ -111,7 +111,7 @@ impl Replica {
                 let id = self.read_id(self.requests.last_read);
                 let sent = self.raft.read(id);
                 if sent || self.expects_leader() {
-                    self.requests.waits |= !sent;
+                    self.requests.has_unsent |= !sent;
                     let pending = pending(sent, RequestKind::Read(op));
                     self.requests.reads.insert(id, pending);
                 } else {
@@ -150,7 +150,7 @@ impl Replica {
                     _ => {
                         let sent = is_sent(proposed);
                         self.requests.last_write = sequence;
-                        self.requests.waits |= !sent;
+                        self.requests.has_unsent |= !sent;
                         let pending = pending(sent, RequestKind::Write(data));
                         self.requests.writes.insert(sequence, pending);
                     }
@@ -184,7 +184,7 @@ impl Replica {
     /// responses come from the results recorded in the state.
     pub(super) fn respond_to_writes_in_snapshot(&mut self) -> Result<(), InvariantViolation> {
         for (sequence, pending) in std::mem::take(&mut self.requests.writes) {
-            let RequestKind::Write(data) = &pending.what else {
+            let RequestKind::Write(data) = &pending.kind else {
                 unreachable!("reads wait elsewhere");
             };
             let command = Command::decode(data).map_err(|error| {
@@ -223,7 +223,7 @@ impl Replica {
                 return;
             }
             for pending in entry.remove() {
-                if let RequestKind::Read(op) = &pending.what {
+                if let RequestKind::Read(op) = &pending.kind {
                     self.serve_read(pending.ticket, op);
                 }
             }
@@ -257,21 +257,21 @@ impl Replica {
     pub(super) fn expire_requests(&mut self) {
         let now_ms = self.now_ms;
         // No leader appeared within the expected time.
-        let alone = self.raft.leader().is_none() && !self.expects_leader();
-        let is_late =
-            |pending: &mut Pending| pending.deadline_ms <= now_ms || (alone && !pending.sent);
+        let is_leaderless = self.raft.leader().is_none() && !self.expects_leader();
+        let is_expired =
+            |pending: &mut Pending| pending.deadline_ms <= now_ms || (is_leaderless && !pending.sent);
         let requests = &mut self.requests;
-        let mut late = Vec::new();
+        let mut expired = Vec::new();
         for waiting in [&mut requests.writes, &mut requests.reads] {
-            let waiting = waiting.extract_if(.., |_, pending| is_late(pending));
-            late.extend(waiting.map(|(_, pending)| pending));
+            let waiting = waiting.extract_if(.., |_, pending| is_expired(pending));
+            expired.extend(waiting.map(|(_, pending)| pending));
         }
         for waiting in requests.admitted.values_mut() {
-            late.extend(waiting.extract_if(.., is_late));
+            expired.extend(waiting.extract_if(.., is_expired));
         }
         requests.admitted.retain(|_, waiting| !waiting.is_empty());
-        for pending in late {
-            let (definite, message) = match pending.what {
+        for pending in expired {
+            let (definite, message) = match pending.kind {
                 RequestKind::Write(_) if !pending.sent => {
                     self.refuse(pending.ticket);
                     continue;
@@ -292,8 +292,8 @@ impl Replica {
         };
         let target = Some((self.raft.term(), leader));
         let changed = self.requests.sent_to != target;
-        let waits = std::mem::take(&mut self.requests.waits);
-        if !changed && !waits && self.now_ms < self.requests.checked_ms + RETRY_MS / 10 {
+        let has_unsent = std::mem::take(&mut self.requests.has_unsent);
+        if !changed && !has_unsent && self.now_ms < self.requests.checked_ms + RETRY_MS / 10 {
             return Ok(false);
         }
         self.requests.checked_ms = self.now_ms;
@@ -304,20 +304,20 @@ impl Replica {
             .writes
             .iter_mut()
             .chain(self.requests.reads.iter_mut());
-        let mut again = false;
+        let mut retried = false;
         for (&id, pending) in waiting {
             if changed || !pending.sent || now_ms.saturating_sub(pending.sent_ms) >= RETRY_MS {
                 pending.sent_ms = now_ms;
                 // If this attempt is lost too, a later call retries it.
-                pending.sent |= match &pending.what {
+                pending.sent |= match &pending.kind {
                     RequestKind::Read(_) => self.raft.read(id),
                     RequestKind::Write(data) => is_sent(self.raft.propose(data.clone())?),
                 };
-                self.requests.waits |= !pending.sent;
-                again = true;
+                self.requests.has_unsent |= !pending.sent;
+                retried = true;
             }
         }
-        Ok(again)
+        Ok(retried)
     }
 
     fn refuse(&mut self, ticket: Ticket) {

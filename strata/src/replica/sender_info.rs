@@ -71,8 +71,8 @@ impl Replica {
         message: Message,
     ) -> Result<(), InvariantViolation> {
         match (self.sender_info().lineage, sender_info.lineage) {
-            (Some(ours), Some(theirs)) if !ours.fits(theirs) => {
-                if self.peer_info.refused.insert(from, theirs) != Some(theirs) {
+            (Some(local_lineage), Some(peer_lineage)) if !local_lineage.fits(peer_lineage) => {
+                if self.peer_info.refused.insert(from, peer_lineage) != Some(peer_lineage) {
                     self.effects.push(Effect::Refused {
                         server: from,
                         standing: sender_info,
@@ -89,7 +89,7 @@ impl Replica {
             }
             // Empty servers must not form a new cluster if they know of a restored one.
             (None, None) if self.peer_info.restored => return Ok(()),
-            (None, Some(theirs)) => self.peer_info.restored |= theirs.is_restored(),
+            (None, Some(peer_lineage)) => self.peer_info.restored |= peer_lineage.is_restored(),
             _ => {}
         }
         self.receive_message(from, message)?;

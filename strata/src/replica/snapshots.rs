@@ -1,4 +1,4 @@
-//! Tracks the global snapshots that a shard has passed, and which of them are archived.
+//! Tracks the global snapshots that a shard has passed (whose marker it has applied), and which of them are archived.
 
 use crate::machine::Cut;
 use crate::types::Index;
@@ -21,7 +21,7 @@ pub struct Snapshots {
 
 impl Snapshots {
     /// Records the newest snapshot that the shard has passed.
-    pub fn note(&mut self, cut: Cut, now_ms: u64) {
+    pub fn record(&mut self, cut: Cut, now_ms: u64) {
         let newest = self.passed.back().map_or(0, |(cut, _)| cut.snapshot);
         if cut.snapshot > newest {
             self.passed.push_back((cut, now_ms));
@@ -33,19 +33,19 @@ impl Snapshots {
 
     /// Returns whether the newest snapshot is not archived yet, given that `next` is the first unarchived entry. It is
     /// the state to restore if all servers are lost.
-    pub fn waits(&self, next: Index) -> bool {
+    pub fn has_unarchived(&self, next: Index) -> bool {
         let newest = self.passed.back();
         newest.is_some_and(|(cut, _)| next <= cut.index + 1)
     }
 
     /// Returns whether to request a new snapshot because none is known to be restorable. That happens if this shard's
-    /// gapless archive (from `whole_from`) starts after the newest snapshot, or if another leader archived that
+    /// gapless archive (from `gapless_from`) starts after the newest snapshot, or if another leader archived that
     /// snapshot.
-    pub fn should_request(&mut self, next: Index, whole_from: Index, now_ms: u64) -> bool {
+    pub fn should_request(&mut self, next: Index, gapless_from: Index, now_ms: u64) -> bool {
         let newest = self.passed.back().map(|(cut, _)| *cut);
         let known = self.archived.map(|(cut, _)| cut);
-        let lacks = whole_from > 0 && !self.waits(next) && (known.is_none() || known != newest);
-        let should_request = lacks && now_ms >= self.next_request_ms;
+        let none_restorable = gapless_from > 0 && !self.has_unarchived(next) && (known.is_none() || known != newest);
+        let should_request = none_restorable && now_ms >= self.next_request_ms;
         if should_request {
             self.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
         }
@@ -66,10 +66,10 @@ impl Snapshots {
             .map_or(Index::MAX, |(cut, _)| cut.index)
     }
 
-    /// Records that the archive has the chunk starting at `first`, and everything between `whole_from` and that chunk.
-    pub fn archived(&mut self, first: Index, whole_from: Index) {
-        let whole = |(cut, _): &(Cut, u64)| (1..=cut.index).contains(&whole_from);
-        self.archived = self.before(first).filter(whole).or(self.archived);
+    /// Records that the archive has the chunk starting at `first`, and everything from `gapless_from` up to that chunk.
+    pub fn archived(&mut self, first: Index, gapless_from: Index) {
+        let is_gapless = |(cut, _): &(Cut, u64)| (1..=cut.index).contains(&gapless_from);
+        self.archived = self.before(first).filter(is_gapless).or(self.archived);
     }
 
     /// Returns this shard's newest restorable snapshot and when this server passed it. The snapshot number is 0 if none
@@ -98,12 +98,12 @@ mod tests {
         );
 
         // The archive has the shard only from entry 8, so this snapshot cannot be restored.
-        snapshots.note(cut(1, 6), 20);
+        snapshots.record(cut(1, 6), 20);
         snapshots.archived(7, 8);
         assert_eq!(snapshots.newest_archived().0, Cut::default());
         assert!(snapshots.should_request(9, 8, 10 + REQUEST_INTERVAL_MS));
 
-        snapshots.note(cut(2, 10), 30);
+        snapshots.record(cut(2, 10), 30);
         assert!(
             !snapshots.should_request(11, 8, 1 << 20),
             "it is to be archived next"
@@ -116,7 +116,7 @@ mod tests {
         );
 
         // Another leader has archived the newest snapshot.
-        snapshots.note(cut(3, 20), 40);
+        snapshots.record(cut(3, 20), 40);
         assert!(snapshots.should_request(22, 8, 1 << 20));
     }
 }

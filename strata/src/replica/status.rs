@@ -24,8 +24,8 @@ impl Join {
         }
     }
 
-    pub fn advance(&mut self, applied: Index, leads: bool) {
-        self.done = self.done || leads || self.target.is_some_and(|target| applied >= target);
+    pub fn advance(&mut self, applied: Index, is_leader: bool) {
+        self.done = self.done || is_leader || self.target.is_some_and(|target| applied >= target);
     }
 }
 

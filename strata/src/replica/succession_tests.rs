@@ -43,14 +43,14 @@ impl Cluster {
     }
 
     fn leader(&self) -> Option<ServerId> {
-        let leads = |one: &&Replica| one.raft().role() == Role::Leader;
-        self.running.values().find(leads).map(|one| one.raft().id())
+        let is_leader = |node: &&Replica| node.raft().role() == Role::Leader;
+        self.running.values().find(is_leader).map(|node| node.raft().id())
     }
 
     fn term(&self) -> u64 {
         self.running
             .values()
-            .map(|one| one.raft().term())
+            .map(|node| node.raft().term())
             .max()
             .unwrap()
     }
@@ -195,14 +195,14 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         let leader = cluster.leader().unwrap();
         let others = cluster.running.keys().copied().filter(|id| *id != leader);
         let others: Vec<_> = others.collect();
-        let (stays, crashed) = if leader_stays {
+        let (survivor, crashed) = if leader_stays {
             (leader, others)
         } else {
             (others[0], vec![leader, others[1]])
         };
         for &server in &crashed {
             cluster.running.remove(&server);
-            cluster.step(stays, Input::Ended { server });
+            cluster.step(survivor, Input::Ended { server });
         }
         // Wait until the period of fast retries is over.
         for _ in 0..5 * ELECTION_TICKS {
@@ -212,7 +212,7 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         cluster
             .running
             .insert(crashed[0], server(crashed[0].0, false));
-        cluster.step(stays, Input::Returned { server: crashed[0] });
+        cluster.step(survivor, Input::Returned { server: crashed[0] });
         let mut ticks = 0;
         while cluster.leader().is_none() {
             cluster.tick();
@@ -220,7 +220,7 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         }
         // One tick for each server that might have campaigned first.
         assert!(ticks <= 3, "{ticks}");
-        assert_eq!(cluster.leader(), Some(stays));
+        assert_eq!(cluster.leader(), Some(survivor));
     }
 }
 

@@ -15,7 +15,7 @@ const BACKLOG: u64 = 64 << 10;
 
 /// Returns a single-node leader with a 64 KiB log limit and no checkpoint triggers.
 fn single_node_leader() -> Replica {
-    lead(config())
+    start_leader(config())
 }
 
 pub fn config() -> Config {
@@ -54,7 +54,7 @@ pub fn config() -> Config {
     }
 }
 
-fn lead(config: Config) -> Replica {
+fn start_leader(config: Config) -> Replica {
     let mut replica =
         Replica::new(config, RecoveredLog::default(), Machine::new(), vec![], 1).unwrap();
     for now_ms in 0..100 {
@@ -64,7 +64,7 @@ fn lead(config: Config) -> Replica {
 }
 
 /// Starts a single-node replica with the given log. `cluster` is the ID that it would assign.
-fn started(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
+fn start_with_log(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
     let mut config = config();
     config.raft.cluster = cluster;
     let restored = RecoveredLog {
@@ -81,7 +81,7 @@ fn started(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
 
 /// Processes an input, acknowledges all writes immediately, and returns the other effects.
 pub fn run_step(replica: &mut Replica, input: Input) -> Vec<Effect> {
-    let (mut inputs, mut seen) = (vec![input], Vec::new());
+    let (mut inputs, mut other_effects) = (vec![input], Vec::new());
     while let Some(input) = inputs.pop() {
         let mut effects = replica.step(input).unwrap();
         effects.extend(replica.checkpoint_if_due());
@@ -90,11 +90,11 @@ pub fn run_step(replica: &mut Replica, input: Input) -> Vec<Effect> {
                 Effect::Store(batch) => inputs.push(Input::Stored {
                     sequence: batch.sequence,
                 }),
-                other => seen.push(other),
+                other => other_effects.push(other),
             }
         }
     }
-    seen
+    other_effects
 }
 
 fn put(replica: &mut Replica, ticket: Ticket) -> Vec<Effect> {
@@ -110,7 +110,7 @@ fn put(replica: &mut Replica, ticket: Ticket) -> Vec<Effect> {
     run_step(replica, Input::Request { ticket, request })
 }
 
-fn refused(effects: &[Effect]) -> Option<&str> {
+fn error_code(effects: &[Effect]) -> Option<&str> {
     effects.iter().find_map(|effect| match effect {
         Effect::Answer {
             result: Err(error), ..
@@ -126,7 +126,7 @@ fn a_half_full_log_triggers_a_checkpoint_and_a_full_one_rejects_writes() {
     let mut accepted = 0;
     for ticket in 0.. {
         let effects = put(&mut replica, ticket);
-        if let Some(code) = refused(&effects) {
+        if let Some(code) = error_code(&effects) {
             assert_eq!(code, "overloaded");
             break;
         }
@@ -148,13 +148,13 @@ fn a_half_full_log_triggers_a_checkpoint_and_a_full_one_rejects_writes() {
         millis: 1.0,
     };
     run_step(&mut replica, written);
-    assert_eq!(refused(&put(&mut replica, 1_000)), None);
+    assert_eq!(error_code(&put(&mut replica, 1_000)), None);
 }
 
 /// Runs a server until it is the leader. Returns its log and the cluster IDs that it reported.
-fn led(cluster: u64, mut log: Vec<Entry>) -> (Vec<Entry>, Vec<ClusterId>) {
-    let mut replica = started(Some(ClusterId(cluster)), log.clone());
-    let mut names = Vec::new();
+fn run_until_leader(cluster: u64, mut log: Vec<Entry>) -> (Vec<Entry>, Vec<ClusterId>) {
+    let mut replica = start_with_log(Some(ClusterId(cluster)), log.clone());
+    let mut cluster_ids = Vec::new();
     for now_ms in 0..100 {
         let mut inputs = vec![Input::Tick { now_ms }];
         while let Some(input) = inputs.pop() {
@@ -165,31 +165,31 @@ fn led(cluster: u64, mut log: Vec<Entry>) -> (Vec<Entry>, Vec<ClusterId>) {
                         let sequence = batch.sequence;
                         inputs.push(Input::Stored { sequence });
                     }
-                    Effect::Named(name) => names.push(name),
+                    Effect::Named(name) => cluster_ids.push(name),
                     _ => {}
                 }
             }
         }
     }
     assert_eq!(replica.raft().role(), Role::Leader);
-    assert_eq!(replica.cluster(), names.last().copied());
-    (log, names)
+    assert_eq!(replica.cluster(), cluster_ids.last().copied());
+    (log, cluster_ids)
 }
 
 #[test]
 fn the_first_leader_assigns_the_cluster_id_and_later_ones_keep_it() {
-    let (log, names) = led(7, vec![]);
-    assert_eq!((log.len(), names), (1, vec![ClusterId(7)]));
-    let (log, names) = led(8, log);
-    assert_eq!((log.len(), names), (2, vec![ClusterId(7)]));
+    let (log, cluster_ids) = run_until_leader(7, vec![]);
+    assert_eq!((log.len(), cluster_ids), (1, vec![ClusterId(7)]));
+    let (log, cluster_ids) = run_until_leader(8, log);
+    assert_eq!((log.len(), cluster_ids), (2, vec![ClusterId(7)]));
     assert_eq!(log[1].kind, EntryKind::Noop);
 
     // A log from an earlier version has a membership without a cluster ID.
     let mut old = log;
     let members = Membership::from_voters([ServerId(1)]);
     old[0].data = postcard::to_stdvec(&members).unwrap().into();
-    let (log, names) = led(9, old);
-    assert_eq!((log.len(), names), (3, vec![ClusterId(9)]));
+    let (log, cluster_ids) = run_until_leader(9, old);
+    assert_eq!((log.len(), cluster_ids), (3, vec![ClusterId(9)]));
     let named: Membership = postcard::from_bytes(&log[2].data).unwrap();
     assert_eq!(named.voters, members.voters);
 }
@@ -220,7 +220,7 @@ impl Checkpointed {
             ..config()
         };
         let mut server = Self {
-            replica: lead(config),
+            replica: start_leader(config),
             checkpoints: Checkpoints::open(Arc::new(SimDisk::new()), 0, policy).unwrap(),
             ticket: 0,
             longest_log: 0,
@@ -489,9 +489,9 @@ fn a_log_left_uncompacted_by_a_crash_is_compacted_at_startup() {
     };
     let mut replica = Replica::new(config, restored, machine, vec![tip], 2).unwrap();
     let effects = replica.step(Input::Tick { now_ms: 1 }).unwrap();
-    let cut = effects.iter().find_map(|effect| match effect {
+    let truncation = effects.iter().find_map(|effect| match effect {
         Effect::TruncateLog { first, covered, .. } => Some((*first, *covered)),
         _ => None,
     });
-    assert_eq!(cut, Some((91, 100)));
+    assert_eq!(truncation, Some((91, 100)));
 }

@@ -28,9 +28,9 @@ pub async fn members(
     body: Body,
 ) -> Result<Json<ApiResponse>, ApiError> {
     let request: MembersRequest = read(&body.bytes)?;
-    let order = Admin::Change(change(request.change)?);
+    let command = Admin::Change(change(request.change)?);
     let timeout_ms = request.timeout_ms.unwrap_or(TIMEOUT_MS);
-    call(&app, request.shard, order, timeout_ms).await
+    call(&app, request.shard, command, timeout_ms).await
 }
 
 pub async fn transfer(
@@ -42,8 +42,8 @@ pub async fn transfer(
         text => text,
     };
     let TransferRequest { to, shard } = read(text)?;
-    let order = Admin::Transfer(to.map(ServerId));
-    call(&app, shard, order, TRANSFER_TIMEOUT_MS).await
+    let command = Admin::Transfer(to.map(ServerId));
+    call(&app, shard, command, TRANSFER_TIMEOUT_MS).await
 }
 
 /// Takes a global snapshot and responds with its number once all shards have passed it.
@@ -57,12 +57,12 @@ pub async fn snapshot(State(app): State<AppState>) -> Result<Json<SnapshotTaken>
 /// any server can respond.
 pub async fn durable(State(app): State<AppState>, body: Body) -> Result<Json<Durable>, ApiError> {
     let request_body: Durable = read(&body.bytes)?;
-    let wanted = match (
+    let target = match (
         app.layout.shards(),
         request_body.index,
         request_body.snapshot,
     ) {
-        (1, Some(wanted), None) | (2.., None, Some(wanted)) => wanted,
+        (1, Some(target), None) | (2.., None, Some(target)) => target,
         (1, ..) => return Err(bad_request("the cluster has one shard: specify an `index`")),
         _ => {
             return Err(bad_request(
@@ -78,16 +78,16 @@ pub async fn durable(State(app): State<AppState>, body: Body) -> Result<Json<Dur
         let name = u64::from_str_radix(&name, 16).map_err(|_| "the cluster has no ID yet")?;
         let objects = objects.clone();
         let query = move || inventory::durable(objects.as_ref(), ClusterId(name));
-        let seen = tokio::task::spawn_blocking(query)
+        let result = tokio::task::spawn_blocking(query)
             .await
             .map_err(|error| error.to_string())?;
-        seen.map_err(|error| error.to_string())
+        result.map_err(|error| error.to_string())
     };
     let mut why = "the archive does not respond".to_owned();
-    let waiting = async {
+    let poll = async {
         loop {
             why = match query().await {
-                Ok(reached) if reached >= wanted => return reached,
+                Ok(reached) if reached >= target => return reached,
                 Ok(reached) => format!("the archive has only reached {reached}"),
                 Err(why) => why,
             };
@@ -98,7 +98,7 @@ pub async fn durable(State(app): State<AppState>, body: Body) -> Result<Json<Dur
         .timeout_ms
         .unwrap_or(TIMEOUT_MS)
         .min(MAX_ADMIN_TIMEOUT_MS);
-    let reached = tokio::time::timeout(Duration::from_millis(limit), waiting).await;
+    let reached = tokio::time::timeout(Duration::from_millis(limit), poll).await;
     let reached = reached.map_err(|_| ApiError::new("timeout", false, why))?;
     Ok(Json(Durable {
         index: request_body.index.and(Some(reached)),
@@ -142,9 +142,9 @@ fn change(change: MemberChange) -> Result<Change, ApiError> {
 }
 
 /// Returns the shard that a request refers to. It may be omitted if there is only one.
-fn shard(app: &AppState, named: Option<u16>) -> Result<ShardId, ApiError> {
+fn shard(app: &AppState, shard_number: Option<u16>) -> Result<ShardId, ApiError> {
     let shards = app.layout.shards();
-    match named.map(ShardId) {
+    match shard_number.map(ShardId) {
         None if shards == 1 => Ok(ShardId::default()),
         Some(shard) if shard.index() < shards => Ok(shard),
         _ => Err(bad_request(format!(
@@ -156,11 +156,11 @@ fn shard(app: &AppState, named: Option<u16>) -> Result<ShardId, ApiError> {
 
 async fn call(
     app: &AppState,
-    named: Option<u16>,
+    shard_number: Option<u16>,
     request: Admin,
     timeout_ms: u64,
 ) -> Result<Json<ApiResponse>, ApiError> {
-    let shard = shard(app, named)?;
+    let shard = shard(app, shard_number)?;
     let timeout_ms = timeout_ms.min(MAX_ADMIN_TIMEOUT_MS);
     app.ensure_ready()?;
     let max_wait = Duration::from_millis(timeout_ms) + STUCK_REPLICA_TIMEOUT;
@@ -213,9 +213,9 @@ mod tests {
 
     #[test]
     fn the_status_code_shows_whether_a_request_can_be_retried() {
-        let of = |code, definite| ApiError::new(code, definite, "").into_response().status();
-        assert_eq!(of("change-under-way", true), StatusCode::CONFLICT);
-        assert_eq!(of("not-leader", true), StatusCode::SERVICE_UNAVAILABLE);
-        assert_eq!(of("lost-leadership", false), StatusCode::GATEWAY_TIMEOUT);
+        let status_for = |code, definite| ApiError::new(code, definite, "").into_response().status();
+        assert_eq!(status_for("change-under-way", true), StatusCode::CONFLICT);
+        assert_eq!(status_for("not-leader", true), StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(status_for("lost-leadership", false), StatusCode::GATEWAY_TIMEOUT);
     }
 }

@@ -24,23 +24,23 @@ const MAX_THREADS: usize = 8;
 /// Interval at which a continuing archive failure is logged again.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
-type Orders = Sender<(ShardId, Box<ArchiveRequest>)>;
+type RequestSender = Sender<(ShardId, Box<ArchiveRequest>)>;
 
 /// Dispatches work to the archive threads. Without an archive there are no threads and no work.
 #[derive(Clone, Default)]
 pub struct ArchiveThreads {
-    log: Arc<[Orders]>,
-    checkpoints: Arc<[Orders]>,
+    log: Arc<[RequestSender]>,
+    checkpoints: Arc<[RequestSender]>,
 }
 
 impl ArchiveThreads {
-    pub fn submit(&self, shard: ShardId, order: Box<ArchiveRequest>) {
-        let threads = match order.work.lane() {
+    pub fn submit(&self, shard: ShardId, request: Box<ArchiveRequest>) {
+        let threads = match request.work.lane() {
             Lane::Log => &self.log,
             Lane::Checkpoints => &self.checkpoints,
         };
         // The threads run until the process exits.
-        let _ = threads[shard.index() % threads.len()].send((shard, order));
+        let _ = threads[shard.index() % threads.len()].send((shard, request));
     }
 }
 
@@ -50,15 +50,15 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
     let Some(settings) = &config.archive_to else {
         return Ok(ArchiveThreads::default());
     };
-    let refused = |error: crate::archive::ArchiveError| ServerError::Stopped(error.to_string());
+    let to_error = |error: crate::archive::ArchiveError| ServerError::Stopped(error.to_string());
     let location =
-        Location::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(refused)?;
+        Location::parse(&settings.url, &|name| std::env::var(name).ok()).map_err(to_error)?;
     if matches!(&location, Location::WebHdfs(address) if address.user.is_none()) {
         tracing::warn!(
             "HADOOP_USER_NAME is not set: HDFS will treat this server as user dr.who, which usually has no write permission"
         );
     }
-    let objects = location.open(true).map_err(refused)?;
+    let objects = location.open(true).map_err(to_error)?;
     shared.archive.get_or_init(|| objects.clone());
     let mut servers = config.peers.clone();
     servers.extend(config.own_address().map(|address| (config.id, address)));
@@ -66,12 +66,12 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
     let threads = layout.shards().min(MAX_THREADS);
     let rate = (settings.rate / threads as u64).max(1);
     let start = |name: &str, rate: Option<u64>, retry_timeout| {
-        let (orders, queue) = channel::<(ShardId, Box<ArchiveRequest>)>();
+        let (sender, queue) = channel::<(ShardId, Box<ArchiveRequest>)>();
         let (jobs, objects, keep) = (jobs.clone(), objects.clone(), settings.keep);
         let (bounds, servers) = (layout.bounds().to_vec(), servers.clone());
         let mut writers: HashMap<ShardId, Writer> = HashMap::new();
         thread(name, move || {
-            for (shard, order) in queue {
+            for (shard, request) in queue {
                 let writer = writers.entry(shard).or_insert_with(|| {
                     let rate_limit = rate.map(RateLimit::new);
                     Writer::new(
@@ -84,21 +84,21 @@ pub fn start(config: &Config, shared: &Shared, jobs: &Jobs) -> Result<ArchiveThr
                     .with_bounds(&bounds)
                     .with_servers(&servers)
                 });
-                let report = writer.execute(*order, now_ms());
+                let report = writer.execute(*request, now_ms());
                 if jobs.input(shard, Input::Archived(report)).is_err() {
                     return;
                 }
             }
         })?;
-        Ok::<_, ServerError>(orders)
+        Ok::<_, ServerError>(sender)
     };
-    let all = |name: &str, rate, retry_timeout| {
+    let start_all = |name: &str, rate, retry_timeout| {
         let threads = (0..threads).map(|_| start(name, rate, retry_timeout));
         threads.collect::<Result<Arc<[_]>, _>>()
     };
     Ok(ArchiveThreads {
-        log: all("archive-log", None, Duration::ZERO)?,
-        checkpoints: all("archive", Some(rate), UPLOAD_RETRY_TIMEOUT)?,
+        log: start_all("archive-log", None, Duration::ZERO)?,
+        checkpoints: start_all("archive", Some(rate), UPLOAD_RETRY_TIMEOUT)?,
     })
 }
 
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn failures_are_logged_at_once_then_every_minute_and_on_recovery() {
-        let (mut alarm, began) = (FailureLogger::default(), Instant::now());
+        let (mut logger, began) = (FailureLogger::default(), Instant::now());
         for (second, state, logged) in [
             (0, "archiving", false),
             (1, "failing", true),
@@ -160,7 +160,7 @@ mod tests {
                 ..ArchiveStatus::default()
             };
             let now = began + Duration::from_secs(second);
-            assert_eq!(alarm.report(ShardId(0), &status, now), logged, "{second}");
+            assert_eq!(logger.report(ShardId(0), &status, now), logged, "{second}");
         }
     }
 }

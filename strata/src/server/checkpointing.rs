@@ -27,27 +27,27 @@ pub struct CheckpointThreads {
     work: Sender<CheckpointWork>,
     reads: Sender<(ShardId, Effect)>,
     /// Checkpoint rate limiters, by shard.
-    paces: Arc<[RateLimit]>,
+    limiters: Arc<[RateLimit]>,
 }
 
 impl CheckpointThreads {
     /// Queues a checkpoint write, a received chunk or a snapshot install. Returns whether the call blocked until
     /// completion.
     pub fn write(&self, shard: ShardId, effect: Effect) -> bool {
-        let waits = matches!(effect, Effect::WriteCheckpoint { wait: true, .. });
+        let is_blocking = matches!(effect, Effect::WriteCheckpoint { wait: true, .. });
         let (done, written) = channel();
-        let done = waits.then_some(done);
+        let done = is_blocking.then_some(done);
         // The threads run until the process exits.
         let _ = self.work.send(CheckpointWork {
             shard,
             effect,
             done,
         });
-        if waits {
+        if is_blocking {
             // An error means that the work is done or that the process is exiting.
             let _ = written.recv();
         }
-        waits
+        is_blocking
     }
 
     /// Queues an effect that retains, releases or reads a capture.
@@ -56,8 +56,8 @@ impl CheckpointThreads {
     }
 
     /// Disables or re-enables the throttling of a shard's checkpoints.
-    pub fn set_urgent(&self, shard: ShardId, yes: bool) {
-        self.paces[shard.index()].set_urgent(yes);
+    pub fn set_urgent(&self, shard: ShardId, is_urgent: bool) {
+        self.limiters[shard.index()].set_urgent(is_urgent);
     }
 }
 
@@ -74,9 +74,9 @@ pub fn start(
         .iter()
         .map(|_| rate_limit.with_own_urgency())
         .collect();
-    let (own_paces, results) = (rate_limits.clone(), jobs.clone());
+    let (writer_limits, results) = (rate_limits.clone(), jobs.clone());
     thread("images", move || {
-        if let Err(error) = write(checkpoints, &own_paces, &queue, &results) {
+        if let Err(error) = write(checkpoints, &writer_limits, &queue, &results) {
             let error = ServerError::Stopped(format!("a checkpoint failed: {error}"));
             let _ = fatal.send(Err(error));
         }
@@ -85,7 +85,7 @@ pub fn start(
     Ok(CheckpointThreads {
         work,
         reads,
-        paces: rate_limits,
+        limiters: rate_limits,
     })
 }
 
@@ -114,8 +114,8 @@ fn write(
         if let Input::CheckpointWritten { millis: took, .. } = &mut input {
             *took = millis(began);
         }
-        let follows = snapshots::in_files(checkpoints, &input);
-        for input in [Some(input), follows].into_iter().flatten() {
+        let follow_up = snapshots::in_files(checkpoints, &input);
+        for input in [Some(input), follow_up].into_iter().flatten() {
             if jobs.input(shard, input).is_err() {
                 return Ok(());
             }

@@ -72,21 +72,21 @@ pub struct Slots {
     free: Arc<Semaphore>,
     pub limit: usize,
     timeouts: Timeouts,
-    taken: Mutex<Taken>,
+    taken: Mutex<OpenConnections>,
     pub refused: AtomicU64,
     pub displaced: AtomicU64,
 }
 
 #[derive(Default)]
-struct Taken {
+struct OpenConnections {
     next: u64,
-    connections: BTreeMap<u64, Open>,
+    connections: BTreeMap<u64, OpenConnection>,
 }
 
-struct Open {
+struct OpenConnection {
     activity: Activity,
     /// Dropping this evicts the connection.
-    stay: Option<oneshot::Sender<()>>,
+    eviction: Option<oneshot::Sender<()>>,
 }
 
 /// A shared handle to the state of one connection.
@@ -112,11 +112,11 @@ pub struct ClientConnection {
     stream: TcpStream,
     activity: Activity,
     /// Completes when the connection is evicted, and is then set to `None`.
-    stay: Option<oneshot::Receiver<()>>,
+    eviction: Option<oneshot::Receiver<()>>,
     /// Fires no later than the current deadline, which is then checked again.
     timer: Pin<Box<Sleep>>,
     /// When the client stopped reading its response.
-    stalled: Option<Instant>,
+    stalled_since: Option<Instant>,
     number: u64,
     slots: Arc<Slots>,
     _slot: OwnedSemaphorePermit,
@@ -210,7 +210,7 @@ impl Slots {
     pub fn has_idle_connection(&self) -> bool {
         let taken = self.taken.lock();
         let mut slots = taken.connections.values();
-        slots.any(|slot| slot.activity.waits_since().is_some())
+        slots.any(|slot| slot.activity.waiting_since().is_some())
     }
 
     async fn acquire_slot(&self) -> Option<OwnedSemaphorePermit> {
@@ -231,7 +231,7 @@ impl Slots {
     ) -> ClientConnection {
         // Disable Nagle's algorithm. If this fails, responses are only slower.
         let _ = stream.set_nodelay(true);
-        let (sender, stay) = oneshot::channel();
+        let (sender, eviction) = oneshot::channel();
         let activity = Activity {
             state: Arc::new(Mutex::new(Phase::Idle(Instant::now()))),
             timeouts: self.timeouts,
@@ -239,18 +239,18 @@ impl Slots {
         let mut taken = self.taken.lock();
         taken.next += 1;
         let number = taken.next;
-        let open = Open {
+        let open = OpenConnection {
             activity: activity.clone(),
-            stay: Some(sender),
+            eviction: Some(sender),
         };
         taken.connections.insert(number, open);
         drop(taken);
         ClientConnection {
             stream,
             activity,
-            stay: Some(stay),
+            eviction: Some(eviction),
             timer: Box::pin(tokio::time::sleep(self.timeouts.idle)),
-            stalled: None,
+            stalled_since: None,
             number,
             slots: self,
             _slot: slot,
@@ -262,15 +262,15 @@ impl Slots {
         let mut taken = self.taken.lock();
         let now = Instant::now();
         let waiting = taken.connections.values_mut().filter_map(|slot| {
-            let since = slot.activity.waits_since()?;
-            let long = slot.stay.is_some() && now.duration_since(since) >= self.timeouts.min_idle;
-            long.then_some((since, slot))
+            let since = slot.activity.waiting_since()?;
+            let is_evictable = slot.eviction.is_some() && now.duration_since(since) >= self.timeouts.min_idle;
+            is_evictable.then_some((since, slot))
         });
         let longest = waiting.min_by_key(|(since, _)| *since);
         let Some((_, slot)) = longest else {
             return false;
         };
-        slot.stay = None;
+        slot.eviction = None;
         self.displaced.fetch_add(1, Ordering::Relaxed);
         true
     }
@@ -299,7 +299,7 @@ impl Activity {
         }
     }
 
-    fn waits_since(&self) -> Option<Instant> {
+    fn waiting_since(&self) -> Option<Instant> {
         match *self.state.lock() {
             Phase::Idle(since) | Phase::Head(since) => Some(since),
             Phase::Busy => None,
@@ -307,7 +307,7 @@ impl Activity {
     }
 
     /// Returns the deadline for the client's next action, or `None` while the connection is busy.
-    fn waits_until(&self) -> Option<Instant> {
+    fn client_deadline(&self) -> Option<Instant> {
         match *self.state.lock() {
             Phase::Idle(since) => Some(since + self.timeouts.idle),
             Phase::Head(since) => Some(since + self.timeouts.head),
@@ -333,7 +333,7 @@ impl Connected<IncomingStream<'_, ClientListener>> for Activity {
 
 impl ClientConnection {
     /// Returns `Ready` once `end` has passed, and otherwise schedules a wakeup for it.
-    fn poll_passed(&mut self, cx: &mut Context<'_>, end: Instant) -> Poll<()> {
+    fn poll_deadline(&mut self, cx: &mut Context<'_>, end: Instant) -> Poll<()> {
         if self.timer.deadline() > end {
             self.timer.as_mut().reset(end);
         }
@@ -348,17 +348,17 @@ impl ClientConnection {
 
     /// Returns `Ready` once the connection has timed out or been evicted.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let stay = self.stay.as_mut();
-        if stay.is_none_or(|stay| Pin::new(stay).poll(cx).is_ready()) {
-            self.stay = None;
+        let eviction = self.eviction.as_mut();
+        if eviction.is_none_or(|eviction| Pin::new(eviction).poll(cx).is_ready()) {
+            self.eviction = None;
         }
-        match self.activity.waits_until() {
-            Some(_) if self.stay.is_none() => Poll::Ready(()),
-            Some(end) => self.poll_passed(cx, end),
+        match self.activity.client_deadline() {
+            Some(_) if self.eviction.is_none() => Poll::Ready(()),
+            Some(end) => self.poll_deadline(cx, end),
             None => {
                 // After the request, the connection is read again only if the task is woken, so keep the timer armed.
                 let later = Instant::now() + self.activity.timeouts.idle;
-                self.poll_passed(cx, later)
+                self.poll_deadline(cx, later)
             }
         }
     }
@@ -412,12 +412,12 @@ impl AsyncWrite for ClientConnection {
         this.activity.on_write();
         let taken = Pin::new(&mut this.stream).poll_write_vectored(cx, bytes);
         if taken.is_ready() {
-            this.stalled = None;
+            this.stalled_since = None;
             return taken;
         }
         // Time out if the client stops reading the response.
-        let since = *this.stalled.get_or_insert_with(Instant::now);
-        ready!(this.poll_passed(cx, since + this.activity.timeouts.response));
+        let since = *this.stalled_since.get_or_insert_with(Instant::now);
+        ready!(this.poll_deadline(cx, since + this.activity.timeouts.response));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
 

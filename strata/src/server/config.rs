@@ -106,9 +106,9 @@ impl Config {
 
     /// Returns this server's peer address, if it is known.
     pub fn own_address(&self) -> Option<String> {
-        let listens = Some(self.peer_listen).filter(|addr| !addr.ip().is_unspecified());
-        let named = self.peers.get(&self.id).cloned();
-        named.or_else(|| listens.map(|addr| addr.to_string()))
+        let listen_addr = Some(self.peer_listen).filter(|addr| !addr.ip().is_unspecified());
+        let configured = self.peers.get(&self.id).cloned();
+        configured.or_else(|| listen_addr.map(|addr| addr.to_string()))
     }
 
     pub fn memory_of_shard(&self) -> Option<u64> {
@@ -120,7 +120,7 @@ impl Config {
     pub fn replica(&self, shard: ShardId) -> replica::Config {
         let ticks = |span: Duration| (span.as_millis() / TICK.as_millis()).max(1) as u32;
         let seed = u64::from(std::process::id()) ^ u64::from(shard.0) << 32;
-        let share = |bytes: u64| bytes / self.layout.shards() as u64;
+        let per_shard = |bytes: u64| bytes / self.layout.shards() as u64;
         replica::Config {
             raft: raft::Config {
                 id: self.id,
@@ -145,7 +145,7 @@ impl Config {
                     bytes_per_tick: self
                         .transfer
                         .bytes_per_s
-                        .map(|rate| (share(rate) * TICK.as_millis() as u64 / 1_000).max(1)),
+                        .map(|rate| (per_shard(rate) * TICK.as_millis() as u64 / 1_000).max(1)),
                     delta: self.transfer.delta,
                 },
             },
@@ -153,8 +153,8 @@ impl Config {
             mode: self.mode,
             capture: self.capture,
             retention: self.retention,
-            backlog_bytes: share(self.backlog_bytes),
-            pinned_bytes: share(self.transfer.pinned_bytes),
+            backlog_bytes: per_shard(self.backlog_bytes),
+            pinned_bytes: per_shard(self.transfer.pinned_bytes),
             reads: self.reads,
             ack: self.ack,
             shard: (self.layout.shards() > 1).then_some(shard),
@@ -165,7 +165,7 @@ impl Config {
                 .map(|settings| replica::ArchiveTrigger {
                     every_ms: settings.every.as_millis() as u64,
                     checkpoint_every_ms: settings.checkpoint_every.as_millis() as u64,
-                    backlog_bytes: share(settings.backlog_bytes),
+                    backlog_bytes: per_shard(settings.backlog_bytes),
                 }),
         }
     }

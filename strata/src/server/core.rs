@@ -179,12 +179,12 @@ impl ShardSlot {
     /// Transfers leadership before shutdown, so that the other servers need not detect the failure first.
     fn transfer_leadership(&mut self, sinks: &EffectSinks) -> Result<(), InvariantViolation> {
         self.transferring = true;
-        let order = Input::Admin {
+        let transfer_request = Input::Admin {
             ticket: TRANSFER_TICKET,
             request: Admin::Transfer(None),
             timeout_ms: TRANSFER_TIMEOUT.as_millis() as u64,
         };
-        self.step(sinks, order)
+        self.step(sinks, transfer_request)
     }
 
     /// Drops the requests of clients that have disconnected.
@@ -211,9 +211,9 @@ impl ShardSlot {
         let began = Instant::now();
         let effects = self.replica.checkpoint_if_due();
         if !effects.is_empty() {
-            let captured = began.elapsed();
-            let waits = self.execute(sinks, effects);
-            let pause = if waits { began.elapsed() } else { captured };
+            let capture_time = began.elapsed();
+            let blocked = self.execute(sinks, effects);
+            let pause = if blocked { began.elapsed() } else { capture_time };
             self.replica.paused(pause.as_secs_f64() * 1e6);
         }
         let behind = self.replica.checkpoints_fall_behind();
@@ -238,16 +238,16 @@ impl ShardSlot {
     /// Executes effects. Returns whether it had to block on one of them.
     fn execute(&mut self, sinks: &EffectSinks, effects: Vec<Effect>) -> bool {
         let (shard, mut waited) = (self.shard, false);
-        let ours = self.replica.sender_info();
+        let local_info = self.replica.sender_info();
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => sinks.peers.send(shard, ours, to, message),
+                Effect::Send { to, message } => sinks.peers.send(shard, local_info, to, message),
                 Effect::Refused {
                     server,
                     standing: sender_info,
                 } => tracing::error!(
                     shard = shard.0,
-                    "refused {server}: its data directory has {sender_info}, but this server's has {ours}. Stop the servers whose data you don't \
+                    "refused {server}: its data directory has {sender_info}, but this server's has {local_info}. Stop the servers whose data you don't \
                      want, and start them on empty directories with --join"
                 ),
                 Effect::Peers { keep, addresses } => sinks.peers.keep(shard, keep, addresses),
@@ -281,7 +281,7 @@ impl ShardSlot {
                 Effect::HoldCapture { .. } | Effect::KeepCaptures(_) | Effect::ReadChunk(_) => {
                     sinks.checkpointing.read(shard, effect)
                 }
-                Effect::Archive(order) => sinks.archive.submit(shard, order),
+                Effect::Archive(transfer_request) => sinks.archive.submit(shard, transfer_request),
             }
         }
         waited
@@ -293,12 +293,12 @@ impl ShardSlot {
         self.failure_logger
             .report(self.shard, &status.archive, Instant::now());
         status.install.installed_total += self.installed_before;
-        let mut shown = shared.lock(self.shard);
-        status.recovery = std::mem::take(&mut shown.recovery);
+        let mut shared_status = shared.lock(self.shard);
+        status.recovery = std::mem::take(&mut shared_status.recovery);
         if self.replica.has_joined() {
             let join = status.recovery.phases_ms.entry("join".into());
             join.or_insert_with(|| millis(started));
         }
-        *shown = status;
+        *shared_status = status;
     }
 }

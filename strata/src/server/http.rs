@@ -105,8 +105,8 @@ const SNAPSHOT: HeaderName = HeaderName::from_static("strata-snapshot");
 pub(super) struct Body {
     pub bytes: Bytes,
     /// The header [`SNAPSHOT`].
-    seen: Option<HeaderValue>,
-    _working: Option<BusyGuard>,
+    seen_snapshot: Option<HeaderValue>,
+    _busy_guard: Option<BusyGuard>,
 }
 
 impl<S: Send + Sync> FromRequest<S> for Body {
@@ -119,15 +119,15 @@ impl<S: Send + Sync> FromRequest<S> for Body {
             .as_ref()
             .map(|activity| activity.timeouts)
             .unwrap_or_default();
-        let working = activity.map(|activity| activity.work());
-        let seen = request.headers().get(SNAPSHOT).cloned();
+        let busy_guard = activity.map(|activity| activity.work());
+        let seen_snapshot = request.headers().get(SNAPSHOT).cloned();
         let (status, error) =
             match timeout(timeouts.body, Bytes::from_request(request, state)).await {
                 Ok(Ok(bytes)) => {
                     return Ok(Self {
                         bytes,
-                        seen,
-                        _working: working,
+                        seen_snapshot,
+                        _busy_guard: busy_guard,
                     });
                 }
                 Ok(Err(error)) if error.status() == StatusCode::PAYLOAD_TOO_LARGE => {
@@ -170,17 +170,17 @@ async fn respond(
     limits::check(&request.op)
         .map_err(|error| ApiError::new("too-large", true, error.to_string()))?;
     app.ensure_ready()?;
-    let seen: u64 = match &body.seen {
+    let seen_snapshot: u64 = match &body.seen_snapshot {
         None => 0,
-        Some(seen) => {
-            let number = seen.to_str().ok().and_then(|seen| seen.parse().ok());
+        Some(seen_snapshot) => {
+            let number = seen_snapshot.to_str().ok().and_then(|seen_snapshot| seen_snapshot.parse().ok());
             let expected = "expected the number from an earlier response";
             number.ok_or_else(|| bad_request(format!("header {SNAPSHOT}: {expected}")))?
         }
     };
     let overloaded = || ApiError::new("overloaded", true, "too many requests are waiting");
     let permit = app.waiting.begin().ok_or_else(overloaded)?;
-    let result = route::call(app, permit, seen, request).await?;
+    let result = route::call(app, permit, seen_snapshot, request).await?;
     let header = (result.snapshot > 0).then(|| [(SNAPSHOT, result.snapshot.to_string())]);
     Ok((header, Json(result)).into_response())
 }

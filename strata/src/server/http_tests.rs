@@ -24,13 +24,13 @@ const LONG_TIMEOUTS: Timeouts = Timeouts {
     min_idle: LONG,
 };
 
-struct Served {
+struct TestServer {
     addr: std::net::SocketAddr,
     jobs: Receiver<(ShardId, Job)>,
     slots: Arc<Slots>,
 }
 
-async fn served(clients: usize, timeouts: Timeouts) -> Served {
+async fn test_server(clients: usize, timeouts: Timeouts) -> TestServer {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let connection_limits = ConnectionLimits {
@@ -45,10 +45,10 @@ async fn served(clients: usize, timeouts: Timeouts) -> Served {
     let (sender, mut queues) = Jobs::new(1, 1);
     let jobs = queues.remove(0);
     tokio::spawn(serve(port, shared, sender, Arc::default()));
-    Served { addr, jobs, slots }
+    TestServer { addr, jobs, slots }
 }
 
-impl Served {
+impl TestServer {
     async fn connect(&self) -> TcpStream {
         TcpStream::connect(self.addr).await.unwrap()
     }
@@ -91,10 +91,10 @@ fn post(body: &str) -> String {
 /// Sends `text` and reads until the server closes the connection.
 async fn exchange(stream: &mut TcpStream, text: &str) -> String {
     stream.write_all(text.as_bytes()).await.unwrap();
-    rest(stream).await
+    read_rest(stream).await
 }
 
-async fn rest(stream: &mut TcpStream) -> String {
+async fn read_rest(stream: &mut TcpStream) -> String {
     let mut response = Vec::new();
     // A connection reset also counts as the end.
     let _ = stream.read_to_end(&mut response).await;
@@ -102,9 +102,9 @@ async fn rest(stream: &mut TcpStream) -> String {
 }
 
 /// Waits until the condition holds.
-async fn until(mut holds: impl AsyncFnMut() -> bool) {
+async fn wait_until(mut condition: impl AsyncFnMut() -> bool) {
     let end = Instant::now() + Duration::from_secs(20);
-    while !holds().await {
+    while !condition().await {
         assert!(Instant::now() < end, "timed out waiting for the condition");
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -112,23 +112,23 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 
 #[tokio::test]
 async fn an_abandoned_request_counts_until_the_replica_drops_it() {
-    let served = served(10, LONG_TIMEOUTS).await;
+    let test_server = test_server(10, LONG_TIMEOUTS).await;
     let mut replies = Vec::new();
     for _ in 0..5 {
-        let mut stream = served.connect().await;
+        let mut stream = test_server.connect().await;
         stream.write_all(get().as_bytes()).await.unwrap();
-        replies.push(served.request().await);
+        replies.push(test_server.request().await);
     }
     // All clients have disconnected. Their requests count until the replica drops them.
-    until(async || replies.iter().all(Reply::is_abandoned)).await;
-    assert_eq!(served.waiting().await, 5);
+    wait_until(async || replies.iter().all(Reply::is_abandoned)).await;
+    assert_eq!(test_server.waiting().await, 5);
     replies.clear();
-    assert_eq!(served.waiting().await, 0);
+    assert_eq!(test_server.waiting().await, 0);
 }
 
 #[tokio::test]
 async fn an_idle_connection_times_out_and_a_busy_one_does_not() {
-    let served = served(
+    let test_server = test_server(
         10,
         Timeouts {
             idle: SHORT,
@@ -137,25 +137,25 @@ async fn an_idle_connection_times_out_and_a_busy_one_does_not() {
         },
     )
     .await;
-    for begun in ["", "POST /v1/kv HTTP/1.1\r\nhost:"] {
-        let mut stream = served.connect().await;
-        assert_eq!(exchange(&mut stream, begun).await, "", "after {begun:?}");
+    for partial_request in ["", "POST /v1/kv HTTP/1.1\r\nhost:"] {
+        let mut stream = test_server.connect().await;
+        assert_eq!(exchange(&mut stream, partial_request).await, "", "after {partial_request:?}");
     }
-    let mut stream = served.connect().await;
+    let mut stream = test_server.connect().await;
     stream.write_all(get().as_bytes()).await.unwrap();
-    let reply = served.request().await;
+    let reply = test_server.request().await;
     // Wait much longer than the idle timeout.
     tokio::time::sleep(4 * SHORT).await;
     assert!(!reply.is_abandoned());
     reply.send(Ok(ApiResponse::default()));
-    let response = rest(&mut stream).await;
+    let response = read_rest(&mut stream).await;
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
-    until(async || served.slots.taken() == 0).await;
+    wait_until(async || test_server.slots.taken() == 0).await;
 }
 
 #[tokio::test]
 async fn an_incomplete_body_and_an_unread_response_time_out() {
-    let served = served(
+    let test_server = test_server(
         10,
         Timeouts {
             body: SHORT,
@@ -164,32 +164,32 @@ async fn an_incomplete_body_and_an_unread_response_time_out() {
         },
     )
     .await;
-    let mut stream = served.connect().await;
-    let begun = "POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-length: 50\r\n\r\n{";
-    let response = exchange(&mut stream, begun).await;
+    let mut stream = test_server.connect().await;
+    let partial_request = "POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-length: 50\r\n\r\n{";
+    let response = exchange(&mut stream, partial_request).await;
     assert!(response.starts_with("HTTP/1.1 408"), "{response}");
     assert!(
         response.contains("did not arrive") && response.contains(r#""definite":true"#),
         "{response}"
     );
 
-    let mut stream = served.connect().await;
+    let mut stream = test_server.connect().await;
     stream.write_all(get().as_bytes()).await.unwrap();
     let value = Some("x".repeat(32 << 20));
     let response = ApiResponse {
         value,
         ..ApiResponse::default()
     };
-    served.request().await.send(Ok(response));
+    test_server.request().await.send(Ok(response));
     // The client reads nothing, and the response does not fit in its socket buffers.
-    until(async || served.slots.taken() == 0).await;
-    assert!(rest(&mut stream).await.len() < 32 << 20);
+    wait_until(async || test_server.slots.taken() == 0).await;
+    assert!(read_rest(&mut stream).await.len() < 32 << 20);
 }
 
 #[tokio::test]
 async fn the_longest_idle_connection_is_evicted_when_all_slots_are_taken() {
     let min_idle = Duration::ZERO;
-    let served = served(
+    let test_server = test_server(
         2,
         Timeouts {
             min_idle,
@@ -199,22 +199,22 @@ async fn the_longest_idle_connection_is_evicted_when_all_slots_are_taken() {
     .await;
     let mut streams = Vec::new();
     for _ in 0..2 {
-        let mut stream = served.connect().await;
+        let mut stream = test_server.connect().await;
         stream.write_all(get().as_bytes()).await.unwrap();
-        streams.push((stream, served.request().await));
+        streams.push((stream, test_server.request().await));
     }
     let (mut second, second_reply) = streams.pop().unwrap();
     let (mut first, first_reply) = streams.pop().unwrap();
 
     // Both connections are busy, so neither is evicted and the third is rejected.
-    let mut third = served.connect().await;
+    let mut third = test_server.connect().await;
     let refused = exchange(&mut third, &get()).await;
     assert!(refused.starts_with("HTTP/1.1 503"), "{refused}");
     let body = refused.split("\r\n\r\n").nth(1).unwrap();
     let error: ApiError = serde_json::from_str(body).unwrap();
     assert_eq!((error.code.as_str(), error.definite), ("overloaded", true));
     assert_eq!(
-        served
+        test_server
             .slots
             .refused
             .load(std::sync::atomic::Ordering::Relaxed),
@@ -226,12 +226,12 @@ async fn the_longest_idle_connection_is_evicted_when_all_slots_are_taken() {
     let mut head = [0; 12];
     first.read_exact(&mut head).await.unwrap();
     assert_eq!(&head, b"HTTP/1.1 200");
-    until(async || served.slots.has_idle_connection()).await;
-    let mut fourth = served.connect().await;
+    wait_until(async || test_server.slots.has_idle_connection()).await;
+    let mut fourth = test_server.connect().await;
     fourth.write_all(get().as_bytes()).await.unwrap();
-    let fourth_reply = served.request().await;
+    let fourth_reply = test_server.request().await;
     // The first connection was closed after its complete response.
-    assert!(rest(&mut first).await.ends_with('}'));
+    assert!(read_rest(&mut first).await.ends_with('}'));
     fourth_reply.send(Ok(ApiResponse::default()));
     fourth.read_exact(&mut head).await.unwrap();
     assert_eq!(&head, b"HTTP/1.1 200");

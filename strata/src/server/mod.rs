@@ -117,11 +117,11 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     ));
 
     let archive = archive::start(&config, &shared, &jobs)?;
-    let Parts {
+    let RecoveredParts {
         replicas,
         log,
         checkpoints,
-        rests,
+        loaders,
     } = recover(&config, &shared)?;
     let peers = peers::start(
         runtime.handle(),
@@ -147,10 +147,10 @@ pub fn run(config: Config) -> Result<(), ServerError> {
         jobs: jobs.clone(),
     };
     core::start(replicas, queues, &sinks, &shared, &fatal)?;
-    loading::start(rests, config.threads, &shared)?;
+    loading::start(loaders, config.threads, &shared)?;
     if config.layout.shards() > 1 && config.archive_to.is_some() {
         let every = config.snapshot_every;
-        runtime.spawn(snapshots::order(every, shared.clone(), jobs.clone()));
+        runtime.spawn(snapshots::take_periodically(every, shared.clone(), jobs.clone()));
     }
 
     stop_on_signals(&runtime, config.exit_with_stdin, fatal);
@@ -166,7 +166,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
 /// instead loses nothing.
 fn stop(jobs: &Jobs, log: &storage::Storage, shards: usize) {
     let end = Instant::now() + SHUTDOWN_TIMEOUT;
-    let left = || end.saturating_duration_since(Instant::now());
+    let remaining = || end.saturating_duration_since(Instant::now());
     let (done, handed_over) = mpsc::channel();
     if jobs
         .to_threads(|| core::Job::Stop { done: done.clone() })
@@ -174,23 +174,23 @@ fn stop(jobs: &Jobs, log: &storage::Storage, shards: usize) {
     {
         return;
     }
-    let applied = (0..shards).map_while(|_| handed_over.recv_timeout(left()).ok());
+    let applied = (0..shards).map_while(|_| handed_over.recv_timeout(remaining()).ok());
     let (done, synced) = mpsc::channel();
     log.stop(applied.collect(), done);
-    let _ = synced.recv_timeout(left());
+    let _ = synced.recv_timeout(remaining());
 }
 
 /// The recovered state that the threads start with.
-struct Parts {
+struct RecoveredParts {
     replicas: Vec<Replica>,
     log: crate::log::DeltaLog,
     checkpoints: Vec<Checkpoints>,
     /// The parts of each shard's state that are not loaded yet.
-    rests: Vec<(ShardId, BackgroundLoader)>,
+    loaders: Vec<(ShardId, BackgroundLoader)>,
 }
 
 /// Recovers from the data directory and records the duration of each phase.
-fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
+fn recover(config: &Config, shared: &Shared) -> Result<RecoveredParts, ServerError> {
     let dir = config.data.display().to_string();
     let failed = |source| ServerError::Store {
         dir: dir.clone(),
@@ -228,18 +228,18 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
     }
     shared.phase_done("load", started, "replay");
     let started = Instant::now();
-    let mut parts = Parts {
+    let mut parts = RecoveredParts {
         replicas: Vec::new(),
         log: recovered.log,
         checkpoints: Vec::new(),
-        rests: Vec::new(),
+        loaders: Vec::new(),
     };
     for (shard, recovered_shard) in config.layout.all().zip(recovered.shards) {
         let checkpoint = recovered_shard.restored.snapshot.index;
         let is_broken = recovered_shard.loaded.broken.is_some();
         let loaded_bytes = recovered_shard.loaded.bytes_read;
-        let began = recovered_shard.begin(config.replica(shard), config.load_later);
-        let (replica, checkpoints, rest) = began.map_err(|error| {
+        let start_result = recovered_shard.begin(config.replica(shard), config.load_later);
+        let (replica, checkpoints, loader) = start_result.map_err(|error| {
             if is_broken {
                 ServerError::Stopped(format!("data directory {dir}: {}", error.0))
             } else {
@@ -252,10 +252,10 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
             checkpoint_index: checkpoint,
             replayed_entries: replica.replayed(),
             // Replaying the log has already loaded some parts.
-            loaded_bytes: rest
+            loaded_bytes: loader
                 .as_ref()
                 .map_or(loaded_bytes, BackgroundLoader::bytes_read),
-            loads_later: rest.is_some(),
+            loads_later: loader.is_some(),
             torn_bytes: recovered.torn_bytes,
             ..status.recovery.clone()
         };
@@ -270,7 +270,7 @@ fn recover(config: &Config, shared: &Shared) -> Result<Parts, ServerError> {
         );
         parts.replicas.push(replica);
         parts.checkpoints.push(checkpoints);
-        parts.rests.extend(rest.map(|rest| (shard, rest)));
+        parts.loaders.extend(loader.map(|loader| (shard, loader)));
     }
     shared.phase_done("replay", started, "join");
     Ok(parts)

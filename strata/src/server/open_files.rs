@@ -35,10 +35,10 @@ pub fn connection_limits_for_process() -> ConnectionLimits {
 impl ConnectionLimits {
     fn from_limit(limit: u64) -> Self {
         // Reserved for the data directory, outgoing connections and inherited descriptors.
-        let own = (limit / 2).min(128);
+        let reserved = (limit / 2).min(128);
         let peers = (limit / 8).min(128);
         let refused = (limit / 16).clamp(1, 16);
-        let clients = limit.saturating_sub(own + peers + refused);
+        let clients = limit.saturating_sub(reserved + peers + refused);
         Self {
             clients: clients.clamp(1, MAX_CLIENTS) as usize,
             refused: refused as usize,
@@ -76,8 +76,8 @@ mod tests {
                 refused,
                 peers,
             } = ConnectionLimits::from_limit(limit);
-            let left = limit as usize - clients - refused - peers;
-            assert!(left >= (limit as usize / 2).min(128), "{limit}: {left}");
+            let remaining = limit as usize - clients - refused - peers;
+            assert!(remaining >= (limit as usize / 2).min(128), "{limit}: {remaining}");
         }
     }
 }

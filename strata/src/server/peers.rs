@@ -73,13 +73,13 @@ struct Handshakes {
 
 impl Handshakes {
     /// Fails if the peer belongs to another cluster. Returns false if this server's cluster is not known yet.
-    fn admit(&mut self, from: ServerId, theirs: ClusterId) -> io::Result<bool> {
-        let Some(ours) = self.cluster.filter(|ours| *ours != theirs) else {
+    fn admit(&mut self, from: ServerId, peer_cluster: ClusterId) -> io::Result<bool> {
+        let Some(local_cluster) = self.cluster.filter(|local_cluster| *local_cluster != peer_cluster) else {
             return Ok(self.cluster.is_some());
         };
-        if self.other_clusters.insert((from, theirs)) {
+        if self.other_clusters.insert((from, peer_cluster)) {
             tracing::warn!(
-                "refused {from}: it belongs to cluster {theirs}, this server to cluster {ours}; one of the two was \
+                "refused {from}: it belongs to cluster {peer_cluster}, this server to cluster {local_cluster}; one of the two was \
                  started on a data directory of the other cluster"
             );
         }
@@ -96,12 +96,12 @@ struct Links {
     own_address: String,
     runtime: Handle,
     /// The peers that each shard needs, and their addresses according to its membership.
-    wanted: BTreeMap<ShardId, Wanted>,
+    required_peers: BTreeMap<ShardId, RequiredPeers>,
     configured: BTreeMap<ServerId, String>,
     links: BTreeMap<ServerId, Link>,
 }
 
-struct Wanted {
+struct RequiredPeers {
     servers: BTreeSet<ServerId>,
     addresses: BTreeMap<ServerId, String>,
 }
@@ -140,15 +140,15 @@ impl Peers {
         servers: BTreeSet<ServerId>,
         addresses: BTreeMap<ServerId, String>,
     ) {
-        let wanted = Wanted { servers, addresses };
-        self.0.lock().keep(shard, wanted);
+        let required_peers = RequiredPeers { servers, addresses };
+        self.0.lock().keep(shard, required_peers);
     }
 }
 
 impl Links {
-    fn keep(&mut self, shard: ShardId, wanted: Wanted) {
-        self.wanted.insert(shard, wanted);
-        let all = self.wanted.values().flat_map(|wanted| &wanted.servers);
+    fn keep(&mut self, shard: ShardId, required_peers: RequiredPeers) {
+        self.required_peers.insert(shard, required_peers);
+        let all = self.required_peers.values().flat_map(|required_peers| &required_peers.servers);
         let keep: BTreeSet<ServerId> = all.copied().collect();
         let mut links = std::mem::take(&mut self.links);
         // Dropping a link's queues closes its connections.
@@ -166,9 +166,9 @@ impl Links {
     }
 
     fn address(&self, id: ServerId) -> Option<String> {
-        let mut shards = self.wanted.values();
-        let agreed = shards.find_map(|wanted| wanted.addresses.get(&id));
-        let known = agreed.or_else(|| self.configured.get(&id));
+        let mut shards = self.required_peers.values();
+        let from_membership = shards.find_map(|required_peers| required_peers.addresses.get(&id));
+        let known = from_membership.or_else(|| self.configured.get(&id));
         known
             .cloned()
             .or_else(|| self.local.handshakes.lock().addresses.get(&id).cloned())
@@ -180,7 +180,7 @@ impl Links {
             return self.links.get(&to);
         }
         let addr = self.address(to).filter(|_| to != self.local.id)?;
-        let connection = |watches| {
+        let connection = |reports_crashes| {
             let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
             let hello = Hello {
                 from: self.local.id,
@@ -193,7 +193,7 @@ impl Links {
                 self.local.clone(),
                 addr.clone(),
                 queue,
-                watches,
+                reports_crashes,
             ));
             sender
         };
@@ -217,7 +217,7 @@ pub fn start(
         handshakes: Mutex::default(),
         retained: Mutex::default(),
         closed: Notify::new(),
-        greeted: Notify::new(),
+        peer_connected: Notify::new(),
         jobs,
     });
     runtime.spawn(accept(listener, max_connections, local.clone()));
@@ -225,39 +225,39 @@ pub fn start(
         local,
         own_address: config.own_address().unwrap_or_default(),
         runtime: runtime.clone(),
-        wanted: BTreeMap::new(),
+        required_peers: BTreeMap::new(),
         configured: config.peers.clone(),
         links: BTreeMap::new(),
     })))
 }
 
-/// Maintains a connection to a peer. If `watches` is set, also reports when the peer crashes and when it comes back.
+/// Maintains a connection to a peer. If `reports_crashes` is set, also reports when the peer crashes and restarts.
 async fn dial(
     hello: Hello,
     local: Arc<Local>,
     addr: String,
     mut queue: mpsc::Receiver<Addressed>,
-    watches: bool,
+    reports_crashes: bool,
 ) {
     let peer = hello.to;
     let mut backoff = MIN_BACKOFF;
     // True until the first connection and after a crash. A peer that was never reached is not reported as crashed.
-    let mut is_away = true;
+    let mut is_down = true;
     loop {
         match connect(&addr).await {
             Ok(stream) => {
                 // Messages queued while disconnected are stale.
                 while queue.try_recv().is_ok() {}
-                if watches && is_away {
+                if reports_crashes && is_down {
                     let _ = local.jobs.to_all(|| Input::Returned { server: peer });
                 }
-                is_away = false;
-                let mut begin = wire::hello(&hello);
+                is_down = false;
+                let mut handshake = wire::hello(&hello);
                 if let Some(cluster) = local.handshakes.lock().cluster {
-                    wire::encode_cluster(cluster, &mut begin);
+                    wire::encode_cluster(cluster, &mut handshake);
                 }
                 let connected = Instant::now();
-                match send(stream, begin, &mut queue).await {
+                match send(stream, handshake, &mut queue).await {
                     Ok(()) => return,
                     Err(error) => tracing::debug!(%peer, %error, "connection lost"),
                 }
@@ -269,8 +269,8 @@ async fn dial(
             }
             Err(error) => {
                 tracing::trace!(%peer, %error, "no connection");
-                if watches
-                    && !is_away
+                if reports_crashes
+                    && !is_down
                     && error.kind() == io::ErrorKind::ConnectionRefused
                     && timeout(backoff, local.wait_until_closed(peer))
                         .await
@@ -279,16 +279,16 @@ async fn dial(
                     tracing::info!(%peer, "the peer's process has exited");
                     // This fails only if this server is exiting too.
                     let _ = local.jobs.to_all(|| Input::Ended { server: peer });
-                    is_away = true;
+                    is_down = true;
                 }
             }
         }
         if queue.is_closed() {
             return;
         }
-        if watches {
+        if reports_crashes {
             // A peer that has just started dials this server, which shows that it is reachable again.
-            _ = timeout(backoff, local.greeted.notified()).await;
+            _ = timeout(backoff, local.peer_connected.notified()).await;
         } else {
             tokio::time::sleep(backoff).await
         }
@@ -332,8 +332,8 @@ async fn send(
         }
         // Send all queued messages in one write. The socket becomes readable only if it is closed or probed.
         tokio::select! {
-            taken = queue.recv_many(&mut messages, 256) => {
-                if taken == 0 {
+            count = queue.recv_many(&mut messages, 256) => {
+                if count == 0 {
                     return Ok(());
                 }
             }
@@ -366,7 +366,7 @@ struct Local {
     /// Notified when an incoming connection closes.
     closed: Notify,
     /// Notified when a peer connects.
-    greeted: Notify,
+    peer_connected: Notify,
     jobs: Jobs,
 }
 
@@ -403,11 +403,11 @@ async fn accept(listener: TcpListener, max_connections: usize, local: Arc<Local>
 
 impl Local {
     async fn receive(&self, stream: TcpStream) -> io::Result<()> {
-        let tries = TcpKeepalive::new()
+        let keepalive = TcpKeepalive::new()
             .with_time(KEEPALIVE_IDLE)
             .with_interval(KEEPALIVE_INTERVAL)
             .with_retries(KEEPALIVE_PROBES);
-        socket2::SockRef::from(&stream).set_tcp_keepalive(&tries)?;
+        socket2::SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         let (stream, mut writer) = stream.into_split();
         let mut stream = BufReader::with_capacity(64 << 10, stream);
         let received = timeout(CONNECT_TIMEOUT, wire::read_hello(&mut stream)).await??;
@@ -434,7 +434,7 @@ impl Local {
             }
             return Err(io::Error::other("different shard layout"));
         }
-        self.greeted.notify_waiters();
+        self.peer_connected.notify_waiters();
         let address = Some(address).filter(|address| super::config::is_address(address));
         let (replaced, probe) = self.keep(from);
         let send_probes = async {
@@ -445,13 +445,13 @@ impl Local {
             }
         };
         tokio::select! {
-            closed = self.take_messages(from, address, stream) => closed,
+            closed = self.receive_messages(from, address, stream) => closed,
             _ = replaced => Err(io::Error::other(format!("{from} has opened newer connections"))),
             () = send_probes => unreachable!("the probe loop never ends"),
         }
     }
 
-    async fn take_messages(
+    async fn receive_messages(
         &self,
         from: ServerId,
         mut address: Option<String>,
@@ -463,14 +463,14 @@ impl Local {
         loop {
             let frame = wire::read(&mut stream).await?;
             match frame {
-                Frame::Cluster(theirs) => cluster = Some(theirs),
+                Frame::Cluster(peer_cluster) => cluster = Some(peer_cluster),
                 Frame::SenderInfo(shard, sender_info) => {
                     _ = sender_infos.insert(shard, sender_info)
                 }
                 Frame::Message(..) => {}
             }
-            if let Some(theirs) = cluster
-                && self.handshakes.lock().admit(from, theirs)?
+            if let Some(peer_cluster) = cluster
+                && self.handshakes.lock().admit(from, peer_cluster)?
             {
                 cluster = None;
             }
@@ -552,7 +552,7 @@ mod tests {
             handshakes: Mutex::default(),
             retained: Mutex::default(),
             closed: Notify::new(),
-            greeted: Notify::new(),
+            peer_connected: Notify::new(),
             jobs,
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

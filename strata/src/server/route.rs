@@ -14,30 +14,30 @@ use std::time::Duration;
 /// The replica responds to every request by its deadline. This limit applies if the replica is stuck.
 const STUCK_REPLICA_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Executes a request on its shard, once that shard has passed `seen`, the newest global snapshot that the client has
-/// observed.
+/// Executes a request on its shard, once that shard has passed `seen_snapshot`, the newest global snapshot that the
+/// client has observed.
 pub async fn call(
     app: &AppState,
     permit: Permit,
-    seen: u64,
+    seen_snapshot: u64,
     mut request: Request,
 ) -> Result<ApiResponse, ApiError> {
     match app.layout.route(&request.op) {
         Route::One(shard) => {
             let max_wait = request.timeout_ms.unwrap_or(MAX_TIMEOUT_MS);
             let max_wait = Duration::from_millis(max_wait.min(MAX_TIMEOUT_MS));
-            let several = app.layout.shards() > 1;
-            if several && !await_passed(&app.shared, Some(shard), seen, max_wait).await {
-                let message = format!("the shard did not pass global snapshot {seen} in time");
+            let is_sharded = app.layout.shards() > 1;
+            if is_sharded && !await_passed(&app.shared, Some(shard), seen_snapshot, max_wait).await {
+                let message = format!("the shard did not pass global snapshot {seen_snapshot} in time");
                 return Err(ApiError::new("timeout", true, message));
             }
             let next = match &mut request.op {
                 KvOp::Scan(scan) => app.layout.clip(scan),
                 KvOp::Transfer {
-                    to, shard: away, ..
+                    to, shard: target_shard, ..
                 } => {
-                    *away = app.layout.shard_of(to);
-                    if *away == shard {
+                    *target_shard = app.layout.shard_of(to);
+                    if *target_shard == shard {
                         return transfer_within(app, shard, permit, request).await;
                     }
                     None
@@ -49,10 +49,10 @@ pub async fn call(
             Ok(response)
         }
         Route::All => register(app, permit, request).await,
-        Route::Apart(one, other) => {
+        Route::Apart(first, other) => {
             let message = format!(
                 "the keys belong to shards {} and {}, but a transaction must stay within one; see the status for the shard bounds",
-                one.0, other.0
+                first.0, other.0
             );
             Err(ApiError::new("several-shards", true, message))
         }
@@ -87,9 +87,9 @@ async fn transfer_within(
         },
         _ => error,
     })?;
-    let left = response.steps.and_then(|steps| steps.into_iter().next());
+    let balance = response.steps.and_then(|steps| steps.into_iter().next());
     Ok(ApiResponse {
-        value: left.flatten(),
+        value: balance.flatten(),
         steps: None,
         ..response
     })
@@ -106,8 +106,8 @@ async fn register(
     let Some(number) = response.registered else {
         return Ok(response);
     };
-    let known = app.layout.all().skip(1).map(|shard| {
-        let introduction = Request {
+    let registrations = app.layout.all().skip(1).map(|shard| {
+        let registration = Request {
             op: KvOp::Register,
             session: Some(Session {
                 client: ClientId::Registered(number),
@@ -116,10 +116,10 @@ async fn register(
             stale: false,
             timeout_ms,
         };
-        send_to_shard(app, shard, None, introduction)
+        send_to_shard(app, shard, None, registration)
     });
     // A session that only some shards know is unusable but harmless.
-    futures::future::try_join_all(known).await?;
+    futures::future::try_join_all(registrations).await?;
     Ok(response)
 }
 

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 pub struct Shared {
     started: Instant,
-    /// The first key of each shard but the first.
+    /// The start key of every shard except shard 0.
     bounds: Vec<String>,
     /// The status of each shard.
     shards: Vec<Mutex<Status>>,

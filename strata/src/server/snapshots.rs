@@ -26,22 +26,22 @@ pub(super) fn begin(jobs: &Jobs, after: u64) -> Result<u64, Stopped> {
 }
 
 /// Starts a snapshot at each interval in which something was written.
-pub async fn order(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
-    let mut before: Vec<u64> = Vec::new();
-    let mut ordered = false;
+pub async fn take_periodically(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
+    let mut previous: Vec<u64> = Vec::new();
+    let mut started = false;
     loop {
         sleep(every).await;
         let applied = shared.applied();
         // The previous snapshot itself added one entry to each shard's log.
-        let own = u64::from(ordered);
-        let idle = before.len() == applied.len()
-            && before
+        let marker_entries = u64::from(started);
+        let idle = previous.len() == applied.len()
+            && previous
                 .iter()
                 .zip(&applied)
-                .all(|(before, now)| *now <= before + own);
-        before = applied;
-        ordered = !idle && shared.leads_first();
-        if ordered && begin(&jobs, shared.newest_snapshot()).is_err() {
+                .all(|(previous, now)| *now <= previous + marker_entries);
+        previous = applied;
+        started = !idle && shared.leads_first();
+        if started && begin(&jobs, shared.newest_snapshot()).is_err() {
             return;
         }
     }

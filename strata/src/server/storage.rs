@@ -14,8 +14,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 /// Idle time after which a record is written to mark the log as fully synced.
 const IDLE: Duration = Duration::from_millis(50);
 
-/// A shard that blocks compaction takes a checkpoint if that is this many times smaller than its even share of the log.
-/// A shard with an average write rate therefore just follows its own triggers.
+/// A shard that blocks compaction takes a checkpoint if the checkpoint is at least this many times smaller than an even
+/// share of the log. A shard with an average write rate therefore just follows its own triggers.
 const MIN_GAIN: u64 = 2;
 
 /// Interval between requests to a shard to release the log.
@@ -65,7 +65,7 @@ pub fn start(
         jobs,
         unsynced: false,
         last_sync: Instant::now(),
-        marked: false,
+        marked_synced: false,
         last_release_request: Instant::now(),
     };
     thread("log", move || {
@@ -87,7 +87,7 @@ struct Writer {
     unsynced: bool,
     last_sync: Instant,
     /// Whether the log is marked as fully synced.
-    marked: bool,
+    marked_synced: bool,
     /// When a shard was last asked to release the log.
     last_release_request: Instant,
 }
@@ -99,16 +99,16 @@ impl Writer {
                 SyncPolicy::Interval(span) if self.unsynced => {
                     span.saturating_sub(self.last_sync.elapsed())
                 }
-                _ if self.marked && self.log.held_up_by().is_empty() => Duration::from_secs(3_600),
-                _ if self.marked => RELEASE_RETRY_INTERVAL,
+                _ if self.marked_synced && self.log.held_up_by().is_empty() => Duration::from_secs(3_600),
+                _ if self.marked_synced => RELEASE_RETRY_INTERVAL,
                 _ => IDLE,
             };
             let first = match queue.recv_timeout(timeout) {
                 Ok(work) => Some(work),
                 Err(RecvTimeoutError::Timeout) => {
-                    if !self.marked {
+                    if !self.marked_synced {
                         self.log.mark_synced()?;
-                        self.marked = true;
+                        self.marked_synced = true;
                     }
                     None
                 }
@@ -159,7 +159,7 @@ impl Writer {
             wrote = true;
         }
         self.unsynced |= wrote;
-        self.marked &= !wrote;
+        self.marked_synced &= !wrote;
         if wrote {
             self.writes.is_now();
         }
@@ -171,7 +171,7 @@ impl Writer {
         if self.unsynced && (due || stop.is_some()) {
             self.log.sync()?;
             self.unsynced = false;
-            self.marked = false;
+            self.marked_synced = false;
             self.last_sync = Instant::now();
         }
         for (shard, sequence) in stored {

@@ -65,13 +65,13 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
     let mut magic = [0; 8];
     stream.read_exact(&mut magic).await?;
     if &magic != MAGIC && &magic != SHARDED_MAGIC {
-        return Err(broken("not a strata peer of this version"));
+        return Err(invalid_data("not a strata peer of this version"));
     }
     let (from, to) = (stream.read_u64_le().await?, stream.read_u64_le().await?);
     let mut address = vec![0; stream.read_u16_le().await?.into()];
     stream.read_exact(&mut address).await?;
     let address =
-        String::from_utf8(address).map_err(|_| broken("the sender's address is not UTF-8"))?;
+        String::from_utf8(address).map_err(|_| invalid_data("the sender's address is not UTF-8"))?;
     let layout = match &magic {
         MAGIC => 0,
         _ => stream.read_u64_le().await?,
@@ -84,7 +84,7 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
     })
 }
 
-fn broken(what: &str) -> io::Error {
+fn invalid_data(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
@@ -154,15 +154,15 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
         stream.read_u32_le().await?,
     );
     if len > MAX_FRAME {
-        return Err(broken("the frame is too long"));
+        return Err(invalid_data("the frame is too long"));
     }
     let mut payload = vec![0; len];
     stream.read_exact(&mut payload).await?;
     if crc32c::crc32c(&payload) != crc {
-        return Err(broken("frame checksum mismatch"));
+        return Err(invalid_data("frame checksum mismatch"));
     }
     let (message, trailer) =
-        postcard::take_from_bytes(&payload).map_err(|error| broken(&error.to_string()))?;
+        postcard::take_from_bytes(&payload).map_err(|error| invalid_data(&error.to_string()))?;
     if let Ok(name) = trailer.try_into() {
         return Ok(Frame::Cluster(ClusterId(u64::from_le_bytes(name))));
     }

@@ -18,7 +18,7 @@ const VERSION: u32 = 1;
 #[derive(Serialize, Deserialize)]
 struct Stored {
     version: u32,
-    /// The first key of each shard but the first.
+    /// The start key of every shard except shard 0.
     bounds: Vec<String>,
 }
 

@@ -11,7 +11,7 @@ pub use crate::compat::shards_layout::*;
 /// A partition of the key space into ordered ranges. Must be the same on all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// The first key of each shard but the first.
+    /// The start key of every shard except shard 0.
     bounds: Vec<String>,
 }
 
@@ -238,8 +238,8 @@ mod tests {
             layout(&["a", "b"]),
             layout(&["ab"]),
         ];
-        for (route, one) in all.iter().enumerate() {
-            for other in &all[route + 1..] {
+        for (index, one) in all.iter().enumerate() {
+            for other in &all[index + 1..] {
                 assert_ne!(one.fingerprint(), other.fingerprint());
             }
         }

@@ -210,7 +210,7 @@ fn a_directory_without_a_valid_manifest_is_rejected_unchanged() {
     let newer = intact.fork();
     let json = r#"{"version":9,"slots":["something new"]}"#;
     crate::disk::line::replace(&newer, "MANIFEST", json, true).unwrap();
-    assert_rejected(&newer, "version 9 is not known; versions 2 to 3 are");
+    assert_rejected(&newer, "unsupported version 9 (supported: 2 to 3)");
 }
 
 #[test]

@@ -18,12 +18,12 @@ pub fn is_marked(disk: &dyn Disk) -> bool {
 
 /// Marks an empty directory, or removes what an interrupted restore left in it.
 pub fn begin(disk: &dyn Disk) -> Result<(), CheckpointError> {
-    let begun = if is_marked(disk) {
+    let result = if is_marked(disk) {
         clear(disk)
     } else {
         disk.create(NAME).and_then(|_| disk.sync_folder(""))
     };
-    begun.map_err(io_error(NAME))
+    result.map_err(io_error(NAME))
 }
 
 pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {

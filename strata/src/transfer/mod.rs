@@ -32,14 +32,14 @@ impl Captures {
 }
 
 fn chunk(capture: &Capture, request: &ChunkRequest) -> ChunkData {
-    let known = ReceiverState {
+    let receiver = ReceiverState {
         base: request.base,
         have: &request.have,
     };
     let mut data = Vec::with_capacity(request.bytes + 4096);
     let reached = capture.pages.visit(
         &request.from,
-        |low, high, lsn| known.lacks(low, high, lsn),
+        |low, high, lsn| receiver.is_missing(low, high, lsn),
         |low, high, leaf| {
             if data.len() >= request.bytes {
                 return ControlFlow::Break(low.to_vec());
@@ -65,17 +65,17 @@ struct ReceiverState<'a> {
 impl ReceiverState<'_> {
     /// Returns whether the receiver is missing pages of this range that last changed at `lsn`. If the receiver has
     /// parts of the range at different indexes, the oldest counts.
-    fn lacks(&self, low: &[u8], high: Option<&[u8]>, lsn: u64) -> bool {
+    fn is_missing(&self, low: &[u8], high: Option<&[u8]>, lsn: u64) -> bool {
         let mut begin: &[u8] = &[];
         for (end, index) in self.have {
-            let touches = low < end.as_slice() && high.is_none_or(|high| high > begin);
-            if touches && lsn > *index {
+            let overlaps = low < end.as_slice() && high.is_none_or(|high| high > begin);
+            if overlaps && lsn > *index {
                 return true;
             }
             begin = end;
         }
-        let beyond = high.is_none_or(|high| high > begin);
-        beyond && (self.base == 0 || lsn > self.base)
+        let extends_past = high.is_none_or(|high| high > begin);
+        extends_past && (self.base == 0 || lsn > self.base)
     }
 }
 

@@ -150,10 +150,10 @@ impl Described {
             |base: &Backup| base.bases.len() as u64 + 1 < self.number_setting(FULL_EVERY_SETTING);
         if let Some(base) = self.catalog.next_base().filter(is_due) {
             // An incremental backup must be taken on the same servers as its base.
-            let mut same = servers.clone();
-            same.retain(|server| base.nodes.contains(server.node().id()));
-            if same.len() == base.nodes.len()
-                && let Ok(backup) = self.take_on(&same, number, Some(&base)).await
+            let mut base_servers = servers.clone();
+            base_servers.retain(|server| base.nodes.contains(server.node().id()));
+            if base_servers.len() == base.nodes.len()
+                && let Ok(backup) = self.take_on(&base_servers, number, Some(&base)).await
             {
                 return Ok(backup);
             }
@@ -183,7 +183,7 @@ impl Described {
         let [full, incremental, ..] = self.backup_section()?.procedures();
         let (path, steps) = if base.is_some() { incremental } else { full };
         let began = Instant::now();
-        let taking = servers.iter().cloned().map(|mut server| async move {
+        let per_server = servers.iter().cloned().map(|mut server| async move {
             let directory = files::create(&server, number).await?;
             server
                 .values
@@ -197,7 +197,7 @@ impl Described {
                 .await?;
             files::keep(&server, &directory).await
         });
-        let sizes = join_all(taking)
+        let sizes = join_all(per_server)
             .await
             .into_iter()
             .collect::<Result<Vec<u64>>>()?;
@@ -218,11 +218,11 @@ impl Described {
 
     /// Copies the backup to `node`, and returns the node with `{backup}` set to that copy.
     async fn with_copy(&self, mut node: NodeContext, backup: &Backup) -> Result<NodeContext> {
-        let own = backup
+        let local_source = backup
             .nodes
             .iter()
             .find(|source| *source == node.node().id());
-        let source = self.deployment.on(own.unwrap_or(&backup.nodes[0]))?;
+        let source = self.deployment.on(local_source.unwrap_or(&backup.nodes[0]))?;
         let copy = files::copy(&source, &node, backup, self.policy().timeout).await?;
         node.values.insert("backup", copy.display().to_string());
         Ok(node)

@@ -27,25 +27,25 @@ impl Body {
     }
 
     /// Returns the text to send and its content type.
-    pub fn fill(&self, names: &dyn Resolver) -> Result<(String, &'static str), String> {
+    pub fn fill(&self, resolver: &dyn Resolver) -> Result<(String, &'static str), String> {
         Ok(match self {
-            Body::Text(text) => (text.fill(names)?, "text/plain; charset=utf-8"),
-            structure => (structure.json(names)?.to_string(), "application/json"),
+            Body::Text(text) => (text.fill(resolver)?, "text/plain; charset=utf-8"),
+            structure => (structure.json(resolver)?.to_string(), "application/json"),
         })
     }
 
-    fn json(&self, names: &dyn Resolver) -> Result<Value, String> {
+    fn json(&self, resolver: &dyn Resolver) -> Result<Value, String> {
         Ok(match self {
             Body::Plain(value) => value.clone(),
-            Body::Text(text) => text.fill_json(names)?,
+            Body::Text(text) => text.fill_json(resolver)?,
             Body::List(items) => {
-                let items = items.iter().map(|item| item.json(names));
+                let items = items.iter().map(|item| item.json(resolver));
                 Value::Array(items.collect::<Result<_, _>>()?)
             }
             Body::Map(fields) => {
                 let fields = fields
                     .iter()
-                    .map(|(name, node)| Ok((name.fill(names)?, node.json(names)?)));
+                    .map(|(name, node)| Ok((name.fill(resolver)?, node.json(resolver)?)));
                 Value::Object(fields.collect::<Result<Map<_, _>, String>>()?)
             }
         })

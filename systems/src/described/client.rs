@@ -32,9 +32,9 @@ pub fn supports(description: &Description, op: &Op) -> bool {
         return maelstrom.workload.request(op).is_some();
     }
     let request = operations::name(op).and_then(|name| description.operations.get(name));
-    // A request cannot write nil unless it does not use the value.
-    let names = names_of(op, &|_: &Placeholder| Some("0".into()), Duration::ZERO);
-    request.is_some_and(|request| request.describe(&names).is_ok())
+    // Nil has no placeholder value, so an operation with nil is supported only if its request does not use it.
+    let resolver = placeholder_resolver(op, &|_: &Placeholder| Some("0".into()), Duration::ZERO);
+    request.is_some_and(|request| request.describe(&resolver).is_ok())
 }
 
 /// Returns whether the description supports this read against a server's local replica.
@@ -70,7 +70,7 @@ impl RequestClient {
             ));
             return (Outcome::Fail(reason), None);
         };
-        let names = names_of(op, &self.node, deadline);
+        let resolver = placeholder_resolver(op, &self.node, deadline);
         let expects_nil = matches!(op, Op::Cas { from, .. } if *from == Value::Nil);
         if expects_nil && !supports(self.description, op) {
             let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
@@ -83,22 +83,22 @@ impl RequestClient {
                     (request, op),
                     &mut self.connections,
                     server,
-                    &names,
+                    &resolver,
                     deadline,
                 )
                 .await;
             return (outcome(op, result), None);
         }
         let response = request
-            .send(&mut self.connections, server, &names, deadline)
+            .send(&mut self.connections, server, &resolver, deadline)
             .await;
         let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
-            Ok(response) if request.is_success(response, &names) => {
+            Ok(response) if request.is_success(response, &resolver) => {
                 operations::outcome(op, request.value.as_ref(), response)
             }
             Ok(response) => {
-                let failure = if self.is_refusal(request, response, &names) {
+                let failure = if self.is_refusal(request, response, &resolver) {
                     Failure::definite(format!("refused: {}", response.in_short()))
                 } else {
                     Failure::indefinite(format!("answer: {}", response.in_short()))
@@ -114,10 +114,10 @@ impl RequestClient {
         &self,
         request: &Request,
         response: &ServerResponse,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> bool {
         let mut refusals = request.fail.0.iter().chain(&self.description.fail.0);
-        refusals.any(|refusal| refusal.hold(response, names))
+        refusals.any(|refusal| refusal.hold(response, resolver))
     }
 
     /// Explains a classification that the author of the description may not have intended.
@@ -125,14 +125,14 @@ impl RequestClient {
         &self,
         request: &Request,
         response: &ServerResponse,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> Option<String> {
-        match (request.is_success(response, names), self.is_refusal(request, response, names)) {
+        match (request.is_success(response, resolver), self.is_refusal(request, response, resolver)) {
             (true, true) if request.ok.is_empty() => Some(
                 "WARNING: this response matches `fail`, but the default `ok` applies first. Define an `ok` that excludes it.".into(),
             ),
             (false, false) => {
-                let unmet = request.ok.unmet(response, names)?;
+                let unmet = request.ok.unmet(response, resolver)?;
                 Some(format!("`ok` does not match: {}", unmet.replace('\n', "\\n")))
             }
             _ => None,
@@ -151,14 +151,14 @@ impl Client for RequestClient {
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let template = operations::name(op).and_then(|name| self.description.operations.get(name));
         let request = template
-            .and_then(|template| template.describe(&names_of(op, &self.node, deadline)).ok());
+            .and_then(|template| template.describe(&placeholder_resolver(op, &self.node, deadline)).ok());
         let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;
         let hint = template
             .zip(response.as_ref())
             .and_then(|(template, response)| {
-                self.explain(template, response, &names_of(op, &self.node, deadline))
+                self.explain(template, response, &placeholder_resolver(op, &self.node, deadline))
             });
         let response = response.map(|response| response.in_short());
         (
@@ -180,7 +180,7 @@ impl Client for RequestClient {
 }
 
 /// Resolves the placeholders in the request for an operation.
-fn names_of(op: &Op, node: &dyn Resolver, deadline: Duration) -> impl Resolver {
+fn placeholder_resolver(op: &Op, node: &dyn Resolver, deadline: Duration) -> impl Resolver {
     move |name: &Placeholder| match name.name.as_str() {
         "deadline_ms" => Some(deadline.as_millis().to_string()),
         "key" | "value" | "from" | "to" | "owner" => {

@@ -22,26 +22,26 @@ impl Described {
         &self,
         request: &Request,
         node: &NodeContext,
-        names: &dyn Resolver,
+        context: &dyn Resolver,
         limit: Duration,
     ) -> std::result::Result<ServerResponse, String> {
         let configured = self.description.server.late_after;
-        let limit = configured.map_or(limit, |late| limit.max(2 * late.0));
+        let limit = configured.map_or(limit, |threshold| limit.max(2 * threshold.0));
         if !request.command.is_empty() {
-            let ran = async { node.run(&node.command(&request.command, "command")?).await };
-            return ran
+            let execution = async { node.run(&node.command(&request.command, "command")?).await };
+            return execution
                 .await
                 .map(|()| Default::default())
                 .map_err(|error| error.to_string());
         }
         if !request.client.is_empty() {
             let mut client = lines::LinesClient::new(Arc::clone(&self.clients), node.clone());
-            let value = client.call(&request.client_args(names)?, limit).await?;
+            let value = client.call(&request.client_args(context)?, limit).await?;
             return Ok(ServerResponse::of_json(value));
         }
         let mut connections = Connections::through(self.http.clone());
         let sent = request
-            .send(&mut connections, node.server(request.port), names, limit)
+            .send(&mut connections, node.server(request.port), context, limit)
             .await;
         sent.map_err(|failure| failure.reason().to_string())
     }
@@ -50,13 +50,13 @@ impl Described {
     pub(super) async fn send_checked(
         &self,
         request: &Request,
-        names: &NodeContext,
+        context: &NodeContext,
         limit: Duration,
     ) -> std::result::Result<ServerResponse, String> {
-        let server = names.server(request.port);
-        let why = match self.send(request, names, names, limit).await {
-            Ok(response) if request.is_success(&response, names) => return Ok(response),
-            Ok(response) => match request.ok.unmet(&response, names) {
+        let server = context.server(request.port);
+        let why = match self.send(request, context, context, limit).await {
+            Ok(response) if request.is_success(&response, context) => return Ok(response),
+            Ok(response) => match request.ok.unmet(&response, context) {
                 Some(unmet) => format!("{unmet}, in the response {}", response.in_short()),
                 None => response.in_short(),
             },
@@ -65,7 +65,7 @@ impl Described {
         };
         Err(format!(
             "`{}` at {server}: {why}",
-            request.describe(names)?.trim()
+            request.describe(context)?.trim()
         ))
     }
 
@@ -74,24 +74,24 @@ impl Described {
         id: &NodeId,
         limit: Duration,
     ) -> std::result::Result<ReportedStatus, String> {
-        let names = self.deployment.on(id).map_err(|error| error.to_string())?;
+        let context = self.deployment.on(id).map_err(|error| error.to_string())?;
         let mut reported = ReportedStatus::default();
-        // Read first: a response of the previous process must not get the uptime of the next one.
+        // Read the start time first, so that a response from the previous process does not get the next one's uptime.
         let started = self.deployment.state.lock().started.get(id).copied();
         for (i, request) in self.description.server.status.0.iter().enumerate() {
             // Only the first request is sent on every poll. The others fetch counters, which are expensive for the
             // server, so they are cached.
-            let response = match names.cached_status(i).filter(|_| i > 0) {
+            let response = match context.cached_status(i).filter(|_| i > 0) {
                 Some(response) => response,
-                None => names.cache_status(i, self.send_checked(request, &names, limit).await?),
+                None => context.cache_status(i, self.send_checked(request, &context, limit).await?),
             };
-            reported.add(request, &response, &names);
+            reported.add(request, &response, &context);
         }
         if self.description.server.status.0.is_empty() {
-            let server = match names.node().addr() {
+            let server = match context.node().addr() {
                 // On loopback, clients go through a proxy, which accepts connections even if the server is down.
-                own if own.is_loopback() => (own, self.description.port).into(),
-                _ => names.server(None),
+                node_addr if node_addr.is_loopback() => (node_addr, self.description.port).into(),
+                _ => context.server(None),
             };
             connect(server, limit)
                 .await
@@ -116,22 +116,22 @@ impl Described {
         if ready.is_empty() {
             return self.fetch_status(id, limit).await.map(drop);
         }
-        let names = self.deployment.on(id).map_err(|error| error.to_string())?;
+        let context = self.deployment.on(id).map_err(|error| error.to_string())?;
         for request in ready {
-            self.send_checked(request, &names, limit).await?;
+            self.send_checked(request, &context, limit).await?;
         }
         Ok(())
     }
 
     /// Returns the server that claims leadership in the highest term. As a side effect, records the ids of the servers.
     pub(super) async fn leader(&self, env: &dyn Environment) -> Option<NodeId> {
-        let leading = env.nodes().iter().map(|node| async move {
+        let leader_claims = env.nodes().iter().map(|node| async move {
             let reported = self.fetch_status(node.id(), POLL_TIMEOUT).await.ok()?;
             let status = self.deployment.translate(node.id(), reported);
             (status.role == "leader").then(|| (status.term, node.id().clone()))
         });
-        let leading = join_all(leading).await.into_iter().flatten().rev();
-        leading.max_by_key(|(term, _)| *term).map(|(_, node)| node)
+        let leader_claims = join_all(leader_claims).await.into_iter().flatten().rev();
+        leader_claims.max_by_key(|(term, _)| *term).map(|(_, node)| node)
     }
 
     /// Returns why the cluster is not serving, or `None` if every server is ready.
@@ -188,9 +188,9 @@ impl Monitor for Described {
             return Some(retained);
         }
         let settings = self.deployment.settings.lock();
-        let names = description::Settings(&settings);
+        let context = description::Settings(&settings);
         let numbers = self.description.server.keeps_entries.iter();
-        let numbers = numbers.map(|number| number.fill(&names).ok()?.parse::<u64>().ok());
+        let numbers = numbers.map(|number| number.fill(&context).ok()?.parse::<u64>().ok());
         numbers.reduce(|sum, number| Some(sum? + number?)).flatten()
     }
 }
@@ -211,16 +211,16 @@ impl Admin for Described {
         let leader = leader.ok_or_else(|| Error::Failed("there is no leader".into()))?;
         let mut ids = env.nodes().iter().map(|node| node.id());
         let successor = to.or(ids.find(|id| **id != leader)).cloned();
-        let names = self.deployment.on(&leader)?.with_target(successor);
+        let context = self.deployment.on(&leader)?.with_target(successor);
         let describe_failure = |why: String| format!("{leader} did not transfer leadership: {why}");
-        match self.send(request, &names, &names, limit).await {
-            Ok(response) if request.is_success(&response, &names) => Ok(None),
+        match self.send(request, &context, &context, limit).await {
+            Ok(response) if request.is_success(&response, &context) => Ok(None),
             Ok(response)
                 if request
                     .fail
                     .0
                     .iter()
-                    .any(|fail| fail.hold(&response, &names)) =>
+                    .any(|fail| fail.hold(&response, &context)) =>
             {
                 Ok(Some(describe_failure(response.in_short())))
             }

@@ -99,13 +99,13 @@ impl Deployment {
                 .flatten(),
         );
         let (_, first) = versions.first()?;
-        let each = versions
+        let by_node = versions
             .iter()
             .map(|(node, version)| format!("{node}: {version}"));
         Some(if versions.iter().all(|(_, version)| version == first) {
             first.clone()
         } else {
-            Vec::from_iter(each).join("; ")
+            Vec::from_iter(by_node).join("; ")
         })
     }
 
@@ -154,15 +154,15 @@ impl Deployment {
     pub fn translate(&self, id: &NodeId, reported: ReportedStatus) -> ServerStatus {
         let ReportedStatus {
             mut status,
-            id: own,
+            id: server_id,
         } = reported;
         let mut state = self.state.lock();
-        if let Some(own) = own {
+        if let Some(server_id) = server_id {
             // A server that has been replaced has a new id.
             state.names.retain(|_, node| node != id);
-            state.names.insert(own, id.clone());
+            state.names.insert(server_id, id.clone());
         }
-        let node_of = |name: String| {
+        let node_name = |name: String| {
             let mut nodes = state.env.iter().flat_map(|env| env.nodes());
             let by_address = || Some(nodes.find(|node| node.addr().to_string() == name)?.id());
             let node = state.names.get(&name).or_else(by_address);
@@ -171,7 +171,7 @@ impl Deployment {
         let reports_leader = self.description.server.reports(StatusField::Leader);
         status.leader = match status.role.as_str() {
             "leader" => Some(id.to_string()),
-            _ if reports_leader => status.leader.map(node_of),
+            _ if reports_leader => status.leader.map(node_name),
             // The store does not report its leader, so assume that followers follow the last known one.
             _ => state.last_leader.as_ref().map(NodeId::to_string),
         };

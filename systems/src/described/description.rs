@@ -161,7 +161,7 @@ impl Server {
     }
 
     /// Returns the templates of `files`, `environment` and `first-or-others`.
-    pub(super) fn texts_on_node(&self) -> impl Iterator<Item = &Template> {
+    pub(super) fn node_templates(&self) -> impl Iterator<Item = &Template> {
         let own = self.files.values().chain(self.environment.values());
         own.chain(self.texts.values().flat_map(|by| [&by.first, &by.others]))
     }
@@ -173,7 +173,7 @@ impl Server {
                 .map_while(|number| number.parse().ok())
                 .collect()
         };
-        let tokens = version.split(|sign: char| sign != '.' && !sign.is_ascii_digit());
+        let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
         let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
         let all = self
             .keeps_entries_since
@@ -303,12 +303,12 @@ impl Description {
     /// Reads a description from a file. The result is leaked, because its strings are used as `&'static str`
     /// throughout, so an unchanged file is parsed only once.
     pub fn open(path: &Path) -> Result<&'static Self> {
-        static READ: LazyLock<Mutex<HashMap<PathBuf, &'static Description>>> =
+        static CACHE: LazyLock<Mutex<HashMap<PathBuf, &'static Description>>> =
             LazyLock::new(Mutex::default);
         let to_error =
             |error: &dyn std::fmt::Display| Error::Setting(format!("{}: {error}", path.display()));
         let text = text::input::read_config(path).map_err(|error| to_error(&error))?;
-        let mut read = READ.lock();
+        let mut read = CACHE.lock();
         if let Some(known) = read.get(path).filter(|known| known.text == text) {
             return Ok(known);
         }
@@ -355,7 +355,7 @@ impl Description {
 
     /// Returns the first word of `server.start` with its placeholders expanded, unless it differs between nodes or runs.
     pub fn server_program(&self, settings: &BTreeMap<String, String>) -> Option<String> {
-        let names = super::placeholders::StaticNames::new(self, settings);
+        let names = super::placeholders::StaticResolver::new(self, settings);
         self.server.start.first()?.fill(&names).ok()
     }
 

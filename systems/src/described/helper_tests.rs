@@ -39,11 +39,11 @@ async fn a_helper_is_restarted_until_its_server_exits() {
         .node()
         .await_state(&server, ProcessState::Gone, Duration::from_secs(5));
     gone.await.unwrap();
-    let ran = starts();
+    let start_count = starts();
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(
         starts(),
-        ran,
+        start_count,
         "the helper was restarted after its server had exited"
     );
     env.teardown().await.unwrap();
@@ -79,8 +79,8 @@ async fn an_ordinary_user_has_no_capabilities_and_new_pids_at_each_start() {
     let numbers: Vec<u64> = output
         .lines()
         .map(|line| {
-            let (number, rights) = line.split_once(' ').unwrap();
-            assert_eq!(rights, "1000 CapEff: 0000000000000000");
+            let (number, credentials) = line.split_once(' ').unwrap();
+            assert_eq!(credentials, "1000 CapEff: 0000000000000000");
             number.parse().unwrap()
         })
         .collect();

@@ -17,7 +17,8 @@ setpriv --pdeathsig KILL -- "$@"; code=$?
 read now rest < /proc/uptime; printf " %s %s" $now $code >> "$0"
 sleep 1; done"#;
 
-/// Sits between a helper and its log, which `> /dev/stdout` would otherwise truncate. It exits when the helper does.
+/// A pipe stage between a helper and its log, so that `> /dev/stdout` cannot truncate the log. It exits with the
+/// helper.
 const APPEND: &str = "(trap '' TERM; exec cat)";
 
 /// A helper is in a crash loop after this many consecutive failures soon after starting.
@@ -77,7 +78,7 @@ pub async fn signal(
     pid.ok_or_else(|| crate::Error::Failed(format!("{}: the helper `{name}`: {output}", node.id())))
 }
 
-/// The words by which an error reports that a helper is in a crash loop, which is not the fault of the store.
+/// The phrase that identifies an error as a helper's crash loop, which is not the fault of the store.
 pub const HELPER_EXITS: &str = "keeps exiting with code";
 
 /// Returns a message with the end of the helper's log if it is in a crash loop. A run longer than `start` counts as a
@@ -86,7 +87,7 @@ pub fn failure(node: &super::NodeContext, name: &str, start: Duration) -> Option
     let dir = node.node().dir();
     let starts = node.read_tail_blocking(&dir.join(format!("{name}.starts")))?;
     let now = *numbers(&node.read_tail_blocking(Path::new("/proc/uptime"))?).first()?;
-    let code = failing(&starts, now, start.as_secs_f64())?;
+    let code = crash_loop_exit_code(&starts, now, start.as_secs_f64())?;
     let log = dir.join(format!("{name}.log"));
     let output = log_excerpt::excerpt(&node.read_tail_blocking(&log)?);
     let output = if output.is_empty() {
@@ -107,10 +108,10 @@ fn numbers(line: &str) -> Vec<f64> {
 }
 
 /// Returns the last exit code if the most recent starts all failed and the current run has not clearly outlived them.
-fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
+fn crash_loop_exit_code(starts: &str, now: f64, start: f64) -> Option<f64> {
     let starts_newest_first = || starts.lines().rev().map(numbers);
-    let ended = starts_newest_first().filter_map(|run| <[f64; 3]>::try_from(run).ok());
-    let failed: Vec<_> = ended
+    let finished_runs = starts_newest_first().filter_map(|run| <[f64; 3]>::try_from(run).ok());
+    let failed: Vec<_> = finished_runs
         .take(CRASH_LOOP_FAILURES)
         .filter(|[from, to, code]| *code != 0.0 && to - from < start)
         .collect();
@@ -118,9 +119,9 @@ fn failing(starts: &str, now: f64, start: f64) -> Option<f64> {
         .iter()
         .map(|[from, to, _]| to - from)
         .reduce(f64::min)?;
-    let runs =
+    let has_recovered =
         matches!(starts_newest_first().next()?[..], [since] if now - since > 2.0 * shortest + 1.0);
-    (failed.len() == CRASH_LOOP_FAILURES && !runs).then_some(failed[0][2])
+    (failed.len() == CRASH_LOOP_FAILURES && !has_recovered).then_some(failed[0][2])
 }
 
 #[cfg(test)]
@@ -138,13 +139,13 @@ mod tests {
 
     #[test]
     fn a_crash_loop_is_reported_unless_the_helper_has_recovered() {
-        let at = |starts, now| super::failing(starts, now, 15.0);
-        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 7", 3.5), Some(7.0));
-        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 4.1), Some(2.0));
+        let exit_code = |starts, now| super::crash_loop_exit_code(starts, now, 15.0);
+        assert_eq!(exit_code("\n1 1.1 2\n2 2.1 2\n3 3.1 7", 3.5), Some(7.0));
+        assert_eq!(exit_code("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 4.1), Some(2.0));
         // Not crash loops: a helper that waited for its server, one that exits cleanly every second, and one killed by
         // faults.
-        assert_eq!(at("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 9.0), None);
-        assert_eq!(at("\n1 1.1 0\n2 2.1 0\n3 3.1 0", 3.5), None);
-        assert_eq!(at("\n1 30 1\n31 60 1\n61 90 1\n91", 92.0), None);
+        assert_eq!(exit_code("\n1 1.1 2\n2 2.1 2\n3 3.1 2\n4", 9.0), None);
+        assert_eq!(exit_code("\n1 1.1 0\n2 2.1 0\n3 3.1 0", 3.5), None);
+        assert_eq!(exit_code("\n1 30 1\n31 60 1\n61 90 1\n91", 92.0), None);
     }
 }

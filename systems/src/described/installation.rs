@@ -2,7 +2,7 @@
 
 use super::description::{Description, User};
 use super::nodes::Resolved;
-use super::placeholders::StaticNames;
+use super::placeholders::StaticResolver;
 use super::programs;
 use super::template::fill_all;
 use crate::image::{Image, Source};
@@ -93,7 +93,7 @@ impl Installation {
         if image.is_none() && !elsewhere {
             return Ok(Self::default());
         }
-        let mut files = programs::of_nodes(description, settings)?;
+        let mut files = programs::node_files(description, settings)?;
         files.extend(binary.map(Path::to_owned));
         if let Some(image) = &image {
             if binary.is_some() {
@@ -142,7 +142,7 @@ impl Installation {
                 required.bytes += Tree::from_path(&image.root).map_err(unreadable)?.bytes();
                 required.processor = image.processor.clone();
                 required.user_namespaces =
-                    container_of(description, image, Path::new(""))?.user.0 != 0;
+                    image_container(description, image, Path::new(""))?.user.0 != 0;
             }
             None => {
                 required.installed = programs::required_on_hosts(description, settings);
@@ -235,14 +235,14 @@ impl Installation {
         description: &Description,
         program: &str,
     ) -> Result<Option<Container>> {
-        let runs = |image: &&Image| {
+        let can_run = |image: &&Image| {
             foreign_arch(image).is_none()
                 && image.find(program, &path(description, image)).is_some()
         };
-        let Some(image) = self.image.as_ref().filter(runs) else {
+        let Some(image) = self.image.as_ref().filter(can_run) else {
             return Ok(None);
         };
-        let mut container = container_of(description, image, Path::new(""))?;
+        let mut container = image_container(description, image, Path::new(""))?;
         container.visible.extend(self.client_files.iter().cloned());
         Ok(Some(container))
     }
@@ -262,23 +262,23 @@ impl Installation {
             return self.version.get()?.clone();
         }
         let query = || match image {
-            Some(image) => self.version_of(description, settings, image),
+            Some(image) => self.image_version(description, settings, image),
             None => programs::version(description, settings, program),
         };
         self.version.get_or_init(query).clone()
     }
 
-    fn version_of(
+    fn image_version(
         &self,
         description: &Description,
         settings: &BTreeMap<String, String>,
         image: &Image,
     ) -> Option<String> {
-        let names = StaticNames::new(description, settings);
+        let names = StaticResolver::new(description, settings);
         let argv = fill_all(&description.server.version, &names);
         let argv = argv.ok().filter(|argv| !argv.is_empty())?;
         let dir = tempfile::tempdir().ok()?;
-        let mut container = container_of(description, image, dir.path()).ok()?;
+        let mut container = image_container(description, image, dir.path()).ok()?;
         container.visible.extend(self.files.iter().cloned());
         container.workdir = description.folder.clone();
         let argv = container.command(&container::own_program(), argv).ok()?;
@@ -318,7 +318,7 @@ impl Installation {
 }
 
 /// Returns a local container of the image that keeps its changes in the given directory.
-pub fn container_of(description: &Description, image: &Image, dir: &Path) -> Result<Container> {
+pub fn image_container(description: &Description, image: &Image, dir: &Path) -> Result<Container> {
     let user = image.user(description.server.user == User::Ordinary);
     let (user, home) = user.map_err(|error| description.image_error(error))?;
     let mut variables = vec![("HOME".to_owned(), home)];
@@ -344,11 +344,11 @@ fn path(description: &Description, image: &Image) -> String {
         .paths
         .iter()
         .map(|dir| programs::newest(&image.root, dir).display().to_string());
-    let named = server
+    let configured = server
         .environment
         .get("PATH")
         .and_then(|path| path.literal());
-    named.unwrap_or_else(|| Vec::from_iter(own.chain([image.defaults.path()])).join(":"))
+    configured.unwrap_or_else(|| Vec::from_iter(own.chain([image.defaults.path()])).join(":"))
 }
 
 /// Returns the image's CPU architecture if it differs from this machine's.
@@ -371,7 +371,7 @@ fn check_programs_of_node(
     image: &Image,
     server: &Resolved,
 ) -> Result<()> {
-    let plain = |argv: &Vec<_>| {
+    let outline_all = |argv: &Vec<_>| {
         Vec::from_iter(
             argv.iter()
                 .map(|word| programs::outline(word, &BTreeMap::new())),
@@ -379,7 +379,7 @@ fn check_programs_of_node(
     };
     let start = image
         .defaults
-        .command(server.entrypoint.map(plain), plain(server.start));
+        .command(server.entrypoint.map(outline_all), outline_all(server.start));
     if start.first().is_none_or(|word| word.starts_with('-')) {
         return Err(description
             .image_error("it has no default command, so `server.start` must begin with one"));
@@ -387,7 +387,7 @@ fn check_programs_of_node(
     let path = path(description, image);
     let commands = programs::commands(description)
         .skip(1)
-        .map(plain)
+        .map(outline_all)
         .chain([start]);
     let is_mounted = |word: &String| {
         server
@@ -402,7 +402,7 @@ fn check_programs_of_node(
         })
         .collect();
     if missing.is_empty() {
-        container_of(description, image, Path::new("")).map(drop)
+        image_container(description, image, Path::new("")).map(drop)
     } else {
         Err(description.image_error(format!(
             "it has no program `{}`; its PATH is {path}, and its files are in {}",

@@ -1,7 +1,7 @@
 //! Locates stores that are JAR files. Neither the presence nor the version of `java` identifies such a store.
 
 use super::description::Description;
-use super::placeholders::StaticNames;
+use super::placeholders::StaticResolver;
 use crate::{Error, Result};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ pub fn find(
     let patterns = &description.server.jar;
     let filled = patterns
         .iter()
-        .filter_map(|pattern| pattern.fill(&StaticNames::new(description, settings)).ok());
+        .filter_map(|pattern| pattern.fill(&StaticResolver::new(description, settings)).ok());
     let filled: Vec<String> = filled.collect();
     // Servers run in their own directories, where a relative path would resolve differently.
     let absolute = || {
@@ -24,7 +24,7 @@ pub fn find(
             .map(Path::new)
             .filter(|path| path.is_absolute())
     };
-    let found = absolute().find_map(matching);
+    let found = absolute().find_map(expand_wildcard);
     if found.is_some() || patterns.is_empty() {
         return Ok(found);
     }
@@ -45,15 +45,15 @@ pub fn remedy(description: &Description) -> Option<String> {
     description.server.jar.first()?.names().find_map(|name| {
         let key = name.name.strip_prefix("set.")?;
         let variable = description.settings.get(key)?.variable.as_ref();
-        let or = variable
+        let alternative = variable
             .map(|name| format!(" or {name}"))
             .unwrap_or_default();
-        Some(format!("; set its location with --set {key}=/PATH{or}"))
+        Some(format!("; set its location with --set {key}=/PATH{alternative}"))
     })
 }
 
 /// Expands a `*` in the file name. The shortest match wins, because the longer ones hold sources or tests.
-fn matching(pattern: &Path) -> Option<PathBuf> {
+fn expand_wildcard(pattern: &Path) -> Option<PathBuf> {
     let Some((before, after)) = pattern.file_name()?.to_str()?.split_once('*') else {
         return pattern.is_file().then(|| pattern.to_owned());
     };
@@ -72,10 +72,10 @@ mod tests {
     #[test]
     fn a_jar_is_found_in_any_version_or_the_error_names_the_setting() {
         let mut shipped = crate::described::shipped::all().iter();
-        let kafka = shipped.find(|one| one.system == "kafka").unwrap();
-        let at = |home: &Path| find(kafka, &[("home".into(), home.display().to_string())].into());
+        let kafka = shipped.find(|candidate| candidate.system == "kafka").unwrap();
+        let find_in = |home: &Path| find(kafka, &[("home".into(), home.display().to_string())].into());
         let home = tempfile::tempdir().unwrap();
-        let missing = at(home.path()).unwrap_err().to_string();
+        let missing = find_in(home.path()).unwrap_err().to_string();
         assert!(
             missing.ends_with(
                 "is not installed; set its location with --set home=/PATH or KAFKA_HOME"
@@ -83,7 +83,7 @@ mod tests {
             "{missing}"
         );
         assert!(
-            at(Path::new("kafka"))
+            find_in(Path::new("kafka"))
                 .unwrap_err()
                 .to_string()
                 .contains("not an absolute path")
@@ -93,6 +93,6 @@ mod tests {
         for name in ["kafka-raft.jar", "kafka_3-9.1.jar", "kafka_3-9.1-test.jar"] {
             std::fs::write(libs.join(name), "").unwrap();
         }
-        assert_eq!(at(home.path()).unwrap(), Some(libs.join("kafka_3-9.1.jar")));
+        assert_eq!(find_in(home.path()).unwrap(), Some(libs.join("kafka_3-9.1.jar")));
     }
 }

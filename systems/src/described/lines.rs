@@ -53,7 +53,7 @@ impl LinesClient {
         id: u64,
         client: u64,
         operation: &str,
-        own: bool,
+        local_read: bool,
         deadline: Duration,
     ) -> String {
         let mut fields = serde_json::json!({
@@ -66,10 +66,10 @@ impl LinesClient {
             fields["time_us"] = clocks.read(self.node.node().id()).into();
         }
         let fresh = if self.fresh { ",\"fresh\":true" } else { "" };
-        let own = if own { ",\"own\":true" } else { "" };
+        let local_read = if local_read { ",\"own\":true" } else { "" };
         let fields = fields.to_string();
         format!(
-            "{{\"id\":{id},\"client\":{client},{operation}{own}{fresh},{}\n",
+            "{{\"id\":{id},\"client\":{client},{operation}{local_read}{fresh},{}\n",
             &fields[1..]
         )
     }
@@ -85,7 +85,7 @@ fn parse_outcome(op: &Op, response: &Json) -> std::result::Result<Outcome, Strin
     Ok(match response.get("type").and_then(Json::as_str) {
         Some("ok") if op.has_no_result() => Outcome::Ok(Ret::Done),
         Some("ok") => {
-            let value = numbers(response.get("value").cloned().unwrap_or_default());
+            let value = parse_integers(response.get("value").cloned().unwrap_or_default());
             Outcome::Ok(match single::decode_result(op, &value)? {
                 Ret::Value(Value::Nil) if op.is_read_only() => {
                     Ret::Value(op.key().map_or(Value::Nil, store::initial_value))
@@ -103,13 +103,13 @@ fn parse_outcome(op: &Op, response: &Json) -> std::result::Result<Outcome, Strin
 }
 
 /// Converts strings that spell an integer to numbers, since most stores keep only strings.
-fn numbers(value: Json) -> Json {
+fn parse_integers(value: Json) -> Json {
     match value {
         Json::String(text) => match text.parse::<i64>() {
             Ok(number) if number.to_string() == text => number.into(),
             _ => text.into(),
         },
-        Json::Array(items) => items.into_iter().map(numbers).collect(),
+        Json::Array(items) => items.into_iter().map(parse_integers).collect(),
         other => other,
     }
 }
@@ -120,7 +120,7 @@ impl LinesClient {
     async fn exchange(
         &mut self,
         operation: &str,
-        own: bool,
+        local_read: bool,
         deadline: Duration,
     ) -> Result<(
         String,
@@ -131,7 +131,7 @@ impl LinesClient {
         self.fresh |= cached.is_none();
         let slot = cached.map_or_else(|| self.programs.take(), Ok)?;
         let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
-        let request = self.request(id, slot.number, operation, own, deadline);
+        let request = self.request(id, slot.number, operation, local_read, deadline);
         let response = slot.process.send(id, &request, deadline + GRACE).await;
         self.fresh = false;
         let is_hung = || slot.process.is_hung(self.programs.hang_timeout);
@@ -147,11 +147,11 @@ impl LinesClient {
     async fn perform(
         &mut self,
         op: &Op,
-        own: bool,
+        local_read: bool,
         deadline: Duration,
     ) -> (Outcome, String, Option<ProgramResponse>) {
         let (request, response) = match self
-            .exchange(&single::encode_request(op), own, deadline)
+            .exchange(&single::encode_request(op), local_read, deadline)
             .await
         {
             Ok(exchanged) => exchanged,
@@ -165,8 +165,8 @@ impl LinesClient {
             Ok(None) => Failure::indefinite(NO_RESPONSE).outcome(op),
             Ok(Some(Err(why))) => Failure::bad_response(why).outcome(op),
             Ok(Some(Ok(response))) => parse_outcome(op, response).unwrap_or_else(|why| {
-                let record = &self.programs.record;
-                record.misunderstood(format!("{response} ({why})"));
+                let stats = &self.programs.stats;
+                stats.misunderstood(format!("{response} ({why})"));
                 Failure::bad_response(why).outcome(op)
             }),
         };

@@ -62,10 +62,10 @@ impl MaintenanceTask {
     pub(super) async fn perform(&self, system: &Described) -> Result<()> {
         let mut failed = Ok(());
         for node in system.deployment.env()?.nodes() {
-            let names = system.deployment.on(node.id())?;
-            match self.perform_on(system, names).await {
+            let context = system.deployment.on(node.id())?;
+            match self.perform_on(system, context).await {
                 Ok(()) if self.servers == MaintenanceScope::One => return Ok(()),
-                done => failed = failed.and(done),
+                outcome => failed = failed.and(outcome),
             }
         }
         failed
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn invalid_maintenance_tasks_and_tuning_values_are_rejected() {
-        for (fields, named) in [
+        for (fields, expected) in [
             (
                 "maintenance: {sweep: {every: 5s}}",
                 "maintenance.sweep: `requests` or",
@@ -110,7 +110,7 @@ mod tests {
                 "{{system: a, port: 1, server: {{start: [a]}}, operations: {{read: {{get: /}}}}, {fields}}}"
             );
             let refusal = Description::parse(&text, "a.yaml").unwrap_err().to_string();
-            assert!(refusal.contains(named), "{refusal}");
+            assert!(refusal.contains(expected), "{refusal}");
         }
     }
 }

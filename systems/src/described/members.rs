@@ -97,8 +97,8 @@ pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<Node
                 .value
                 .as_ref()
                 .map_or(Ok(Value::Null), |selector| selector.read(&response))?;
-            let members = named_in(system, &value).map_err(|error| error.to_string())?;
-            // Otherwise a wrong `value` would prove every removal.
+            let members = nodes_mentioned_in(system, &value).map_err(|error| error.to_string())?;
+            // Reject an empty list. Otherwise a wrong `value` selector would appear to confirm every removal.
             if members.is_empty() {
                 return Err(format!(
                     "its `value` names no node by name, id or address: {}",
@@ -117,13 +117,13 @@ pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<Node
 }
 
 /// Returns the nodes that a list or a string mentions.
-fn named_in(system: &Described, value: &Value) -> Result<Vec<NodeId>> {
+fn nodes_mentioned_in(system: &Described, value: &Value) -> Result<Vec<NodeId>> {
     let (env, text) = (system.deployment.env()?, plain(value).unwrap_or_default());
     let ids = system.deployment.state.lock().names.clone();
     let is_named = |node: &&std::sync::Arc<dyn testbed::Node>| {
         let ids = ids
             .iter()
-            .filter(|(_, of)| *of == node.id())
+            .filter(|(_, owner)| *owner == node.id())
             .map(|(id, _)| id.clone());
         let mut names = ids.chain([node.id().to_string(), node.addr().to_string()]);
         names.any(|name| contains_word(&text, &name))
@@ -144,7 +144,7 @@ fn contains_word(text: &str, word: &str) -> bool {
     })
 }
 
-/// Writes the files of a node without data, and performs `wipe.prepare`.
+/// Prepares a node that has no data: writes its `server.files`, and performs `wipe.prepare`.
 pub(super) async fn prepare_empty(
     system: &Described,
     id: &NodeId,

@@ -14,7 +14,7 @@
 //! | `lines` | a client program in any language |
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
-//! | [`maintenance`] (maintenance), `snapshots`, `members`, `backups` | the sections that consist of such procedures |
+//! | [`maintenance`], `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
 mod backups;
 mod body;
@@ -79,7 +79,7 @@ pub use crate::compat::described::*;
 /// Interval between readiness checks.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of the request that forms a cluster.
-const FORM_TIMEOUT: Duration = Duration::from_secs(10);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
@@ -139,7 +139,7 @@ impl Described {
             None if installation.image.is_some() => PathBuf::new(),
             None if description.server_program(&settings).is_none() => PathBuf::new(),
             None if elsewhere => programs::remote_program(description, &settings)?,
-            // A built-in description is known to need every program that it mentions.
+            // A built-in description is known to need every program that it mentions, so check them all.
             None if description.folder.as_os_str().is_empty() => {
                 programs::installed(description).and(programs::program(description, &settings))?
             }
@@ -349,15 +349,15 @@ impl System for Described {
         let configured = self.description.server.answers_within;
         let limit = configured.map_or(limit, |within| limit.max(within.0));
         let end = Instant::now() + limit;
-        // A command such as CREATE TABLE would fail the second time.
+        // Run a bootstrap command only once: one such as CREATE TABLE would fail the second time.
         let is_due =
             |request: &&Request| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
         let mut form = self.description.server.form.as_ref().filter(is_due);
         loop {
             let why = match form {
                 Some(request) => {
-                    let names = self.deployment.on(env.nodes()[0].id())?;
-                    self.send_checked(request, &names, FORM_TIMEOUT).await.err()
+                    let context = self.deployment.on(env.nodes()[0].id())?;
+                    self.send_checked(request, &context, BOOTSTRAP_TIMEOUT).await.err()
                 }
                 None => self.why_not_ready(env.as_ref()).await,
             };
@@ -383,14 +383,14 @@ impl System for Described {
     }
 
     async fn connect(&self, id: &NodeId) -> Result<Box<dyn Client>> {
-        let names = self.deployment.on(id)?;
+        let context = self.deployment.on(id)?;
         let Description {
             client, maelstrom, ..
         } = self.description;
         let client: Box<dyn Client> = match (client, maelstrom) {
-            (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, names)),
-            (Some(_), None) => Box::new(lines::LinesClient::new(Arc::clone(&self.clients), names)),
-            (None, None) => Box::new(client::RequestClient::new(self.description, names)?),
+            (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, context)),
+            (Some(_), None) => Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context)),
+            (None, None) => Box::new(client::RequestClient::new(self.description, context)?),
         };
         Ok(match self.extensions.backup {
             Some(_) => self.catalog.gate(client),
@@ -432,8 +432,8 @@ impl System for Described {
         };
         let on_any_node = |name: &String| {
             env.nodes().iter().find_map(|node| {
-                let names = self.deployment.on(node.id()).ok()?;
-                let failure = helpers::failure(&names, name, self.answers_within())?;
+                let context = self.deployment.on(node.id()).ok()?;
+                let failure = helpers::failure(&context, name, self.answers_within())?;
                 Some((name.clone(), format!("{}: {failure}", node.id())))
             })
         };
@@ -465,18 +465,18 @@ impl Servers for Described {
     }
 
     async fn start(&self, id: &NodeId) -> Result<Process> {
-        let names = self.deployment.on(id)?;
-        names.prepare().await?;
-        let upgraded = self.releases.on(names.node().as_ref()).await?;
-        let program = names.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
-        names.clear_cached_responses();
+        let context = self.deployment.on(id)?;
+        context.prepare().await?;
+        let upgraded = self.releases.on(context.node().as_ref()).await?;
+        let program = context.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
+        context.clear_cached_responses();
         let now = std::time::Instant::now();
         self.deployment.state.lock().started.insert(id.clone(), now);
         for helper in self.description.server.helpers.keys() {
             self.processes
-                .add_log(id, names.node().dir().join(format!("{helper}.log")));
+                .add_log(id, context.node().dir().join(format!("{helper}.log")));
         }
-        self.processes.start(names.node(), &program).await
+        self.processes.start(context.node(), &program).await
     }
 
     fn answers_within(&self) -> Duration {
@@ -527,7 +527,7 @@ impl Servers for Described {
     }
 
     fn releases(&self) -> Option<&Releases> {
-        // An image runs its own program.
+        // A store in an image always runs the image's program, so it cannot switch releases.
         self.description
             .image_name()
             .is_none()

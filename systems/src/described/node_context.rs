@@ -94,9 +94,9 @@ impl NodeContext {
     pub fn with_target(mut self, target: Option<NodeId>) -> Self {
         self.target = target.map(|node| {
             let state = self.deployment.state.lock();
-            let called = state.names.iter().find(|(_, known)| **known == node);
-            let called = called.map_or(node.to_string(), |(name, _)| name.clone());
-            (node, called)
+            let server_id = state.names.iter().find(|(_, known)| **known == node);
+            let server_id = server_id.map_or(node.to_string(), |(name, _)| name.clone());
+            (node, server_id)
         });
         self
     }
@@ -255,8 +255,8 @@ impl NodeContext {
             let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
             let first = MIN_FIRST_PID + since.as_millis() as u64 % FIRST_PID_RANGE;
             let first = first.to_string();
-            let numbered = ["/bin/sh", "-c", SET_FIRST_PID, &first, &path];
-            let argv = namespaces.split(' ').chain(numbered);
+            let with_first_pid = ["/bin/sh", "-c", SET_FIRST_PID, &first, &path];
+            let argv = namespaces.split(' ').chain(with_first_pid);
             program.args = argv.map(str::to_owned).chain(program.args).collect();
             program.path = find("unshare", Path::new("/"), &[])
                 .filter(|_| !installation.elsewhere)
@@ -346,8 +346,8 @@ impl Resolver for NodeContext {
         let path = |path: PathBuf| Cow::Owned(path.display().to_string());
         let dir = || self.node.dir().to_owned();
         let count = || self.deployment.present(self.env.as_ref()).len();
-        let of_procedure = self.values.get(name.name.as_str()).cloned();
-        if let Some(value) = of_procedure.or_else(|| self.other_node(name)) {
+        let procedure_value = self.values.get(name.name.as_str()).cloned();
+        if let Some(value) = procedure_value.or_else(|| self.other_node(name)) {
             return Some(value.into());
         }
         if let (Some(index), None) = (nodes::address_index(&name.name), name.port) {

@@ -39,8 +39,8 @@ pub(super) const CLIENT_LOCAL_READS: [&str; 2] = ["read", "list"];
 /// Returns the name of an operation in a description, or `None` if it needs a client program, as multi-key operations
 /// do.
 pub fn name(op: &Op) -> Option<&'static str> {
-    let shape = op.key().map(store::object_type)?;
-    Some(match (op, shape) {
+    let kind = op.key().map(store::object_type)?;
+    Some(match (op, kind) {
         (Op::Acquire { .. } | Op::Release { .. }, ObjectType::Semaphore(_)) => return None,
         (Op::Add { .. }, ObjectType::Set) => "add-element",
         (Op::Remove { key, .. }, _) if store::is_stream(key) => "unpublish",
@@ -134,7 +134,7 @@ mod tests {
     use checker::store::{COUNTERS, SETS};
     use serde_json::json;
 
-    fn given(op: &Op, value: serde_json::Value) -> Outcome {
+    fn outcome_for(op: &Op, value: serde_json::Value) -> Outcome {
         let selector: Selector = "json".parse().unwrap();
         outcome(op, Some(&selector), &ServerResponse::of_json(value))
     }
@@ -146,36 +146,36 @@ mod tests {
     #[test]
     fn integers_are_parsed_from_numbers_and_strings() {
         let five = Outcome::Ok(Ret::Value(5.into()));
-        assert_eq!(given(&read(1), json!(5)), five);
-        assert_eq!(given(&read(1), json!("5")), five);
+        assert_eq!(outcome_for(&read(1), json!(5)), five);
+        assert_eq!(outcome_for(&read(1), json!("5")), five);
         assert_eq!(
-            given(&read(1), json!("05")),
+            outcome_for(&read(1), json!("05")),
             Outcome::Ok(Ret::Value("05".into()))
         );
         assert_eq!(
-            given(&read(1), json!(null)),
+            outcome_for(&read(1), json!(null)),
             Outcome::Ok(Ret::Value(Value::Nil))
         );
         assert_eq!(
-            given(&read(COUNTERS.start), json!(null)),
+            outcome_for(&read(COUNTERS.start), json!(null)),
             Outcome::Ok(Ret::Value(0.into()))
         );
         let list = Op::List { key: 1.into() };
         assert_eq!(
-            given(&list, json!(["1", 2])),
+            outcome_for(&list, json!(["1", 2])),
             Outcome::Ok(Ret::List(vec![1, 2]))
         );
-        assert_eq!(given(&list, json!(null)), Outcome::Ok(Ret::List(vec![])));
+        assert_eq!(outcome_for(&list, json!(null)), Outcome::Ok(Ret::List(vec![])));
     }
 
     #[test]
     fn a_malformed_response_is_indefinite_unless_the_operation_is_a_read() {
-        let taken = Op::Dequeue { key: 1.into() };
+        let dequeue = Op::Dequeue { key: 1.into() };
         assert!(matches!(
-            given(&taken, json!({"value": 1})),
+            outcome_for(&dequeue, json!({"value": 1})),
             Outcome::Info(_)
         ));
-        assert!(matches!(given(&read(1), json!(1.5)), Outcome::Fail(_)));
+        assert!(matches!(outcome_for(&read(1), json!(1.5)), Outcome::Fail(_)));
     }
 
     #[test]

@@ -9,12 +9,12 @@ use std::path::Path;
 use testbed::{Environment, Node};
 
 /// Resolves the placeholders that are known before a run: `{here}`, `{port}` and the settings.
-pub(super) struct StaticNames<'a> {
+pub(super) struct StaticResolver<'a> {
     description: &'a Description,
     settings: Settings<'a>,
 }
 
-impl<'a> StaticNames<'a> {
+impl<'a> StaticResolver<'a> {
     pub fn new(description: &'a Description, settings: &'a BTreeMap<String, String>) -> Self {
         Self {
             description,
@@ -23,7 +23,7 @@ impl<'a> StaticNames<'a> {
     }
 }
 
-impl Resolver for StaticNames<'_> {
+impl Resolver for StaticResolver<'_> {
     fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         match (name.name.as_str(), name.port) {
             ("here", None) => Some(self.description.folder.to_string_lossy()),
@@ -35,14 +35,14 @@ impl Resolver for StaticNames<'_> {
 
 /// Resolves the placeholders of the client program, which belongs to a cluster but to none of its nodes.
 /// An address with a port is the one at which clients reach it.
-pub(super) struct ClientNames<'a> {
+pub(super) struct ClientResolver<'a> {
     pub deployment: &'a Deployment,
     pub env: &'a dyn Environment,
     /// The directory that `{shared}` stands for.
     pub shared: &'a Path,
 }
 
-impl ClientNames<'_> {
+impl ClientResolver<'_> {
     fn address(&self, node: &dyn Node, port: u16) -> String {
         self.env.client_addr(node.id(), port).to_string()
     }
@@ -50,14 +50,14 @@ impl ClientNames<'_> {
     fn list(&self, name: &str) -> Option<String> {
         let list = self.deployment.description.server.lists.get(name)?;
         let items = (1..).zip(self.env.nodes()).map(|(number, peer)| {
-            let names = |name: &Placeholder| match (name.name.as_str(), name.port) {
+            let resolver = |name: &Placeholder| match (name.name.as_str(), name.port) {
                 ("peer", None) => Some(peer.id().to_string()),
                 ("peer", Some(port)) => Some(self.address(peer.as_ref(), port)),
                 ("peer.number", None) => Some(format!("{number}")),
                 ("peer.addr", None) => Some(peer.addr().to_string()),
                 _ => self.scalar(name),
             };
-            list.each.fill(&names).ok()
+            list.each.fill(&resolver).ok()
         });
         Some(items.collect::<Option<Vec<_>>>()?.join(&list.join))
     }
@@ -74,13 +74,13 @@ impl ClientNames<'_> {
             ("first.addr", None) => nodes.first()?.addr().to_string(),
             _ => {
                 let settings = self.deployment.settings.lock();
-                StaticNames::new(self.deployment.description, &settings).owned(name)?
+                StaticResolver::new(self.deployment.description, &settings).owned(name)?
             }
         })
     }
 }
 
-impl Resolver for ClientNames<'_> {
+impl Resolver for ClientResolver<'_> {
     fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         let value = self.scalar(name).or_else(|| self.list(&name.name));
         value.map(Cow::Owned)
@@ -88,7 +88,7 @@ impl Resolver for ClientNames<'_> {
 }
 
 impl Description {
-    /// Expands `{here}` in the fields that are read before any placeholder is: defaults of settings, and plain paths.
+    /// Expands `{here}` in the fields that are read before placeholders are resolved: setting defaults and plain paths.
     pub(super) fn expand_here(&mut self) {
         let here = self.folder.display().to_string();
         for setting in self.settings.values_mut() {

@@ -1,6 +1,6 @@
 //! Adapts a node's commands and paths to where it runs: inside or outside an image, locally or remotely.
 
-use super::installation::container_of;
+use super::installation::image_container;
 use super::node_context::NodeContext;
 use super::programs;
 use crate::{Result, data_dir};
@@ -21,9 +21,9 @@ impl NodeContext {
         if installation.is_this_machine() {
             return path.to_owned();
         }
-        let top = installation.remote_paths(self.node.id()).files;
+        let upload_root = installation.remote_paths(self.node.id()).files;
         programs::join(
-            &top.unwrap_or("/".into()),
+            &upload_root.unwrap_or("/".into()),
             &programs::join(Path::new("/"), path),
         )
     }
@@ -51,7 +51,7 @@ impl NodeContext {
             return Ok(shell.into_iter().flatten().chain(argv).collect());
         };
         let dir = self.node.dir();
-        let mut container = container_of(description, image, dir)?;
+        let mut container = image_container(description, image, dir)?;
         container.root = installation
             .remote_paths(self.node.id())
             .root
@@ -79,20 +79,20 @@ impl NodeContext {
     /// come before their children.
     fn mounts<'a>(&self, volumes: impl Iterator<Item = &'a String>) -> Result<Vec<Mount>> {
         let (description, dir) = (self.deployment.description, self.node.dir());
-        let flat = |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
-        let named = self.resolved().mounts;
+        let volume_dir_name = |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
+        let configured = self.resolved().mounts;
         let volumes = volumes.filter(|inside| {
-            !named
+            !configured
                 .keys()
                 .any(|outer| Path::new(inside).starts_with(outer))
         });
         let volume = |inside: &String| Mount {
             inside: inside.into(),
-            outside: data_dir(self.node.as_ref()).join(flat(inside)),
+            outside: data_dir(self.node.as_ref()).join(volume_dir_name(inside)),
             original: None,
         };
         let mut mounts: Vec<Mount> = volumes.map(volume).collect();
-        for (inside, outside) in named {
+        for (inside, outside) in configured {
             let mut outside = PathBuf::from(self.fill(outside, "server.mounts")?);
             if outside.is_relative() {
                 outside = self.path_on_node(&description.folder.join(outside));
@@ -100,7 +100,7 @@ impl NodeContext {
             // Servers modify their files, so anything from outside the run is mounted as a copy.
             let is_foreign = !outside.starts_with(dir.parent().unwrap_or(dir));
             let original =
-                is_foreign.then(|| std::mem::replace(&mut outside, dir.join(flat(inside))));
+                is_foreign.then(|| std::mem::replace(&mut outside, dir.join(volume_dir_name(inside))));
             mounts.push(Mount {
                 inside: inside.into(),
                 outside,
@@ -143,7 +143,7 @@ impl NodeContext {
         let entrypoint = self
             .resolved()
             .entrypoint
-            .map(|own| argv(own, "server.entrypoint"));
+            .map(|words| argv(words, "server.entrypoint"));
         let workdir = description
             .image
             .as_ref()

@@ -2,7 +2,7 @@
 
 use super::description::{Description, Settings};
 use super::nodes;
-use super::placeholders::StaticNames;
+use super::placeholders::StaticResolver;
 use super::template::{Placeholder, Resolver, Template, fill_all};
 use crate::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -14,7 +14,7 @@ const EXTRA_DIRS: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 
 /// Locates the server program. If it is missing, the error says how to install it.
 pub fn program(description: &Description, settings: &BTreeMap<String, String>) -> Result<PathBuf> {
-    let word = description.server.start[0].fill(&StaticNames::new(description, settings));
+    let word = description.server.start[0].fill(&StaticResolver::new(description, settings));
     let word =
         word.map_err(|error| Error::Setting(format!("server.start: the program: {error}")))?;
     let found = find(&word, &description.folder, &description.server.paths);
@@ -106,7 +106,7 @@ pub fn required_on_hosts(
 }
 
 /// Returns the absolute paths of the description's files and directories that its nodes need.
-pub fn of_nodes(
+pub fn node_files(
     description: &Description,
     settings: &BTreeMap<String, String>,
 ) -> Result<BTreeSet<PathBuf>> {
@@ -116,7 +116,7 @@ pub fn of_nodes(
     let texts = commands(description)
         .chain(&procedures)
         .flatten()
-        .chain(server.texts_on_node())
+        .chain(server.node_templates())
         .chain(nodes.0.iter().flat_map(nodes::Entry::templates))
         .chain(&server.jar);
     let mut files = own_files(description, settings, texts.chain(server.mounts.values()));
@@ -144,8 +144,8 @@ pub fn of_nodes(
 /// Returns the [`outline`] of everything that any node mounts.
 fn mount_sources(description: &Description, settings: &BTreeMap<String, String>) -> Vec<String> {
     let nodes = description.extensions().nodes;
-    let of_nodes = nodes.0.iter().flat_map(|entry| entry.mounts.values());
-    let sources = description.server.mounts.values().chain(of_nodes);
+    let node_mounts = nodes.0.iter().flat_map(|entry| entry.mounts.values());
+    let sources = description.server.mounts.values().chain(node_mounts);
     sources.map(|path| outline(path, settings)).collect()
 }
 
@@ -193,10 +193,10 @@ fn constant_args(
     let client = description.client.iter().map(|client| &client.program);
     let commands = commands(description).chain(client).chain(more);
     let args = commands.flat_map(|command| command.iter().enumerate());
-    // Relative, so that these files count as the description's own.
+    // Expand `{here}` to a relative path, so that these files count as the description's own.
     let names = |name: &Placeholder| match name.name.as_str() {
         "here" => Some(".".to_owned()),
-        _ => StaticNames::new(description, settings).owned(name),
+        _ => StaticResolver::new(description, settings).owned(name),
     };
     args.filter_map(|(at, word)| Some((at == 0, word.fill(&names).ok()?)))
         .collect()
@@ -290,7 +290,7 @@ pub fn version(
     settings: &BTreeMap<String, String>,
     program: &Path,
 ) -> Option<String> {
-    let names = StaticNames::new(description, settings);
+    let names = StaticResolver::new(description, settings);
     let argv = fill_all(&description.server.version, &names).ok()?;
     let (first, args) = argv.split_first()?;
     let is_server = Some(first) == description.server_program(settings).as_ref();

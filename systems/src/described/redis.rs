@@ -58,20 +58,20 @@ impl Connection {
                     "the server closed the connection",
                 )
             } else {
-                bad("an unterminated line")
+                invalid_reply("an unterminated line")
             }
         })?;
         let line = String::from_utf8_lossy(line);
         let kind = line.chars().next().unwrap_or(' ');
         let rest = line.get(1..).unwrap_or_default();
-        let length = || rest.parse::<i64>().map_err(|_| bad(&line));
+        let length = || rest.parse::<i64>().map_err(|_| invalid_reply(&line));
         Ok(Ok(match kind {
             '+' => rest.into(),
             '-' => return Ok(Err(rest.to_owned())),
             ':' => length()?.into(),
             '$' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
-                Ok(length) if length > MAX_STRING_BYTES => return Err(bad("an oversized string")),
+                Ok(length) if length > MAX_STRING_BYTES => return Err(invalid_reply("an oversized string")),
                 Ok(length) => {
                     let mut text = vec![0; length + 2];
                     self.0.read_exact(&mut text).await?;
@@ -82,7 +82,7 @@ impl Connection {
             '*' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
                 Ok(length) if length > MAX_ARRAY_LEN || depth >= MAX_DEPTH => {
-                    return Err(bad("an oversized or too deeply nested array"));
+                    return Err(invalid_reply("an oversized or too deeply nested array"));
                 }
                 Ok(length) => {
                     let mut items = Vec::new();
@@ -93,12 +93,12 @@ impl Connection {
                     Value::Array(items)
                 }
             },
-            _ => return Err(bad(&line)),
+            _ => return Err(invalid_reply(&line)),
         }))
     }
 }
 
-fn bad(what: &str) -> io::Error {
+fn invalid_reply(what: &str) -> io::Error {
     let start: String = what.chars().take(60).collect();
     io::Error::new(
         io::ErrorKind::InvalidData,

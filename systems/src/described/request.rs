@@ -113,13 +113,13 @@ impl Request {
             .collect()
     }
 
-    /// Returns a resolver in which the request's `let` placeholders shadow `names`.
-    fn scope(&self, names: &dyn Resolver) -> Result<impl Resolver, String> {
-        let mut own = BTreeMap::new();
+    /// Returns a resolver in which the request's `let` placeholders shadow those of `resolver`.
+    fn scope(&self, resolver: &dyn Resolver) -> Result<impl Resolver, String> {
+        let mut locals = BTreeMap::new();
         for (name, template) in &self.names {
-            own.insert(name, template.fill(names)?);
+            locals.insert(name, template.fill(resolver)?);
         }
-        Ok(move |name: &Placeholder| own.get(&name.name).cloned().or_else(|| names.owned(name)))
+        Ok(move |name: &Placeholder| locals.get(&name.name).cloned().or_else(|| resolver.owned(name)))
     }
 
     /// Checks that the request is well-formed and that all its placeholders are known.
@@ -133,8 +133,8 @@ impl Request {
             [] => return Err("no request is given; use one of get, post, put, delete, redis, tcp, command, client".into()),
             _ => return Err("more than one request is given; use only one of get, post, put, delete, redis, tcp, command, client".into()),
         }
-        let reads = !self.ok.is_empty() || !self.fail.0.is_empty() || self.value.is_some();
-        if !self.command.is_empty() && (reads || !self.names.is_empty()) {
+        let inspects_response = !self.ok.is_empty() || !self.fail.0.is_empty() || self.value.is_some();
+        if !self.command.is_empty() && (inspects_response || !self.names.is_empty()) {
             return Err(
                 "a command succeeds if it exits with code 0, so it cannot have `ok`, `fail`, `value` or `let`"
                     .into(),
@@ -170,9 +170,9 @@ impl Request {
         &self,
         host: &str,
         port: u16,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> Result<String, String> {
-        let scope = self.scope(names)?;
+        let scope = self.scope(resolver)?;
         let port = self.port.unwrap_or(port);
         let (program, mut rest) = match self.methods().first() {
             Some(Method::Http(method, path)) => (
@@ -209,8 +209,8 @@ impl Request {
     }
 
     /// Formats the request as one human-readable line.
-    pub fn describe(&self, names: &dyn Resolver) -> Result<String, String> {
-        let scope = self.scope(names)?;
+    pub fn describe(&self, resolver: &dyn Resolver) -> Result<String, String> {
+        let scope = self.scope(resolver)?;
         Ok(match self.methods().first() {
             Some(Method::Http(method, path)) => match &self.body {
                 Some(body) => format!("{method} {} {}", path.fill(&scope)?, body.fill(&scope)?.0),
@@ -227,12 +227,12 @@ impl Request {
         &self,
         connections: &Connections,
         server: SocketAddr,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> Result<Option<reqwest::RequestBuilder>, Failure> {
         let Some(Method::Http(method, path)) = self.methods().into_iter().next() else {
             return Ok(None);
         };
-        let scope = self.scope(names).map_err(unsupported)?;
+        let scope = self.scope(resolver).map_err(unsupported)?;
         let url = format!("http://{server}{}", path.fill(&scope).map_err(unsupported)?);
         let mut request = connections.http.request(method, url);
         if let Some(body) = &self.body {
@@ -250,16 +250,16 @@ impl Request {
         &self,
         connections: &mut Connections,
         server: SocketAddr,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
         limit: Duration,
     ) -> Result<ServerResponse, Failure> {
-        if let Some(request) = self.http(connections, server, names)? {
+        if let Some(request) = self.http(connections, server, resolver)? {
             let response = request.timeout(limit).send().await.map_err(classify)?;
             let status = response.status().as_u16();
             let text = response.text().await.map_err(classify)?;
             return Ok(ServerResponse::of_text(Some(status), text));
         }
-        let scope = self.scope(names).map_err(unsupported)?;
+        let scope = self.scope(resolver).map_err(unsupported)?;
         match self.methods().first() {
             Some(Method::Tcp(text)) => {
                 let text = text.fill(&scope).map_err(unsupported)?;
@@ -273,19 +273,19 @@ impl Request {
     }
 
     /// Returns the arguments of a call to the client program.
-    pub(super) fn client_args(&self, names: &dyn Resolver) -> Result<Vec<String>, String> {
-        fill_all(&self.client, &self.scope(names)?)
+    pub(super) fn client_args(&self, resolver: &dyn Resolver) -> Result<Vec<String>, String> {
+        fill_all(&self.client, &self.scope(resolver)?)
     }
 
     /// Returns whether the response reports success.
-    pub fn is_success(&self, response: &ServerResponse, names: &dyn Resolver) -> bool {
+    pub fn is_success(&self, response: &ServerResponse, resolver: &dyn Resolver) -> bool {
         if self.ok.is_empty() {
             response.error.is_none()
                 && response
                     .status
                     .is_none_or(|status| (200..300).contains(&status))
         } else {
-            self.ok.hold(response, names)
+            self.ok.hold(response, resolver)
         }
     }
 }

@@ -198,12 +198,12 @@ fn walk(value: &Value, path: &[String]) -> Value {
             return items.iter().map(|item| walk(item, rest)).collect();
         }
         Value::Array(items) => match step.split_once('=') {
-            Some((name, wanted)) => {
-                let is_it = |item: &&Value| {
+            Some((name, expected)) => {
+                let has_value = |item: &&Value| {
                     let field = item.get(name).and_then(plain);
-                    field.is_some_and(|text| text == wanted)
+                    field.is_some_and(|text| text == expected)
                 };
-                items.iter().find(is_it)
+                items.iter().find(has_value)
             }
             None => step.parse().ok().and_then(|index: usize| items.get(index)),
         },
@@ -272,60 +272,60 @@ impl Conditions {
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.0
             .iter()
-            .flat_map(|(_, wanted)| wanted.iter().flatten())
+            .flat_map(|(_, expected)| expected.iter().flatten())
     }
 
     /// Returns whether all conditions hold. A pattern may use selectors on the same response as placeholders.
-    pub fn hold(&self, response: &ServerResponse, names: &dyn Resolver) -> bool {
-        self.first_unmet(response, names).is_none()
+    pub fn hold(&self, response: &ServerResponse, resolver: &dyn Resolver) -> bool {
+        self.first_unmet(response, resolver).is_none()
     }
 
     /// Describes the first condition that does not hold.
-    pub fn unmet(&self, response: &ServerResponse, names: &dyn Resolver) -> Option<String> {
-        let (selector, wanted) = self.first_unmet(response, names)?;
-        let names = with_selectors(response, names);
+    pub fn unmet(&self, response: &ServerResponse, resolver: &dyn Resolver) -> Option<String> {
+        let (selector, expected) = self.first_unmet(response, resolver)?;
+        let resolver = with_selectors(response, resolver);
         let shown = |text: Option<String>| match text {
             Some(text) => format!("`{}`", text::shown::abbreviate(&text, MAX_QUOTED_CHARS)),
             None => "nothing".to_owned(),
         };
-        let wanted = wanted.iter().map(|text| text.as_ref()?.fill(&names).ok());
-        let wanted = Vec::from_iter(wanted.map(shown)).join(" or ");
+        let expected = expected.iter().map(|text| text.as_ref()?.fill(&resolver).ok());
+        let expected = Vec::from_iter(expected.map(shown)).join(" or ");
         let found = shown(selector.text(response));
-        Some(format!("{} is {found}, not {wanted}", selector.expression))
+        Some(format!("{} is {found}, not {expected}", selector.expression))
     }
 
     fn first_unmet(
         &self,
         response: &ServerResponse,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> Option<&(Selector, Vec<Option<Template>>)> {
-        let names = with_selectors(response, names);
-        self.0.iter().find(|(selector, wanted)| {
+        let resolver = with_selectors(response, resolver);
+        self.0.iter().find(|(selector, expected)| {
             let Ok(found) = selector.read(response) else {
                 return true;
             };
             let found = plain(&found);
-            !wanted.iter().any(|wanted| match (wanted, &found) {
+            !expected.iter().any(|expected| match (expected, &found) {
                 (None, found) => found.is_none(),
-                (Some(wanted), Some(found)) => wanted
-                    .fill(&names)
-                    .is_ok_and(|wanted| matches(&wanted, found)),
+                (Some(expected), Some(found)) => expected
+                    .fill(&resolver)
+                    .is_ok_and(|expected| matches(&expected, found)),
                 (Some(_), None) => false,
             })
         })
     }
 }
 
-/// Returns whether `found` matches the pattern `wanted`, in which `*` is a wildcard.
-fn matches(wanted: &str, found: &str) -> bool {
+/// Returns whether `found` matches the pattern `expected`, in which `*` is a wildcard.
+fn matches(expected: &str, found: &str) -> bool {
     // The single-character wildcard is disabled by setting it to the noncharacter U+FFFF.
-    WildMatchPattern::<'*', '\u{ffff}'>::new(wanted).matches(found)
+    WildMatchPattern::<'*', '\u{ffff}'>::new(expected).matches(found)
 }
 
-/// Resolves placeholders with `names`, and otherwise as selectors on the response.
-fn with_selectors(response: &ServerResponse, names: &dyn Resolver) -> impl Resolver {
+/// Resolves placeholders with `resolver`, and otherwise as selectors on the response.
+fn with_selectors(response: &ServerResponse, resolver: &dyn Resolver) -> impl Resolver {
     move |name: &Placeholder| {
-        names
+        resolver
             .owned(name)
             .or_else(|| name.name.parse::<Selector>().ok()?.text(response))
     }
@@ -353,8 +353,8 @@ impl<'de> Deserialize<'de> for Conditions {
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Conditions, A::Error> {
                 let mut all = Vec::new();
                 while let Some(selector) = map.next_key::<Selector>()? {
-                    let Patterns(wanted) = map.next_value()?;
-                    all.push((selector, wanted));
+                    let Patterns(expected) = map.next_value()?;
+                    all.push((selector, expected));
                 }
                 Ok(Conditions(all))
             }
@@ -368,7 +368,7 @@ struct Patterns(Vec<Option<Template>>);
 
 impl<'de> Deserialize<'de> for Patterns {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let one = |value: &serde_yaml::Value| match value {
+        let pattern = |value: &serde_yaml::Value| match value {
             serde_yaml::Value::Null => Ok(None),
             serde_yaml::Value::Mapping(_) => {
                 Err(de::Error::invalid_type(de::Unexpected::Map, &"a string"))
@@ -380,11 +380,11 @@ impl<'de> Deserialize<'de> for Patterns {
                 .map(Some)
                 .map_err(de::Error::custom),
         };
-        let wanted = match serde_yaml::Value::deserialize(deserializer)? {
-            serde_yaml::Value::Sequence(several) => several.iter().map(one).collect(),
-            single => one(&single).map(|one| vec![one]),
+        let expected = match serde_yaml::Value::deserialize(deserializer)? {
+            serde_yaml::Value::Sequence(patterns) => patterns.iter().map(pattern).collect(),
+            single => pattern(&single).map(|pattern| vec![pattern]),
         };
-        wanted.map(Self)
+        expected.map(Self)
     }
 }
 
@@ -457,14 +457,14 @@ mod tests {
         assert!(!holds(&response, "{json.leader: null}"));
         assert!(holds(&response, "{json.leader: '*'}"));
         assert!(!holds(&response, "{json.error: '*'}"));
-        for (wanted, fits) in [
+        for (expected, is_match) in [
             ("a*", true),
             ("*b*d", true),
             ("a*c*d", true),
             ("a*b", false),
             ("*x*", false),
         ] {
-            assert_eq!(matches(wanted, "abcd"), fits, "{wanted}");
+            assert_eq!(matches(expected, "abcd"), is_match, "{expected}");
         }
         assert!(!holds(&response, "{json.error: '{json.nobody}'}"));
     }

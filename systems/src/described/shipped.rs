@@ -41,12 +41,12 @@ const ALL: [Shipped; 12] = [
 
 /// Returns all built-in descriptions. Parse errors are ignored here, because a test checks that there are none.
 pub fn all() -> &'static [Description] {
-    static READ: LazyLock<Vec<Description>> = LazyLock::new(|| {
+    static PARSED: LazyLock<Vec<Description>> = LazyLock::new(|| {
         ALL.iter()
             .filter_map(|shipped| shipped.read().ok())
             .collect()
     });
-    &READ
+    &PARSED
 }
 
 /// Returns each system's name with its local server program, or with an error that says how to install it.
@@ -94,12 +94,12 @@ mod tests {
             let description = shipped.read().unwrap();
             assert_eq!(description.system, shipped.name);
             let client = description.client.iter();
-            for reported in client
+            for command in client
                 .map(|client| &client.program)
                 .chain([&description.server.start])
             {
                 assert_eq!(
-                    super::super::programs::missing(&description, reported),
+                    super::super::programs::missing(&description, command),
                     None
                 );
             }
@@ -114,13 +114,13 @@ mod tests {
         assert_eq!(all().len(), ALL.len());
     }
 
-    fn named(system: &str) -> &'static Description {
-        all().iter().find(|one| one.system == system).unwrap()
+    fn shipped_description(system: &str) -> &'static Description {
+        all().iter().find(|candidate| candidate.system == system).unwrap()
     }
 
     #[test]
     fn old_and_new_etcd_responses_are_parsed() {
-        let (etcd, names) = (named("etcd"), Settings(&Default::default()));
+        let (etcd, names) = (shipped_description("etcd"), Settings(&Default::default()));
         let response = |status, text: &str| ServerResponse::of_text(Some(status), text.into());
         for (message, is_definite) in [("too many requests", true), ("request timed out", false)] {
             let response = response(503, &format!(r#"{{"message":"etcdserver: {message}"}}"#));
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn a_patroni_switchover_names_no_candidate() {
-        let transfer = format!("{:?}", named("postgresql").server.transfer);
+        let transfer = format!("{:?}", shipped_description("postgresql").server.transfer);
         assert!(
             transfer.contains("leader") && !transfer.contains("candidate"),
             "{transfer}"

@@ -43,9 +43,9 @@ pub struct ReportedStatus {
 
 impl ReportedStatus {
     /// Adds the fields of one response.
-    pub fn add(&mut self, request: &Request, response: &ServerResponse, names: &dyn Resolver) {
+    pub fn add(&mut self, request: &Request, response: &ServerResponse, resolver: &dyn Resolver) {
         if let Some(leads) = &request.leads {
-            let role = if leads.hold(response, names) {
+            let role = if leads.hold(response, resolver) {
                 "leader"
             } else {
                 "follower"
@@ -53,11 +53,11 @@ impl ReportedStatus {
             self.status.role = role.into();
         }
         for (field, selector) in &request.tells {
-            self.take(*field, selector, response);
+            self.set_field(*field, selector, response);
         }
     }
 
-    fn take(&mut self, field: StatusField, selector: &Selector, response: &ServerResponse) {
+    fn set_field(&mut self, field: StatusField, selector: &Selector, response: &ServerResponse) {
         let text = || selector.text(response).filter(|text| !text.is_empty());
         let number = || selector.number(response);
         let status = &mut self.status;

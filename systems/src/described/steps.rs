@@ -79,10 +79,10 @@ pub(super) fn check(steps: &[Request], known: Check<'_>) -> std::result::Result<
             _ => known(name),
         };
         step.check(known)?;
-        let mut wanted = step.ok.templates().flat_map(|text| text.names());
+        let mut placeholders = step.ok.templates().flat_map(|text| text.names());
         let is_known = |name: &&_| known(name).is_ok() || step.names.contains_key(&name.name);
         if let Some(name) =
-            wanted.find(|name| !is_known(name) && name.name.parse::<Selector>().is_err())
+            placeholders.find(|name| !is_known(name) && name.name.parse::<Selector>().is_err())
         {
             known(name)?;
         }
@@ -105,7 +105,8 @@ impl Described {
             if !step.command.is_empty() {
                 let argv = node.command(&step.command, path)?;
                 let shown = text::shown::abbreviate(&argv.join(" "), MAX_SHOWN_CHARS).to_string();
-                // Not a `.log` file: a tool that fails during a fault would be mistaken for a server crash there.
+                // Avoid the `.log` extension: there, a tool that fails during a fault would be mistaken for a server
+                // crash.
                 let output = format!("{}.txt", path.split('.').next().unwrap_or(path));
                 let in_context = node.in_context(argv, None)?;
                 node.run_logged(&in_context, &shown, &output, timeout)

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// How long a watch waits for its first event.
-const WAIT: Duration = Duration::from_millis(500);
+const FIRST_EVENT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a watch waits for more events after the first.
 const LINGER: Duration = Duration::from_millis(1);
 /// Timeout of a subscription, which is as long as the longest run.
@@ -40,14 +40,14 @@ pub struct Subscription {
     response: reqwest::Response,
     unread: Vec<u8>,
     /// The watch operation that this stream can serve next.
-    continues: Op,
+    next_op: Op,
 }
 
 /// Returns the number at the end of the selected string: `7` for both `0-7` and `stream/7`.
 fn number(selector: &Selector, event: &ServerResponse) -> Result<i64, String> {
     let found = selector.read(event)?;
     let text = plain(&found).unwrap_or_default();
-    let digits = text.rsplit(|sign: char| !sign.is_ascii_digit()).next();
+    let digits = text.rsplit(|c: char| !c.is_ascii_digit()).next();
     let number = digits.and_then(|digits| digits.parse().ok());
     number.ok_or_else(|| {
         format!(
@@ -61,26 +61,26 @@ impl Events {
     fn extract(
         &self,
         message: &ServerResponse,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
     ) -> Result<Vec<(Key, Value)>, String> {
         let retained = self
             .compacted
             .as_ref()
             .and_then(|selector| selector.number(message));
-        let gone = retained
+        let compaction_marker = retained
             .filter(|retained| *retained > 0)
             .map(|retained| (Key::Int((retained - 1) as i64), Value::Nil));
-        let mut received = Vec::from_iter(gone);
+        let mut received = Vec::from_iter(compaction_marker);
         let events = match self.each.read(message)? {
             Json::Null => Vec::new(),
             Json::Array(events) => events,
-            one => vec![one],
+            single => vec![single],
         };
         for event in events.into_iter().map(ServerResponse::of_json) {
             let is_removal = self
                 .removed
                 .as_ref()
-                .is_some_and(|when| when.hold(&event, names));
+                .is_some_and(|when| when.hold(&event, resolver));
             let value = number(&self.value, &event)?;
             received.push((
                 Key::Int(number(&self.position, &event)?),
@@ -96,12 +96,12 @@ impl Events {
         (template, op): (&Request, &Op),
         connections: &mut Connections,
         server: SocketAddr,
-        names: &dyn Resolver,
+        resolver: &dyn Resolver,
         limit: Duration,
     ) -> Result<Ret, Failure> {
         let events = |message: ServerResponse| {
-            if template.is_success(&message, names) {
-                self.extract(&message, names)
+            if template.is_success(&message, resolver) {
+                self.extract(&message, resolver)
                     .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
             } else {
                 Err(Failure::definite(format!("answer: {}", message.in_short())))
@@ -110,12 +110,12 @@ impl Events {
         let mut open = match connections
             .subscription
             .take()
-            .filter(|open| open.continues == *op)
+            .filter(|open| open.next_op == *op)
         {
             Some(open) => open,
             None => {
-                let Some(request) = template.http(connections, server, names)? else {
-                    let reply = template.send(connections, server, names, limit).await?;
+                let Some(request) = template.http(connections, server, resolver)? else {
+                    let reply = template.send(connections, server, resolver, limit).await?;
                     return Ok(Ret::Map(events(reply)?.into()));
                 };
                 let response = timeout(limit, request.timeout(STREAM_TIMEOUT).send())
@@ -124,11 +124,11 @@ impl Events {
                 Subscription {
                     response: response.map_err(classify)?,
                     unread: Vec::new(),
-                    continues: op.clone(),
+                    next_op: op.clone(),
                 }
             }
         };
-        let (mut received, mut end) = (Vec::new(), Instant::now() + WAIT.min(limit));
+        let (mut received, mut end) = (Vec::new(), Instant::now() + FIRST_EVENT_TIMEOUT.min(limit));
         while let Ok(message) = timeout_at(end, open.message()).await {
             let (message, is_last) = message?;
             received.extend(events(message)?);
@@ -137,7 +137,7 @@ impl Events {
                 return Ok(Ret::Map(received.into()));
             }
             if let (Some((Key::Int(last), _)), Op::Watch { after, .. }) =
-                (received.last(), &mut open.continues)
+                (received.last(), &mut open.next_op)
             {
                 *after = *last;
                 end = end.min(Instant::now() + LINGER);

@@ -65,8 +65,8 @@ impl<F: Fn(&Placeholder) -> Option<String> + Sync> Resolver for F {
 }
 
 /// Expands all placeholders in the words of a command.
-pub(super) fn fill_all(args: &[Template], names: &dyn Resolver) -> Result<Vec<String>, String> {
-    args.iter().map(|word| word.fill(names)).collect()
+pub(super) fn fill_all(args: &[Template], resolver: &dyn Resolver) -> Result<Vec<String>, String> {
+    args.iter().map(|word| word.fill(resolver)).collect()
 }
 
 /// A function that validates a placeholder before any values are known.
@@ -86,12 +86,12 @@ impl Template {
     }
 
     /// Expands all placeholders. An error names the one that has no value.
-    pub fn fill(&self, names: &dyn Resolver) -> Result<String, String> {
+    pub fn fill(&self, resolver: &dyn Resolver) -> Result<String, String> {
         let mut text = String::new();
         for segment in &self.0 {
             match segment {
                 Segment::Text(plain) => text.push_str(plain),
-                Segment::Name(name) => text.push_str(&name.fill(names)?),
+                Segment::Name(name) => text.push_str(&name.fill(resolver)?),
             }
         }
         Ok(text)
@@ -103,8 +103,8 @@ impl Template {
     }
 
     /// Expands the template into a value of a JSON body.
-    pub fn fill_json(&self, names: &dyn Resolver) -> Result<serde_json::Value, String> {
-        let text = self.fill(names)?;
+    pub fn fill_json(&self, resolver: &dyn Resolver) -> Result<serde_json::Value, String> {
+        let text = self.fill(resolver)?;
         let is_json = matches!(self.0.as_slice(),
             [Segment::Name(name)] if name.filters.last() == Some(&Filter::Json));
         if !is_json {
@@ -115,8 +115,8 @@ impl Template {
 }
 
 impl Placeholder {
-    fn fill(&self, names: &dyn Resolver) -> Result<String, String> {
-        let value = names
+    fn fill(&self, resolver: &dyn Resolver) -> Result<String, String> {
+        let value = resolver
             .value(self)
             .ok_or_else(|| format!("`{{{}}}` has no value", self.name))?;
         let filters = self.filters.iter();
@@ -206,7 +206,7 @@ pub(super) fn look_up<'w, T: Copy>(
 ) -> Result<Vec<T>, String> {
     let known = || Vec::from_iter(table.iter().map(|(name, _)| *name)).join(", ");
     let found = args.map(|word| match table.iter().find(|(name, _)| *name == word) {
-        Some((_, intended)) => Ok(*intended),
+        Some((_, entry)) => Ok(*entry),
         None => Err(format!("unknown {what} `{word}`; known: {}", known())),
     });
     found.collect()
@@ -246,9 +246,9 @@ impl<'de> Deserialize<'de> for Template {
 mod tests {
     use super::*;
 
-    struct Known;
+    struct TestResolver;
 
-    impl Resolver for Known {
+    impl Resolver for TestResolver {
         fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
             match (name.name.as_str(), name.port) {
                 ("key", None) => Some("a b".into()),
@@ -260,7 +260,7 @@ mod tests {
     }
 
     fn filled(text: &str) -> Result<String, String> {
-        text.parse::<Template>()?.fill(&Known)
+        text.parse::<Template>()?.fill(&TestResolver)
     }
 
     #[test]
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_json_value_is_a_string_without_the_json_filter() {
-        let json = |text: &str| text.parse::<Template>().unwrap().fill_json(&Known);
+        let json = |text: &str| text.parse::<Template>().unwrap().fill_json(&TestResolver);
         assert_eq!(json("{count}").unwrap(), serde_json::json!("17"));
         assert_eq!(json("{count|json}").unwrap(), serde_json::json!(17));
         assert_eq!(json("{key|json}").unwrap_err(), "\"a b\" is not JSON");

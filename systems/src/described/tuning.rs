@@ -202,7 +202,7 @@ impl Batch {
         };
         for write in writes {
             for word in args {
-                command.push(word.fill(&names_of(write))?.0);
+                command.push(word.fill(&write_resolver(write))?.0);
             }
         }
         Ok(command)
@@ -212,13 +212,13 @@ impl Batch {
     fn json(&self, writes: &[Op]) -> std::result::Result<String, String> {
         let items = writes
             .iter()
-            .map(|write| Ok(self.each.fill(&names_of(write))?.0));
+            .map(|write| Ok(self.each.fill(&write_resolver(write))?.0));
         let items: Vec<String> = items.collect::<std::result::Result<_, String>>()?;
         Ok(format!("[{}]", items.join(",")))
     }
 }
 
-fn names_of(write: &Op) -> impl Resolver {
+fn write_resolver(write: &Op) -> impl Resolver {
     move |name: &Placeholder| operations::value(write, &name.name).map(Cow::into_owned)
 }
 
@@ -246,11 +246,11 @@ impl Tunable for Described {
         let (node, request) = (self.deployment.on(id)?, &batch.request);
         let response = if request.redis.is_empty() {
             let json = batch.json(writes).map_err(failed)?;
-            let names = |name: &Placeholder| match name.name.as_str() {
+            let resolver = |name: &Placeholder| match name.name.as_str() {
                 "batch" => Some(json.clone()),
                 _ => node.owned(name),
             };
-            self.send(request, &node, &names, timeout).await
+            self.send(request, &node, &resolver, timeout).await
         } else {
             let command = batch.command(writes, &node).map_err(failed)?;
             redis::send(&mut None, node.server(request.port), &command, timeout)

@@ -53,65 +53,65 @@ impl Image {
             progress("waiting for another shakedown process to finish reading it");
             lock.lock()?;
         }
-        let noted = fs::read(&name)
+        let previous_record = fs::read(&name)
             .ok()
-            .and_then(|note| serde_json::from_slice::<SourceRecord>(&note).ok());
-        if let Some(note) = noted.as_ref().filter(|note| note.stamp == stamp)
-            && let Ok(image) = Self::cached(&cache, note)
+            .and_then(|record| serde_json::from_slice::<SourceRecord>(&record).ok());
+        if let Some(record) = previous_record.as_ref().filter(|record| record.stamp == stamp)
+            && let Ok(image) = Self::cached(&cache, record)
         {
             return Ok(image);
         }
-        let work = name.with_extension("part");
-        tree::remove(&work)?;
-        fs::create_dir(&work)?;
-        // This outlives a failed pull, so that the next one resumes.
+        let work_dir = name.with_extension("part");
+        tree::remove(&work_dir)?;
+        fs::create_dir(&work_dir)?;
+        // This directory is kept after a failed pull, so that the next pull can resume.
         let downloads = name.with_extension("downloads");
         // A pull has its own tokio runtime, which cannot run on one of the caller's threads.
         let added = std::thread::scope(|scope| {
             scope
-                .spawn(|| add(source, &cache, &work, &downloads, progress))
+                .spawn(|| add(source, &cache, &work_dir, &downloads, progress))
                 .join()
         });
-        tree::remove(&work)?;
+        tree::remove(&work_dir)?;
         let (id, digest) = added.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
         tree::remove(&downloads)?;
-        let note = SourceRecord { stamp, id, digest };
-        fs::write(&name, serde_json::to_vec(&note)?)?;
-        let image = Self::cached(&cache, &note)?;
+        let record = SourceRecord { stamp, id, digest };
+        fs::write(&name, serde_json::to_vec(&record)?)?;
+        let image = Self::cached(&cache, &record)?;
         // A new build of an image replaces the previous one, unless a run is still using it.
-        if let Some(old) = noted.map(|old| cache.join(old.id))
-            && let Ok(used) = File::open(old.join(CONFIGURATION))
-            && used.try_lock().is_ok()
+        if let Some(old) = previous_record.map(|old| cache.join(old.id))
+            && let Ok(config_lock) = File::open(old.join(CONFIGURATION))
+            && config_lock.try_lock().is_ok()
         {
-            fs::rename(old, &work)?;
-            tree::remove(&work)?;
+            fs::rename(old, &work_dir)?;
+            tree::remove(&work_dir)?;
         }
         Ok(image)
     }
 
-    fn cached(cache: &Path, note: &SourceRecord) -> io::Result<Self> {
-        let dir = cache.join(&note.id);
+    fn cached(cache: &Path, record: &SourceRecord) -> io::Result<Self> {
+        let dir = cache.join(&record.id);
         let configuration = dir.join(CONFIGURATION);
-        let used = File::open(&configuration)?;
-        used.lock_shared()?;
+        let config_lock = File::open(&configuration)?;
+        config_lock.lock_shared()?;
         let parsed: Configuration = serde_json::from_slice(&fs::read(&configuration)?)?;
         Ok(Self {
-            id: note.id.clone(),
-            digest: note.digest.clone(),
+            id: record.id.clone(),
+            digest: record.digest.clone(),
             root: dir.join("root"),
             configuration,
             processor: parsed.architecture.map(|name| linux_arch(&name).to_owned()),
             defaults: parsed.config.unwrap_or_default(),
-            _used: used,
+            _lock: config_lock,
         })
     }
 }
 
 fn cache_dir() -> io::Result<PathBuf> {
-    let named = std::env::var_os("XDG_CACHE_HOME")
+    let xdg_cache = std::env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());
-    let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    let caches = xdg_cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
     let dir = std::path::absolute(caches.unwrap_or_default().join("shakedown/images"))?;
     let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
     created.map_err(|error| {
@@ -127,7 +127,7 @@ fn cache_dir() -> io::Result<PathBuf> {
 fn add(
     source: &Source,
     cache: &Path,
-    work: &Path,
+    work_dir: &Path,
     downloads: &Path,
     progress: &dyn Fn(&str),
 ) -> io::Result<(String, Option<String>)> {
@@ -139,12 +139,12 @@ fn add(
         }
         Source::Folder(path) => {
             progress(&format!("copying it to {}", cache.display()));
-            let (files, packed) = (Tree::from_path(path)?, work.join("packed"));
+            let (files, packed) = (Tree::from_path(path)?, work_dir.join("packed"));
             let configuration = format!(
                 r#"{{"rootfs":{{"diff_ids":["sha256:{}"]}}}}"#,
                 files.sha256()?
             );
-            let id = store_image(configuration.as_bytes(), cache, work, |root| {
+            let id = store_image(configuration.as_bytes(), cache, work_dir, |root| {
                 files.pack(File::create(&packed)?)?;
                 tree::unpack(&mut tree::decompressed(File::open(&packed)?)?, root)
             })?;
@@ -153,7 +153,7 @@ fn add(
         Source::Saved(path, tag) => {
             let mut dir = path.clone();
             if !path.is_dir() {
-                dir = work.join("archive");
+                dir = work_dir.join("archive");
                 tree::unpack(&mut tree::decompressed(File::open(path)?)?, &dir).map_err(
                     |error| {
                         let error = error.to_string();
@@ -188,7 +188,7 @@ fn add(
             digests.len()
         )));
     }
-    let id = store_image(&configuration, cache, work, |root| {
+    let id = store_image(&configuration, cache, work_dir, |root| {
         for (number, (layer, digest)) in (1..).zip(manifest.layers.iter().zip(&digests)) {
             progress(&format!(
                 "unpacking layer {number} of {count} to {}",
@@ -211,11 +211,11 @@ fn add(
 fn store_image(
     configuration: &[u8],
     cache: &Path,
-    work: &Path,
+    work_dir: &Path,
     fill: impl FnOnce(&Path) -> io::Result<()>,
 ) -> io::Result<String> {
     let id = sha256(configuration);
-    let (new, cached) = (work.join("image"), cache.join(&id));
+    let (new, cached) = (work_dir.join("image"), cache.join(&id));
     if !cached.exists() {
         fs::create_dir_all(new.join("root"))?;
         fill(&new.join("root"))?;

@@ -70,7 +70,7 @@ pub fn saved(dir: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     let has = |name| Path::join(dir, name).exists();
     if has("manifest.json") {
         let all: Vec<Manifest> = parse(&read("manifest.json")?, "manifest.json")?;
-        return tagged(all, tag, |one| one.repo_tags.clone().unwrap_or_default());
+        return select_by_tag(all, tag, |entry| entry.repo_tags.clone().unwrap_or_default());
     }
     if !has("index.json") {
         return Err(io::Error::other(
@@ -78,33 +78,33 @@ pub fn saved(dir: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
         ));
     }
     let index: Oci = parse(&read("index.json")?, "index.json")?;
-    let name = |one: &Descriptor| {
+    let name = |entry: &Descriptor| {
         Vec::from_iter(
-            one.annotations
+            entry.annotations
                 .get("org.opencontainers.image.ref.name")
                 .cloned(),
         )
     };
-    let chosen = if tag.is_none() && index.manifests.iter().all(|one| name(one).is_empty()) {
+    let chosen = if tag.is_none() && index.manifests.iter().all(|entry| name(entry).is_empty()) {
         for_this_machine(index.manifests)?
     } else {
-        tagged(index.manifests, tag, name)?
+        select_by_tag(index.manifests, tag, name)?
     };
     follow(dir, &chosen.digest)
 }
 
-fn tagged<T>(
+fn select_by_tag<T>(
     mut all: Vec<T>,
     tag: Option<&str>,
     names: impl Fn(&T) -> Vec<String>,
 ) -> io::Result<T> {
     let known = Vec::from_iter(all.iter().flat_map(&names)).join(", ");
     if let Some(tag) = tag {
-        let fits = |name: &String| {
+        let has_tag = |name: &String| {
             name.strip_suffix(tag)
                 .is_some_and(|rest| rest.is_empty() || rest.ends_with(['/', ':']))
         };
-        all.retain(|one| names(one).iter().any(fits));
+        all.retain(|entry| names(entry).iter().any(has_tag));
     }
     match all.len() {
         1 => Ok(all.remove(0)),
@@ -117,14 +117,14 @@ fn tagged<T>(
 /// Returns the manifest for this CPU architecture, or else the first one for Linux, which remote machines may be able
 /// to run.
 fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
-    let for_linux = all.into_iter().filter(|one| {
-        one.platform
+    let for_linux = all.into_iter().filter(|entry| {
+        entry.platform
             .as_ref()
             .is_none_or(|platform| platform.os == "linux")
     });
     let is_foreign =
         |platform: &Platform| linux_arch(&platform.architecture) != std::env::consts::ARCH;
-    let best = for_linux.min_by_key(|one| one.platform.as_ref().is_some_and(is_foreign));
+    let best = for_linux.min_by_key(|entry| entry.platform.as_ref().is_some_and(is_foreign));
     best.ok_or_else(|| {
         io::Error::other("it has no Linux image in the OCI or Docker schema 2 format")
     })

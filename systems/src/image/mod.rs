@@ -43,7 +43,7 @@ pub struct Image {
     pub processor: Option<String>,
     pub defaults: Defaults,
     /// Holds a shared lock that keeps the image in the cache.
-    _used: File,
+    _lock: File,
 }
 
 /// The run configuration of an image. Tools write `null` for unset fields.
@@ -93,11 +93,11 @@ impl Defaults {
             return [entrypoint, argv].concat();
         }
         let mut entrypoint = self.entrypoint.clone().unwrap_or_default();
-        let own = self.cmd.clone().unwrap_or_default();
+        let default_cmd = self.cmd.clone().unwrap_or_default();
         match (entrypoint.last(), argv.first()) {
-            (_, None) => argv = own,
+            (_, None) => argv = default_cmd,
             (None, Some(first)) if first.starts_with('-') => {
-                entrypoint.extend(own.into_iter().take(1))
+                entrypoint.extend(default_cmd.into_iter().take(1))
             }
             // The description repeats the program's name, as it would for an installed program.
             (Some(program), Some(first)) if Path::new(program).ends_with(first) => {
@@ -139,16 +139,16 @@ impl Image {
 
     /// Returns the user id, group id and home directory. Switching users is impossible in the container, so an entry
     /// point that would drop root starts as an unprivileged user instead.
-    pub fn user(&self, ordinary: bool) -> io::Result<((u32, u32), String)> {
-        let named = self
+    pub fn user(&self, unprivileged: bool) -> io::Result<((u32, u32), String)> {
+        let configured = self
             .defaults
             .user
             .as_deref()
             .filter(|user| !user.is_empty())
             .unwrap_or("0");
-        let (user, group) = named.split_once(':').unwrap_or((named, ""));
+        let (user, group) = configured.split_once(':').unwrap_or((configured, ""));
         let (mut uid, mut fields) = self.account("/etc/passwd", user)?;
-        if uid == 0 && (ordinary || self.drops_root()) {
+        if uid == 0 && (unprivileged || self.drops_root()) {
             (uid, fields) = self.account("/etc/passwd", "1000")?;
         }
         let gid = match group {
@@ -184,7 +184,7 @@ impl Image {
         texts.any(|text| {
             ["gosu", "su-exec", "setpriv", "--userspec"]
                 .iter()
-                .any(|way| text.contains(way))
+                .any(|tool| text.contains(tool))
         })
     }
 }
@@ -223,12 +223,12 @@ mod tests {
 
     #[test]
     fn a_missing_file_is_not_mistaken_for_a_registry_name() {
-        let of = |name| Source::parse(name, Path::new("/none"));
-        assert_eq!(of("db.TAR"), Source::Saved("/none/db.TAR".into(), None));
+        let source = |name| Source::parse(name, Path::new("/none"));
+        assert_eq!(source("db.TAR"), Source::Saved("/none/db.TAR".into(), None));
         assert_eq!(
-            of("./all:db:7"),
+            source("./all:db:7"),
             Source::Saved("/none/all".into(), Some("db:7".into()))
         );
-        assert_eq!(of("db:7"), Source::Registry("db:7".into()));
+        assert_eq!(source("db:7"), Source::Registry("db:7".into()));
     }
 }

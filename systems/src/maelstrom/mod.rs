@@ -42,9 +42,9 @@ impl Workload {
         let encoded = format!("{{{}}}", single::encode_request(op));
         let encoded: Json = serde_json::from_str(&encoded).ok()?;
         let (key, value) = (&encoded["key"], &encoded["value"]);
-        let steps = |own: &str| {
+        let steps = |write_op: &str| {
             let mut steps = value.as_array()?.iter();
-            let known = |step: &Json| step[0] == "r" || step[0] == own;
+            let known = |step: &Json| step[0] == "r" || step[0] == write_op;
             steps
                 .all(known)
                 .then(|| json!({"type": "txn", "txn": value}))

@@ -170,9 +170,9 @@ impl Raft {
             return Err(Refused::NotReady);
         }
         let learner = self.pending.as_ref().and_then(|pending| pending.learner);
-        let gives_up =
+        let cancels_pending =
             learner.is_some_and(|CatchingUp { id, .. }| *change == Change::Remove { id });
-        if !self.is_settled() || (self.pending.is_some() && !gives_up) {
+        if !self.is_settled() || (self.pending.is_some() && !cancels_pending) {
             return Err(Refused::UnderWay);
         }
         Ok(())
@@ -190,11 +190,11 @@ impl Raft {
         address: Option<String>,
     ) -> Result<Result<(), Refused>, InvariantViolation> {
         if self.members().contains(id) {
-            let same = self.same_address(id, address);
-            return Ok(same.and_then(|()| self.done_already(ticket)));
+            let same = self.check_address(id, address);
+            return Ok(same.and_then(|()| self.report_already_done(ticket)));
         }
         self.append_learner(id, address)?;
-        self.wait_for(ticket, None);
+        self.set_pending(ticket, None);
         Ok(Ok(()))
     }
 
@@ -212,7 +212,7 @@ impl Raft {
     }
 
     /// Checks that the requested address matches the member's known address.
-    fn same_address(&self, id: ServerId, address: Option<String>) -> Result<(), Refused> {
+    fn check_address(&self, id: ServerId, address: Option<String>) -> Result<(), Refused> {
         match (address, self.members().addresses.get(&id)) {
             (Some(requested), Some(known)) if requested != *known => Err(Refused::OtherAddress {
                 id,
@@ -228,7 +228,7 @@ impl Raft {
         id: ServerId,
     ) -> Result<Result<(), Refused>, InvariantViolation> {
         if self.members().voters.contains(&id) {
-            return Ok(self.done_already(ticket));
+            return Ok(self.report_already_done(ticket));
         }
         if !self.members().learners.contains(&id) {
             return Ok(Err(Refused::NotLearner(id)));
@@ -237,7 +237,7 @@ impl Raft {
         if lag > MAX_LAG {
             return Ok(Err(Refused::Lags { id, lag }));
         }
-        self.wait_for(ticket, None);
+        self.set_pending(ticket, None);
         self.append_voters(Some(id), None)?;
         Ok(Ok(()))
     }
@@ -249,20 +249,20 @@ impl Raft {
         address: Option<String>,
         replaces: Option<ServerId>,
     ) -> Result<Result<(), Refused>, InvariantViolation> {
-        if let Err(refused) = self.same_address(id, address.clone()) {
+        if let Err(refused) = self.check_address(id, address.clone()) {
             return Ok(Err(refused));
         }
         if self.members().voters.contains(&id) {
             // Complete a replacement that an earlier leader started.
             return match replaces {
                 Some(replaced) => self.remove(ticket, replaced),
-                None => Ok(self.done_already(ticket)),
+                None => Ok(self.report_already_done(ticket)),
             };
         }
         if !self.members().contains(id) {
             self.append_learner(id, address)?;
         }
-        self.wait_for(ticket, Some(CatchingUp { id, replaces }));
+        self.set_pending(ticket, Some(CatchingUp { id, replaces }));
         self.advance_change()?;
         Ok(Ok(()))
     }
@@ -273,26 +273,26 @@ impl Raft {
         id: ServerId,
     ) -> Result<Result<(), Refused>, InvariantViolation> {
         if !self.members().contains(id) {
-            return Ok(self.done_already(ticket));
+            return Ok(self.report_already_done(ticket));
         }
         if self.members().voters.contains(&id) {
             if self.members().voters.len() == 1 {
                 return Ok(Err(Refused::LastVoter(id)));
             }
-            self.wait_for(ticket, None);
+            self.set_pending(ticket, None);
             self.append_voters(None, Some(id))?;
         } else {
             self.end_change(ChangeOutcome::GivenUp);
             let mut members = self.members().clone();
             members.learners.remove(&id);
             members.addresses.remove(&id);
-            self.wait_for(ticket, None);
+            self.set_pending(ticket, None);
             self.append_members(members)?;
         }
         Ok(Ok(()))
     }
 
-    fn done_already(&mut self, ticket: u64) -> Result<(), Refused> {
+    fn report_already_done(&mut self, ticket: u64) -> Result<(), Refused> {
         let index = self.configs.index();
         self.ready
             .outcomes
@@ -300,7 +300,7 @@ impl Raft {
         Ok(())
     }
 
-    fn wait_for(&mut self, ticket: u64, learner: Option<CatchingUp>) {
+    fn set_pending(&mut self, ticket: u64, learner: Option<CatchingUp>) {
         self.pending = Some(Pending {
             ticket,
             learner,
@@ -364,7 +364,7 @@ impl Raft {
                 Some(learner)
                     if self.lag(learner.id) <= MAX_LAG && self.matched(learner.id) > 0 =>
                 {
-                    self.wait_for(pending.ticket, None);
+                    self.set_pending(pending.ticket, None);
                     return self.append_voters(Some(learner.id), learner.replaces);
                 }
                 Some(_) => {}
@@ -374,13 +374,13 @@ impl Raft {
             }
         }
         if !self.members().is_voter(self.config.id) {
-            self.retire();
+            self.step_down_after_removal();
         }
         Ok(())
     }
 
     /// Steps down after this leader's removal was committed, and tells the best successor to campaign immediately.
-    fn retire(&mut self) {
+    fn step_down_after_removal(&mut self) {
         if let Some(to) = self.best_successor() {
             self.send(to, Message::TimeoutNow { term: self.term });
         }

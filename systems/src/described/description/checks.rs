@@ -48,7 +48,7 @@ const TARGET: [&str; 4] = ["target", "target.id", "target.addr", "target.number"
 const LEADER: [&str; 3] = ["leader", "leader.addr", "leader.number"];
 const OPERATION: [&str; 2] = ["key", "deadline_ms"];
 
-fn at(path: &str, checked: Result<(), String>) -> Checked {
+fn at_path(path: &str, checked: Result<(), String>) -> Checked {
     checked.map_err(|problem| (path.to_owned(), problem))
 }
 
@@ -57,17 +57,17 @@ fn refuse(path: &str, problem: impl Into<String>) -> Checked {
 }
 
 /// Checks every placeholder in the templates of a field.
-fn texts<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Check) -> Checked {
-    at(path, all.into_iter().try_for_each(|text| text.check(known)))
+fn check_templates<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Check) -> Checked {
+    at_path(path, all.into_iter().try_for_each(|text| text.check(known)))
 }
 
 /// Checks requests, in which response selectors are also valid placeholders.
-fn requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Request>, known: Check) -> Checked {
+fn check_requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Request>, known: Check) -> Checked {
     let known = |name: &Placeholder| match name.name.parse::<Selector>() {
         Ok(_) => Ok(()),
         Err(_) => known(name),
     };
-    at(
+    at_path(
         path,
         all.into_iter()
             .try_for_each(|request| request.check(&known)),
@@ -79,7 +79,7 @@ fn is_mount_point(path: &str) -> bool {
 }
 
 /// Formats a spelling suggestion and the list of known names.
-fn known_instead(name: &str, known: &[&str]) -> String {
+fn suggestion(name: &str, known: &[&str]) -> String {
     let hint = similar::hint(name, known.iter().copied());
     format!("{hint}; known: {}", known.join(", "))
 }
@@ -111,21 +111,21 @@ impl Description {
         }
         self.check_settings()?;
         for (name, task) in &self.upkeep {
-            at(
+            at_path(
                 &format!("maintenance.{name}"),
                 task.check(&self.node_names(&[])),
             )?;
         }
         self.check_server()?;
-        self.check_own()?;
-        self.check_senders()?;
+        self.check_local_reads()?;
+        self.check_local_requests()?;
         for (name, command) in &self.by_hand {
             let path = &format!("cli-commands.{name}");
             let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
                 return refuse(path, "no such operation");
             };
             let known = self.names(&[&["key", "node", "port"], own]);
-            texts(path, [command], &known)?;
+            check_templates(path, [command], &known)?;
         }
         self.check_client()?;
         self.check_operations()
@@ -142,28 +142,28 @@ impl Description {
                 "wipe.prepare" | "snapshots.stranded.repair" => &[&LEADER],
                 _ => &[&TARGET],
             };
-            at(path, steps::check(procedure, &self.node_names(own)))?;
+            at_path(path, steps::check(procedure, &self.node_names(own)))?;
             if self.client.is_none() && procedure.iter().any(|step| !step.client.is_empty()) {
                 return refuse(path, "`client` needs a client program");
             }
         }
-        let of = |(path, problem): (&str, String)| (path.to_owned(), problem);
+        let into_owned_path = |(path, problem): (&str, String)| (path.to_owned(), problem);
         if let Some(snapshots) = &extensions.snapshots {
-            snapshots.check().map_err(of)?;
-            texts("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
+            snapshots.check().map_err(into_owned_path)?;
+            check_templates("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
         }
         if let Some(tuning) = &extensions.tuning {
             tuning
                 .check(&self.settings, &self.node_names(&[]))
-                .map_err(of)?;
+                .map_err(into_owned_path)?;
         }
         if let Some(members) = &extensions.members {
-            members.check().map_err(of)?;
+            members.check().map_err(into_owned_path)?;
         } else if extensions.wipe.as_ref().is_some_and(|wipe| wipe.replace) {
             return refuse("wipe.replace", "this field needs the section `members`");
         }
         let backup = extensions.backup.as_ref();
-        backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(of))
+        backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(into_owned_path))
     }
 
     fn check_nodes(&self, nodes: &nodes::Section) -> Checked {
@@ -191,20 +191,20 @@ impl Description {
                     "each key of `mounts` must be an absolute path in the image, such as /var/lib/db",
                 );
             }
-            texts(path, entry.templates(), &known)?;
+            check_templates(path, entry.templates(), &known)?;
         }
         Ok(())
     }
 
     fn check_image(&self) -> Checked {
-        let (server, has_none) = (&self.server, self.image_name().is_none());
+        let (server, has_no_image) = (&self.server, self.image_name().is_none());
         if self.image.is_some() && self.root.is_some() {
             refuse("root", "set either `image` or `root`, not both")
         } else if self.root.as_deref() == Some("") {
             refuse("root", "expected the path of a directory")
-        } else if has_none && server.entrypoint.is_some() {
+        } else if has_no_image && server.entrypoint.is_some() {
             refuse("server.entrypoint", "this field needs an `image`")
-        } else if has_none && !server.mounts.is_empty() {
+        } else if has_no_image && !server.mounts.is_empty() {
             refuse("server.mounts", "this field needs an `image` or a `root`")
         } else if !server.mounts.keys().all(|path| is_mount_point(path)) {
             let problem = "each key must be an absolute path in the image, such as /var/lib/db";
@@ -219,9 +219,9 @@ impl Description {
             let path = |field| format!("settings.{name}{field}");
             let accept = |value: &Template| setting.accept(&value.fill(&EmptyResolver)?);
             let default = (setting.default_in(".")).map_err(|problem| (path(""), problem))?;
-            at(&path(".default"), setting.accept(&default))?;
-            at(&path(".variable"), setting.accept(&setting.default_text))?;
-            at(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
+            at_path(&path(".default"), setting.accept(&default))?;
+            at_path(&path(".variable"), setting.accept(&setting.default_text))?;
+            at_path(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
         }
         Ok(())
     }
@@ -251,7 +251,7 @@ impl Description {
             )),
             (checked, _) => checked,
         };
-        texts("client.program", &client.program, &known)?;
+        check_templates("client.program", &client.program, &known)?;
         if client.program.is_empty() || client.parallel == 0 {
             let problem = "the command must not be empty, and `parallel` must be at least 1";
             return refuse("client.program", problem);
@@ -267,19 +267,19 @@ impl Description {
         for (name, request) in &self.operations {
             let path = &format!("operations.{name}");
             let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
-                let known = known_instead(name, &KNOWN.map(|(known, _)| known));
+                let known = suggestion(name, &KNOWN.map(|(known, _)| known));
                 return refuse(path, format!("no such operation{known}"));
             };
             if request.events.is_some() != (name == "watch") {
                 let problem = "`watch` needs `events`, which no other operation accepts";
                 return refuse(path, problem);
             }
-            requests(path, [request], &self.node_names(&[&OPERATION, own]))?;
+            check_requests(path, [request], &self.node_names(&[&OPERATION, own]))?;
         }
         Ok(())
     }
 
-    fn check_own(&self) -> Checked {
+    fn check_local_reads(&self) -> Checked {
         for (name, request) in &self.own {
             let path = &format!("local-reads.{name}");
             if self.client.is_some() {
@@ -296,10 +296,10 @@ impl Description {
                     "`value` is needed to select the value that was read from the response";
                 return refuse(path, problem);
             }
-            requests(path, [request], &self.node_names(&[&OPERATION]))?;
+            check_requests(path, [request], &self.node_names(&[&OPERATION]))?;
         }
-        let mut named = self.client.iter().flat_map(|client| &client.own);
-        if let Some(name) = named.find(|name| !CLIENT_LOCAL_READS.contains(&name.as_str())) {
+        let mut client_reads = self.client.iter().flat_map(|client| &client.own);
+        if let Some(name) = client_reads.find(|name| !CLIENT_LOCAL_READS.contains(&name.as_str())) {
             let problem = format!("`{name}` is not a read; known: read, list");
             return refuse("client.local-reads", problem);
         }
@@ -307,7 +307,7 @@ impl Description {
     }
 
     /// Checks that `command` and `client` requests appear only where they are supported.
-    fn check_senders(&self) -> Checked {
+    fn check_local_requests(&self) -> Checked {
         let is_local =
             |request: &Request| !request.command.is_empty() || !request.client.is_empty();
         for (path, requests) in [("operations", &self.operations), ("local-reads", &self.own)] {
@@ -344,20 +344,20 @@ impl Description {
     fn check_server(&self) -> Checked {
         let server = &self.server;
         let on_node = &self.node_names(&[]);
-        texts("server.start", &server.start, on_node)?;
+        check_templates("server.start", &server.start, on_node)?;
         let entrypoint = server.entrypoint.iter().flatten();
-        texts("server.entrypoint", entrypoint, on_node)?;
-        texts("server.mounts", server.mounts.values(), on_node)?;
+        check_templates("server.entrypoint", entrypoint, on_node)?;
+        check_templates("server.mounts", server.mounts.values(), on_node)?;
         let commands = server.prepare.iter().chain(server.helpers.values());
         let all = server.start.iter().chain(commands.flatten());
-        let mut names = all.chain(server.texts_on_node()).flat_map(Template::names);
+        let mut names = all.chain(server.node_templates()).flat_map(Template::names);
         if server.addresses == Addresses::Own && names.any(|name| name.name == "first.addr") {
             let problem = "with `per-peer` addresses servers must reach the first one at `{first:PORT}`; `{first.addr}` \
                            would bypass the proxies that cut their links";
             return refuse("server.addresses", problem);
         }
-        texts("server.version", &server.version, on_node)?;
-        texts("server.jar", &server.jar, &self.names(&[&STATIC]))?;
+        check_templates("server.version", &server.version, on_node)?;
+        check_templates("server.jar", &server.jar, &self.names(&[&STATIC]))?;
         if let Some(late) = server.late_after
             && !(1..=30_000).contains(&late.0.as_millis())
         {
@@ -366,22 +366,22 @@ impl Description {
                 "must be between 1ms and 30s",
             );
         }
-        texts("server.retained-entries", &server.keeps_entries, on_node)?;
+        check_templates("server.retained-entries", &server.keeps_entries, on_node)?;
         for (i, command) in server.prepare.iter().enumerate() {
-            texts(&format!("server.prepare[{i}]"), command, on_node)?;
+            check_templates(&format!("server.prepare[{i}]"), command, on_node)?;
         }
         for (name, command) in &server.helpers {
-            texts(&format!("server.helpers.{name}"), command, on_node)?;
+            check_templates(&format!("server.helpers.{name}"), command, on_node)?;
         }
         for (name, text) in &server.files {
-            texts(&format!("server.files.{name}"), [text], on_node)?;
+            check_templates(&format!("server.files.{name}"), [text], on_node)?;
         }
         for (name, text) in &server.environment {
-            texts(&format!("server.environment.{name}"), [text], on_node)?;
+            check_templates(&format!("server.environment.{name}"), [text], on_node)?;
         }
         for (name, list) in &server.lists {
             let known = self.names(&[&NODE, &PEER]);
-            texts(&format!("server.lists.{name}"), [&list.each], &known)?;
+            check_templates(&format!("server.lists.{name}"), [&list.each], &known)?;
         }
         // An entry of `first-or-others` shadows the list of the same name, and must not expand to itself.
         let lists = server
@@ -391,13 +391,13 @@ impl Description {
         let in_text = self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
         for (name, text) in &server.texts {
             let both = [&text.first, &text.others];
-            texts(&format!("server.first-or-others.{name}"), both, &in_text)?;
+            check_templates(&format!("server.first-or-others.{name}"), both, &in_text)?;
         }
-        requests("server.bootstrap", &server.form, on_node)?;
-        requests("server.ready", &server.ready.0, on_node)?;
-        requests("server.status", &server.status.0, on_node)?;
+        check_requests("server.bootstrap", &server.form, on_node)?;
+        check_requests("server.ready", &server.ready.0, on_node)?;
+        check_requests("server.status", &server.status.0, on_node)?;
         let with_target = self.node_names(&[&TARGET]);
-        requests("server.transfer", &server.transfer, &with_target)
+        check_requests("server.transfer", &server.transfer, &with_target)
     }
 
     /// Like [`Self::names`], and also accepts everything that has a value on a node.
@@ -416,7 +416,7 @@ impl Description {
             if known.contains(name) || nodes::address_index(name).is_some() && is_on_node() {
                 return Ok(());
             }
-            let known = known_instead(name, &Vec::from_iter(known.iter().map(String::as_str)));
+            let known = suggestion(name, &Vec::from_iter(known.iter().map(String::as_str)));
             Err(format!("`{{{name}}}` is not defined here{known}"))
         }
     }

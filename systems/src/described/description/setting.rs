@@ -163,13 +163,13 @@ impl Description {
 
     /// Returns whether a setting reaches the server only through its command line, so that a restart can change it.
     pub fn is_command_line_only(&self, setting: &str) -> bool {
-        let is_it = |name: &Placeholder| name.name.strip_prefix("set.") == Some(setting);
-        let names_it = |text: &Template| text.names().any(is_it);
+        let is_setting = |name: &Placeholder| name.name.strip_prefix("set.") == Some(setting);
+        let uses_setting = |text: &Template| text.names().any(is_setting);
         let server = &self.server;
-        let once = server.prepare.iter().flatten().chain(server.files.values());
+        let expanded_once = server.prepare.iter().flatten().chain(server.files.values());
         // The program is located once, before the run.
-        let once = once.chain(server.start.first());
-        server.start.iter().any(names_it) && !once.chain(self.client_command()).any(names_it)
+        let expanded_once = expanded_once.chain(server.start.first());
+        server.start.iter().any(uses_setting) && !expanded_once.chain(self.client_command()).any(uses_setting)
     }
 
     /// Returns the documentation of the settings, for `shakedown list`.

@@ -4,7 +4,7 @@ use super::process::{ClientProcess, ResponseStats};
 use crate::client_clocks::ClientClocks;
 use crate::described::deployment::Deployment;
 use crate::described::description::Description;
-use crate::described::placeholders::{ClientNames, StaticNames};
+use crate::described::placeholders::{ClientResolver, StaticResolver};
 use crate::described::template::fill_all;
 use crate::described::{Installation, programs::find};
 use crate::{Error, Result};
@@ -46,7 +46,7 @@ pub struct ClientPool {
     pub(super) hang_timeout: Duration,
     pub(super) requests: AtomicU64,
     slots: AtomicU64,
-    pub(super) record: Arc<ResponseStats>,
+    pub(super) stats: Arc<ResponseStats>,
 }
 
 /// A slot in a process, used by one client at a time. The program identifies it by its number.
@@ -62,9 +62,9 @@ impl ClientPool {
         settings: &BTreeMap<String, String>,
         installation: &Installation,
     ) -> Result<Self> {
-        let names = StaticNames::new(description, settings);
+        let resolver = StaticResolver::new(description, settings);
         let args = description.client_command();
-        let mut program = args.first().and_then(|word| word.fill(&names).ok());
+        let mut program = args.first().and_then(|word| word.fill(&resolver).ok());
         let container =
             installation.for_client(description, program.as_deref().unwrap_or_default())?;
         if let (Some(program), None) = (&mut program, &container) {
@@ -88,15 +88,15 @@ impl ClientPool {
         container: Option<Container>,
     ) -> Self {
         let client = description.client.as_ref();
-        let names = StaticNames::new(description, settings);
-        let command = fill_all(description.client_command(), &names);
+        let resolver = StaticResolver::new(description, settings);
+        let command = fill_all(description.client_command(), &resolver);
         Self {
             clocks: client
                 .filter(|client| client.stamps)
                 .map(|_| ClientClocks::default()),
             parallel: client.map_or(1, |client| client.parallel),
             // Arguments that depend on the run are filled in when it begins.
-            command: Mutex::new(located(command.unwrap_or_default(), &program)),
+            command: Mutex::new(with_program(command.unwrap_or_default(), &program)),
             program,
             container: Mutex::new(container),
             directory: Mutex::new(description.folder.clone()),
@@ -109,7 +109,7 @@ impl ClientPool {
                 .map_or(HANG_TIMEOUT, |late| HANG_TIMEOUT + 8 * late.0),
             requests: AtomicU64::new(1),
             slots: AtomicU64::new(1),
-            record: Arc::default(),
+            stats: Arc::default(),
         }
     }
 
@@ -117,14 +117,14 @@ impl ClientPool {
     pub fn begin(&self, dir: &Path, deployment: &Deployment) -> Result<()> {
         self.idle.lock().clear();
         let env = deployment.env()?;
-        let names = ClientNames {
+        let resolver = ClientResolver {
             deployment,
             env: env.as_ref(),
             shared: &dir.join(crate::SHARED),
         };
-        let command = fill_all(deployment.description.client_command(), &names)
+        let command = fill_all(deployment.description.client_command(), &resolver)
             .map_err(|error| Error::Setting(format!("client.program: {error}")))?;
-        *self.command.lock() = located(command, &self.program);
+        *self.command.lock() = with_program(command, &self.program);
         *self.log.lock() = Some(dir.join("client.log"));
         for (name, text) in self.files {
             let path = dir.join(name);
@@ -150,7 +150,7 @@ impl ClientPool {
     /// understood.
     pub fn misunderstood(&self) -> Vec<String> {
         let mut why = Vec::new();
-        let (count, shown) = &*self.record.misunderstood.lock();
+        let (count, shown) = &*self.stats.misunderstood.lock();
         if *count > 0 {
             let shown = shown.join("; ");
             why.push(format!(
@@ -158,8 +158,8 @@ impl ClientPool {
                 if *count == 1 { "line" } else { "lines" }
             ));
         }
-        let silent_starts = self.record.silent_starts.load(Ordering::Relaxed);
-        if silent_starts >= MAX_SILENT_STARTS && self.record.responses.load(Ordering::Relaxed) == 0
+        let silent_starts = self.stats.silent_starts.load(Ordering::Relaxed);
+        if silent_starts >= MAX_SILENT_STARTS && self.stats.responses.load(Ordering::Relaxed) == 0
         {
             let log = self
                 .log
@@ -194,8 +194,8 @@ impl ClientPool {
     pub(super) fn replace(&self, slot: Slot) {
         slot.process.end();
         drop(slot);
-        if self.record.responses.load(Ordering::Relaxed) == 0 {
-            self.record.silent_starts.fetch_add(1, Ordering::Relaxed);
+        if self.stats.responses.load(Ordering::Relaxed) == 0 {
+            self.stats.silent_starts.fetch_add(1, Ordering::Relaxed);
         }
         if let Ok(spare) = self.take() {
             self.idle.lock().push(spare);
@@ -203,7 +203,7 @@ impl ClientPool {
     }
 
     fn start(&self) -> Result<ClientProcess> {
-        if self.record.running.load(Ordering::Relaxed) >= MAX_PROCESSES {
+        if self.stats.running.load(Ordering::Relaxed) >= MAX_PROCESSES {
             let problem = format!("{MAX_PROCESSES} client processes are busy");
             return Err(Error::Failed(problem));
         }
@@ -231,12 +231,12 @@ impl ClientPool {
             .kill_on_drop(true)
             .spawn()
             .map_err(to_error)?;
-        ClientProcess::new(child, &self.record).map_err(to_error)
+        ClientProcess::new(child, &self.stats).map_err(to_error)
     }
 }
 
 /// Replaces the first word of a command with the located program.
-fn located(mut command: Vec<String>, program: &Option<String>) -> Vec<String> {
+fn with_program(mut command: Vec<String>, program: &Option<String>) -> Vec<String> {
     if let (Some(first), Some(program)) = (command.first_mut(), program) {
         first.clone_from(program);
     }

@@ -65,7 +65,7 @@ impl ResponseStats {
 
 impl ClientProcess {
     /// Wraps a child whose standard input and output are pipes.
-    pub fn new(mut child: Child, record: &Arc<ResponseStats>) -> io::Result<Self> {
+    pub fn new(mut child: Child, stats: &Arc<ResponseStats>) -> io::Result<Self> {
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let inbox = Arc::new(Mutex::new(Inbox {
@@ -74,8 +74,8 @@ impl ClientProcess {
             timed_out: HashSet::new(),
             exited: false,
         }));
-        record.running.fetch_add(1, Ordering::Relaxed);
-        tokio::spawn(listen(output, inbox.clone(), record.clone()));
+        stats.running.fetch_add(1, Ordering::Relaxed);
+        tokio::spawn(listen(output, inbox.clone(), stats.clone()));
         Ok(Self {
             child: child.into(),
             input: input.into(),
@@ -145,29 +145,29 @@ impl ClientProcess {
 }
 
 /// Delivers each response to its caller until the program exits.
-async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, record: Arc<ResponseStats>) {
+async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, stats: Arc<ResponseStats>) {
     let mut output = BufReader::new(output).take(MAX_LINE_BYTES);
     let mut line = Vec::new();
     while let Ok(1..) = output.read_until(b'\n', &mut line).await {
         let text = String::from_utf8_lossy(&line);
         let response = serde_json::from_str(text.trim()).unwrap_or_default();
-        inbox.lock().deliver(text.trim(), response, &record);
+        inbox.lock().deliver(text.trim(), response, &stats);
         line.clear();
         output.set_limit(MAX_LINE_BYTES);
     }
-    record.running.fetch_sub(1, Ordering::Relaxed);
+    stats.running.fetch_sub(1, Ordering::Relaxed);
     let mut inbox = inbox.lock();
     inbox.exited = true;
     inbox.waiting.clear();
 }
 
 impl Inbox {
-    fn deliver(&mut self, text: &str, response: Json, record: &ResponseStats) {
+    fn deliver(&mut self, text: &str, response: Json, stats: &ResponseStats) {
         self.last_output = Instant::now();
-        let report_malformed = |why: &str| record.misunderstood(format!("{text} ({why})"));
+        let report_malformed = |why: &str| stats.misunderstood(format!("{text} ({why})"));
         if let Some(id) = response["id"].as_u64() {
             if let Some(waiting) = self.waiting.remove(&id) {
-                record.responses.fetch_add(1, Ordering::Relaxed);
+                stats.responses.fetch_add(1, Ordering::Relaxed);
                 // If the caller has just timed out, the response is dropped as late.
                 let _ = waiting.send(Ok(response));
             } else if !self.timed_out.remove(&id) {

@@ -35,8 +35,8 @@ impl Config {
     /// Returns the locations that Docker, rootless Docker and Docker Desktop use.
     pub fn from_environment() -> Self {
         let home = |path| Some(std::env::home_dir()?.join(path));
-        let named = std::env::var_os("DOCKER_CONFIG").map(PathBuf::from);
-        let client = named.or_else(|| home(".docker"));
+        let configured = std::env::var_os("DOCKER_CONFIG").map(PathBuf::from);
+        let client = configured.or_else(|| home(".docker"));
         let daemon = [
             client.clone(),
             home(".config/docker"),

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use testbed::content;
 
-/// The registry of names without a host.
+/// Docker Hub, the default registry for image names without a host.
 const HUB: &str = "registry-1.docker.io";
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time limit for finding out whether an insecure registry speaks TLS.
@@ -276,8 +276,8 @@ impl<'a> Registry<'a> {
                 _ => request.header(RANGE, format!("bytes={offset}-")),
             }
         };
-        let known = self.authorization.borrow().clone();
-        let mut response = self.send(request(), known).await?;
+        let cached_authorization = self.authorization.borrow().clone();
+        let mut response = self.send(request(), cached_authorization).await?;
         // A challenge after a redirect is ignored: the login is for the registry alone.
         if response.status() == StatusCode::UNAUTHORIZED
             && Url::parse(url).is_ok_and(|requested| requested.origin() == response.url().origin())
@@ -384,6 +384,6 @@ fn length(path: &Path) -> u64 {
 
 fn with_causes(error: reqwest::Error) -> io::Error {
     let causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
-    let first = causes.last().map(|cause| format!(": {cause}"));
-    io::Error::other(format!("{error}{}", first.unwrap_or_default()))
+    let root_cause = causes.last().map(|cause| format!(": {cause}"));
+    io::Error::other(format!("{error}{}", root_cause.unwrap_or_default()))
 }

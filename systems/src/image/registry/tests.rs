@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use tempfile::TempDir;
 
 const LAYER: &str = "0123456789";
-/// Self-signed for 127.0.0.1 and valid until 2199. Its Ed25519 key is 32 times the byte 7.
+/// Self-signed for 127.0.0.1 and valid until 2199. Its Ed25519 private key is `[7; 32]`.
 const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----
 MIHhMIGUoAMCAQICAQEwBQYDK2VwMA8xDTALBgNVBAMMBHRlc3QwIBcNMDAwMTAx
 MDAwMDAwWhgPMjE5OTEyMzEwMDAwMDBaMA8xDTALBgNVBAMMBHRlc3QwKjAFBgMr
@@ -37,7 +37,7 @@ fn ok(body: &str) -> String {
 }
 
 /// Returns a response that is truncated after four bytes of the layer.
-fn cut() -> String {
+fn truncated_response() -> String {
     ok(LAYER).replace(LAYER, &LAYER[..4])
 }
 
@@ -88,7 +88,7 @@ impl Mock {
     fn start(responses: &[String], tls: Option<Arc<rustls::ServerConfig>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let host = listener.local_addr().unwrap().to_string();
-        let mut left = Vec::from_iter(
+        let mut remaining = Vec::from_iter(
             responses
                 .iter()
                 .rev()
@@ -96,8 +96,8 @@ impl Mock {
         );
         let (sender, requests) = mpsc::channel();
         std::thread::spawn(move || {
-            while !left.is_empty() {
-                let (stream, next) = (listener.accept().unwrap().0, || left.pop().unwrap());
+            while !remaining.is_empty() {
+                let (stream, next) = (listener.accept().unwrap().0, || remaining.pop().unwrap());
                 let request = match &tls {
                     None => serve(stream, next),
                     Some(tls) => {
@@ -186,7 +186,7 @@ fn transient_failures_are_retried() {
         ),
         response("502 Bad Gateway", "", "<html>"),
         ok("corrupted"),
-        cut(),
+        truncated_response(),
         String::new(),
     ] {
         Mock::new(&[failure, ok(LAYER)]).pull().unwrap();
@@ -200,7 +200,7 @@ fn transient_failures_are_retried() {
 #[test]
 fn a_download_resumes_in_a_later_pull_and_is_then_kept() {
     let rest = response("206 Partial Content", "", &LAYER[4..]);
-    let mock = Mock::new(&[cut(), response("403 Forbidden", "", ""), rest, ok("unused")]);
+    let mock = Mock::new(&[truncated_response(), response("403 Forbidden", "", ""), rest, ok("unused")]);
     assert!(mock.pull().is_err());
     mock.pull().unwrap();
     assert!(mock.request(2).contains("range: bytes=4-"));
@@ -209,7 +209,7 @@ fn a_download_resumes_in_a_later_pull_and_is_then_kept() {
 }
 
 #[test]
-fn errors_have_the_explanation_of_the_registry() {
+fn errors_include_the_registry_message() {
     let body = r#"{"errors": [{"code": "TOOMANYREQUESTS", "message": "pull limit reached"}]}"#;
     let quota = response("429 Too Many Requests", "retry-after: 21600\r\n", body);
     let error = Mock::new(&[quota]).pull().unwrap_err();
@@ -288,7 +288,7 @@ fn a_registry_on_loopback_may_speak_tls_with_any_certificate() {
 }
 
 #[test]
-fn a_secure_registry_needs_tls_and_an_authority_such_as_one_in_certs_d() {
+fn a_secure_registry_needs_tls_and_a_trusted_ca() {
     assert!(Mock::new(&[ok(LAYER)]).pull_as(false).is_err());
     let mock = Mock::with_tls(&[ok(LAYER)]);
     let error = mock.pull_as(false).unwrap_err();
