@@ -81,7 +81,7 @@ pub(crate) async fn within<T>(
     io_future: impl Future<Output = std::io::Result<T>>,
 ) -> Result<T, Failure> {
     match tokio::time::timeout(limit, io_future).await {
-        Ok(ended) => ended.map_err(|error| Failure::indefinite(format!("broken: {error}"))),
+        Ok(io_result) => io_result.map_err(|error| Failure::indefinite(format!("broken: {error}"))),
         Err(_) => Err(Failure::indefinite("timeout")),
     }
 }

@@ -4,7 +4,7 @@ use crate::Result;
 use async_trait::async_trait;
 use testbed::NodeId;
 
-/// How a follower is left behind, and how its snapshot transfer is recognized.
+/// How to make a follower fall behind, and how to recognize its snapshot transfer.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SnapshotRules {

@@ -82,13 +82,13 @@ impl Container {
     /// Returns the command line that runs `args` in the container, or only creates it if `args` is empty. `runner` is a
     /// program that implements [`COMMAND`].
     pub fn command(&self, runner: &Path, program_args: Vec<String>) -> io::Result<Vec<String>> {
-        let own = [
+        let runner_args = [
             runner.display().to_string(),
             COMMAND.into(),
             serde_json::to_string(self)?,
             "--".into(),
         ];
-        Ok(own.into_iter().chain(program_args).collect())
+        Ok(runner_args.into_iter().chain(program_args).collect())
     }
 
     fn exec(&self, command: &[String]) -> io::Result<Infallible> {
@@ -98,13 +98,13 @@ impl Container {
         };
         fs::create_dir_all(&self.workdir).map_err(at(&self.workdir))?;
         // These variables identify orphaned processes for cleanup.
-        let marks = std::env::vars_os()
+        let cleanup_variables = std::env::vars_os()
             .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SHAKEDOWN_"));
         let error = Command::new(program)
             .args(args)
             .current_dir(&self.workdir)
             .env_clear()
-            .envs(marks)
+            .envs(cleanup_variables)
             .env("HOSTNAME", &self.hostname)
             .envs(self.variables.iter().cloned())
             .exec();
@@ -127,13 +127,13 @@ impl Container {
         let (recorded_boot, mut inside): (String, Vec<Process>) =
             serde_json::from_slice(&fs::read(&path)?).unwrap_or_default();
         inside.retain(|other| recorded_boot == boot && stat::state(other) != ProcessState::Gone);
-        match inside.iter().find_map(|other| namespaces_of(other).ok()) {
+        match inside.iter().find_map(|other| open_namespaces(other).ok()) {
             Some(namespaces) => {
                 for namespace in namespaces {
                     setns(namespace, CloneFlags::empty()).map_err(failed("join the container"))?;
                 }
             }
-            None => self.make(&state)?,
+            None => self.create_container(&state)?,
         }
         let pid = std::process::id() as i32;
         inside.push(stat::identify(NodeId::new(self.hostname.as_str()), pid)?);
@@ -141,7 +141,7 @@ impl Container {
         list.write_all(&serde_json::to_vec(&(boot, inside))?)
     }
 
-    fn make(&self, state: &Path) -> io::Result<()> {
+    fn create_container(&self, state: &Path) -> io::Result<()> {
         self.unshare()?;
         mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NONE)
             .map_err(failed("make the mounts private"))?;
@@ -153,7 +153,7 @@ impl Container {
             copy_once(&self.root, Path::new(COPY))?;
             bind(Path::new(COPY), &root)?;
         }
-        self.complete(&root)?;
+        self.create_runtime_files(&root)?;
         for mount in &self.mounts {
             let inside = resolve(&root, &mount.inside)?;
             let original = mount.original.as_ref().unwrap_or(&inside);
@@ -174,9 +174,9 @@ impl Container {
         {
             bind(path, &resolve(&root, path)?)?;
         }
-        let memory = resolve(&root, Path::new("/dev/shm"))?;
-        if memory.is_dir() && !self.visible.iter().any(|path| path.starts_with("/dev/shm")) {
-            mount(Some("shm"), &memory, Some("tmpfs"), MsFlags::empty(), NONE)
+        let shm_dir = resolve(&root, Path::new("/dev/shm"))?;
+        if shm_dir.is_dir() && !self.visible.iter().any(|path| path.starts_with("/dev/shm")) {
+            mount(Some("shm"), &shm_dir, Some("tmpfs"), MsFlags::empty(), NONE)
                 .map_err(failed("mount /dev/shm"))?;
         }
         std::env::set_current_dir(&root)?;
@@ -225,7 +225,7 @@ impl Container {
     }
 
     /// Creates the files that images expect the container engine to provide.
-    fn complete(&self, root: &Path) -> io::Result<()> {
+    fn create_runtime_files(&self, root: &Path) -> io::Result<()> {
         let inside = |path: &str| resolve(root, Path::new(path));
         fs::create_dir_all(inside("etc")?)?;
         fs::create_dir_all(inside("tmp")?)?;
@@ -261,12 +261,12 @@ impl Container {
 }
 
 /// Opens the namespaces of `other` that differ from this process's, in the order in which they can be entered.
-fn namespaces_of(other: &Process) -> io::Result<Vec<File>> {
+fn open_namespaces(other: &Process) -> io::Result<Vec<File>> {
     let mut namespaces = Vec::new();
     for kind in ["user", "uts", "mnt"] {
-        let theirs = File::open(format!("/proc/{}/ns/{kind}", other.pid))?;
-        if theirs.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{kind}"))?.ino() {
-            namespaces.push(theirs);
+        let namespace_file = File::open(format!("/proc/{}/ns/{kind}", other.pid))?;
+        if namespace_file.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{kind}"))?.ino() {
+            namespaces.push(namespace_file);
         }
     }
     Ok(namespaces)

@@ -63,7 +63,7 @@ pub trait Disk: Send + Sync {
     fn arm_all_except(&self, _points: &[Point]) -> Result<()> {
         Err(Error::Unsupported("this disk has no crash points".into()))
     }
-    /// Lets each point that is armed next be passed this many times before it freezes the disk. [`Disk::act`] ends that.
+    /// Lets the disk pass each armed point this many times before it freezes there. [`Disk::act`] resets the count.
     fn skip(&self, _passes: u64) -> Result<()> {
         Err(Error::Unsupported("this disk has no crash points".into()))
     }

@@ -42,7 +42,7 @@ pub fn read(path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>>
 
 /// Returns the size of a file, or of all files in a directory. Files that are removed during the scan are skipped.
 pub fn bytes(path: &Path) -> Result<u64> {
-    let inside = |path: &Path| -> io::Result<u64> {
+    let total_size = |path: &Path| -> io::Result<u64> {
         let info = path.symlink_metadata()?;
         if !info.is_dir() {
             return Ok(info.len());
@@ -57,7 +57,7 @@ pub fn bytes(path: &Path) -> Result<u64> {
         }
         Ok(sum)
     };
-    inside(path).map_err(at(path))
+    total_size(path).map_err(at(path))
 }
 
 pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {

@@ -156,7 +156,7 @@ pub struct ConnectionOutage {
     pub back: Option<Instant>,
     /// The last connection error, and what happened to the node's servers and faults.
     pub why: String,
-    /// Whether the gap was caused by a requested reboot.
+    /// Whether the outage was caused by a requested reboot.
     pub asked_for: bool,
 }
 

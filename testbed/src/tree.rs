@@ -27,13 +27,13 @@ impl Tree {
 
     /// Adds a directory or a file under `name`. Links inside it stay links. Devices and sockets are skipped.
     pub fn add(&mut self, name: &Path, path: &Path) -> io::Result<()> {
-        let mut left = vec![(name.to_owned(), path.canonicalize().map_err(at(path))?)];
-        while let Some((name, path)) = left.pop() {
+        let mut remaining = vec![(name.to_owned(), path.canonicalize().map_err(at(path))?)];
+        while let Some((name, path)) = remaining.pop() {
             let info = path.symlink_metadata().map_err(at(&path))?;
             if info.is_dir() {
                 for entry in fs::read_dir(&path).map_err(at(&path))? {
                     let entry = entry?;
-                    left.push((name.join(entry.file_name()), entry.path()));
+                    remaining.push((name.join(entry.file_name()), entry.path()));
                 }
             }
             if info.is_dir() || info.is_file() || info.is_symlink() {
@@ -109,22 +109,22 @@ pub fn at(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
 /// Resolves a path as if `root` were the root directory, so that neither `..` nor a link escapes it. The path need not
 /// exist.
 pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
-    let (mut reached, mut left, mut links) = (PathBuf::new(), path.to_owned(), 0);
+    let (mut resolved_prefix, mut remaining, mut links) = (PathBuf::new(), path.to_owned(), 0);
     loop {
-        let mut parts = left.components();
+        let mut parts = remaining.components();
         let mut link = PathBuf::new();
         match parts.next() {
-            None => return Ok(root.join(reached)),
-            Some(Component::RootDir) => reached.clear(),
-            Some(Component::ParentDir) => drop(reached.pop()),
-            Some(Component::Normal(name)) => match root.join(&reached).join(name).read_link() {
+            None => return Ok(root.join(resolved_prefix)),
+            Some(Component::RootDir) => resolved_prefix.clear(),
+            Some(Component::ParentDir) => drop(resolved_prefix.pop()),
+            Some(Component::Normal(name)) => match root.join(&resolved_prefix).join(name).read_link() {
                 Ok(_) if links == MAX_LINKS => return Err(nix::errno::Errno::ELOOP.into()),
                 Ok(target) => (link, links) = (target, links + 1),
-                Err(_) => reached.push(name),
+                Err(_) => resolved_prefix.push(name),
             },
             Some(_) => {}
         }
-        left = link.join(parts.as_path());
+        remaining = link.join(parts.as_path());
     }
 }
 
@@ -155,12 +155,12 @@ pub fn unpack(from: &mut dyn Read, root: &Path) -> io::Result<()> {
     for entry in archive.entries()? {
         let mut entry = entry?;
         let name = entry.path()?.into_owned();
-        unpack_one(&mut entry, &name, root, &mut new).map_err(at(&name))?;
+        unpack_entry(&mut entry, &name, root, &mut new).map_err(at(&name))?;
     }
     io::copy(archive.into_inner(), &mut io::sink()).map(drop)
 }
 
-fn unpack_one(
+fn unpack_entry(
     entry: &mut tar::Entry<&mut dyn Read>,
     name: &Path,
     root: &Path,
@@ -182,14 +182,14 @@ fn unpack_one(
         Some(b"" | b"." | b"..") => {
             return Err(io::Error::other("the whiteout names no file to remove"));
         }
-        Some(gone) => return remove_old(&dir.join(OsStr::from_bytes(gone)), new),
+        Some(whiteout_name) => return remove_old(&dir.join(OsStr::from_bytes(whiteout_name)), new),
         None => {}
     }
     let kind = entry.header().entry_type();
     if !(kind.is_dir() && is_directory(&path)) {
         remove(&path)?;
     }
-    let own = match kind {
+    let owner_bits = match kind {
         EntryType::Directory => fs::create_dir_all(&path).map(|()| 0o700)?,
         EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
             entry.unpack(&path).map(|_| 0o400)?
@@ -201,7 +201,7 @@ fn unpack_one(
         }
         _ => return Ok(()),
     };
-    let mode = entry.header().mode()? & 0o1777 | own;
+    let mode = entry.header().mode()? & 0o1777 | owner_bits;
     fs::set_permissions(&path, Permissions::from_mode(mode))
 }
 
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_layer_removes_and_replaces_what_is_below_it_and_nothing_of_its_own() {
+    fn whiteouts_remove_only_files_of_lower_layers() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path();
         unpack_layer(root, &["a/old", "a/b/old", "c/old", "d/old", "e"]).unwrap();
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn links_lead_where_they_do_within_the_root() {
+    fn symlinks_resolve_within_the_root() {
         let outer = tempfile::tempdir().unwrap();
         let root = outer.path().join("root");
         let whole = format!("whole -> {}", outer.path().display());
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tree_arrives_whole_or_not_at_all() {
+    fn a_tree_is_received_atomically() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         unpack_layer(&from, &["a/b", "link -> /a/b"]).unwrap();

@@ -33,33 +33,33 @@ pub fn number_and_unit(text: &str) -> (&str, &str) {
 
 /// Returns the number of bytes in a size unit.
 pub fn bytes_in(unit: &str) -> Option<u64> {
-    named(&SIZES, unit)
+    unit_factor(&SIZES, unit)
 }
 
 /// Returns the number of microseconds in a time unit.
 pub fn microseconds_in(unit: &str) -> Option<u64> {
-    named(&TIMES, unit)
+    unit_factor(&TIMES, unit)
 }
 
 /// Parses an integer with a size unit as a number of bytes.
 pub fn size(text: &str) -> Option<u64> {
-    whole(text, &SIZES)
+    parse_scaled(text, &SIZES)
 }
 
 /// Parses an integer with a time unit.
 pub fn duration(text: &str) -> Option<Duration> {
-    whole(text, &TIMES).map(Duration::from_micros)
+    parse_scaled(text, &TIMES).map(Duration::from_micros)
 }
 
-fn named(units: &[(&str, u64)], unit: &str) -> Option<u64> {
+fn unit_factor(units: &[(&str, u64)], unit: &str) -> Option<u64> {
     let known = units.iter().find(|(name, _)| *name == unit);
     known.map(|(_, amount)| *amount)
 }
 
-fn whole(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+fn parse_scaled(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let (number, unit) = number_and_unit(text);
     let number: u64 = number.parse().ok()?;
-    number.checked_mul(named(units, unit)?)
+    number.checked_mul(unit_factor(units, unit)?)
 }
 
 #[cfg(test)]

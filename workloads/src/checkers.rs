@@ -50,11 +50,11 @@ impl Checker for Scoped {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        self.checker.check(&self.own(history), budget)
+        self.checker.check(&self.scoped_history(history), budget)
     }
 
     fn decide(&self, history: &History, budget: Budget) -> checker::Validity {
-        self.checker.decide(&self.own(history), budget)
+        self.checker.decide(&self.scoped_history(history), budget)
     }
 
     fn object(&self) -> Option<&dyn Sequential> {
@@ -70,12 +70,12 @@ impl Checker for Scoped {
 }
 
 impl Scoped {
-    fn own(&self, history: &History) -> History {
-        let own = history
+    fn scoped_history(&self, history: &History) -> History {
+        let scoped_history = history
             .events
             .iter()
             .filter(|event| concerns(&event.op, &self.blocks));
-        part(history, own.cloned().collect())
+        with_events(history, scoped_history.cloned().collect())
     }
 
     /// Returns the checker's sequential model. Panics if it has none.
@@ -147,13 +147,13 @@ impl Checker for OneByOne {
             objects.entry(object).or_default().push(event.clone());
         }
         let count = objects.len();
-        let share = Budget {
+        let object_budget = Budget {
             time: budget.time / count.max(1) as u32,
             ..budget
         };
         let mut worst = Verdict::valid();
         for events in objects.into_values() {
-            let verdict = self.checker.check(&part(history, events), share);
+            let verdict = self.checker.check(&with_events(history, events), object_budget);
             if verdict.valid > worst.valid {
                 worst = verdict;
             }
@@ -163,7 +163,7 @@ impl Checker for OneByOne {
 }
 
 /// Returns a copy of the history with only these events.
-fn part(history: &History, events: Vec<Event>) -> History {
+fn with_events(history: &History, events: Vec<Event>) -> History {
     History {
         header: history.header.clone(),
         events,
@@ -202,9 +202,9 @@ mod tests {
     use checker::{Phase, ProcessId, Validity};
 
     /// Accepts only a history of a single object with at most two events.
-    struct Narrow;
+    struct SingleObjectChecker;
 
-    impl Checker for Narrow {
+    impl Checker for SingleObjectChecker {
         fn name(&self) -> &'static str {
             "narrow"
         }
@@ -215,8 +215,8 @@ mod tests {
                 MULTI_REGISTER.number(key)
             });
             let numbers: Vec<_> = numbers.collect();
-            let one = numbers.windows(2).all(|pair| pair[0] == pair[1]);
-            if one && numbers.len() <= 2 {
+            let is_single_object = numbers.windows(2).all(|pair| pair[0] == pair[1]);
+            if is_single_object && numbers.len() <= 2 {
                 Verdict::valid()
             } else {
                 Verdict::invalid(format!("{numbers:?}"))
@@ -244,7 +244,7 @@ mod tests {
     fn objects_are_checked_separately_and_the_worst_verdict_wins() {
         let checker = OneByOne {
             kind: MULTI_REGISTER,
-            checker: Box::new(Narrow),
+            checker: Box::new(SingleObjectChecker),
         };
         let check = |keys: &[i64]| checker.check(&history(keys), Budget::default());
         // Each object has three keys.

@@ -20,23 +20,23 @@ pub(crate) fn until_ok(ops: impl IntoIterator<Item = Op>) -> Boxed {
 }
 
 /// Repeats each operation, one at a time, until it returns nil twice in a row. Once is not enough, because an earlier
-/// indefinite operation may still take effect. A failed operation is retried after a pause, as often as a final read.
+/// indefinite operation may still take effect. A failed operation is retried after a pause, up to [`TRIES`] times.
 pub(crate) struct Drain(Retries<Source>);
 
 struct Source {
     op: Op,
     tries: u32,
-    empty: u32,
+    empty_results: u32,
 }
 
-const EMPTY_TWICE: u32 = 2;
+const REQUIRED_EMPTY_RESULTS: u32 = 2;
 
 impl Drain {
     pub fn new(ops: impl IntoIterator<Item = Op>) -> Self {
         let sources = ops.into_iter().map(|op| Source {
             op,
             tries: TRIES,
-            empty: 0,
+            empty_results: 0,
         });
         Self(Retries::new(sources))
     }
@@ -54,14 +54,14 @@ impl Generator for Drain {
         };
         let mut pause = Duration::ZERO;
         match &event.phase {
-            Phase::Ok(Ret::Value(Value::Nil)) => source.empty += 1,
+            Phase::Ok(Ret::Value(Value::Nil)) => source.empty_results += 1,
             Phase::Ok(Ret::Map(_)) => match crate::catalog::kafka::next_poll(event) {
-                Some(next) => (source.op, source.empty, source.tries) = (next, 0, TRIES),
+                Some(next) => (source.op, source.empty_results, source.tries) = (next, 0, TRIES),
                 // Consumers may lag.
-                None => (source.empty, pause) = (source.empty + 1, PAUSE),
+                None => (source.empty_results, pause) = (source.empty_results + 1, PAUSE),
             },
             Phase::Ok(_) => {
-                source.empty = 0;
+                source.empty_results = 0;
                 source.tries = TRIES;
             }
             _ => {
@@ -69,7 +69,7 @@ impl Generator for Drain {
                 pause = PAUSE;
             }
         }
-        if source.empty < EMPTY_TWICE && source.tries > 0 {
+        if source.empty_results < REQUIRED_EMPTY_RESULTS && source.tries > 0 {
             self.0.retry(event, pause, source);
         }
     }

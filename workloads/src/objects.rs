@@ -31,7 +31,7 @@ pub trait Object: Send {
     fn observe(&mut self, _thread: u64, _event: &Event) {}
 }
 
-/// A closure over the thread number is an object that ignores outcomes.
+/// Any closure that takes a thread number can serve as an object that ignores outcomes.
 impl<F: FnMut(u64) -> Op + Send> Object for F {
     fn op(&mut self, thread: u64) -> Op {
         self(thread)
@@ -83,7 +83,7 @@ pub struct Objects {
     used: Arc<Mutex<BTreeSet<i64>>>,
 }
 
-struct OneObject {
+struct ObjectGenerator {
     object: Box<dyn Object>,
     threads: u64,
 }
@@ -190,7 +190,7 @@ impl Workload for Objects {
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         let kind = self.kind;
-        let shown = |checker| -> Box<dyn Checker> {
+        let wrap_checker = |checker| -> Box<dyn Checker> {
             if kind.one_by_one {
                 Box::new(checkers::OneByOne { kind, checker })
             } else {
@@ -199,7 +199,7 @@ impl Workload for Objects {
         };
         checkers::for_model(&self.model)
             .into_iter()
-            .map(shown)
+            .map(wrap_checker)
             .collect()
     }
 
@@ -218,22 +218,22 @@ pub(crate) fn one_after_another(
     make: impl Fn(i64) -> Box<dyn Object> + Send + 'static,
 ) -> Boxed {
     let used = Arc::clone(used);
-    let begin = move |number: &Key| -> Boxed {
+    let start_object = move |number: &Key| -> Boxed {
         let Key::Int(number) = *number else {
             unreachable!("objects are numbered")
         };
         used.lock().insert(number);
         Box::new(Limit::new(ops, endless(make(number))))
     };
-    Box::new(PerKey::new(numbers.map(Key::Int), threads, begin))
+    Box::new(PerKey::new(numbers.map(Key::Int), threads, start_object))
 }
 
 /// Returns a generator that emits one object's operations forever, to any free process.
 pub(crate) fn endless(object: Box<dyn Object>) -> Boxed {
-    Box::new(OneObject { object, threads: 1 })
+    Box::new(ObjectGenerator { object, threads: 1 })
 }
 
-impl Generator for OneObject {
+impl Generator for ObjectGenerator {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         self.threads = ctx.threads.max(1);
         ctx.offer(|process| self.object.op(ctx.thread(process)))

@@ -11,9 +11,9 @@ pub fn stream(seed: u64, name: &str) -> Pcg64 {
     let name = fnv1a(name.as_bytes());
     // Mix all four words first: PCG's own seeding barely mixes, and the streams of seeds 1 and 2 should be unrelated.
     let mut mix = SplitMix(seed ^ name.rotate_left(32));
-    let state = mix.wide();
+    let state = mix.next_u128();
     let mut mix = SplitMix(name);
-    Pcg64::new(state, mix.wide())
+    Pcg64::new(state, mix.next_u128())
 }
 
 /// Derives a separate seed for a component that takes a seed rather than a stream.
@@ -40,7 +40,7 @@ impl SplitMix {
         z ^ (z >> 31)
     }
 
-    fn wide(&mut self) -> u128 {
+    fn next_u128(&mut self) -> u128 {
         u128::from(self.word()) << 64 | u128::from(self.word())
     }
 }

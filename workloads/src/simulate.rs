@@ -40,12 +40,12 @@ pub struct Simulation {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum FlightStep {
+enum OpStep {
     Effect,
     Completion,
 }
 
-struct Flight {
+struct InFlightOp {
     process: ProcessId,
     op: Op,
     /// The outcome, which is decided in advance. The result of an `Ok` is filled in when the operation takes effect.
@@ -84,8 +84,8 @@ impl Simulation {
         let used = history.events.iter().map(|event| event.process.0 + 1).max();
         let first = used.unwrap_or(0).next_multiple_of(self.threads);
         let mut free: Vec<ProcessId> = (first..first + self.threads).map(ProcessId).collect();
-        let mut flights: Vec<Flight> = Vec::new();
-        let mut steps: BinaryHeap<Reverse<(u64, FlightStep, usize)>> = BinaryHeap::new();
+        let mut flights: Vec<InFlightOp> = Vec::new();
+        let mut steps: BinaryHeap<Reverse<(u64, OpStep, usize)>> = BinaryHeap::new();
         let mut time = start;
         let mut done = false;
         loop {
@@ -101,7 +101,7 @@ impl Simulation {
                         let at = free.iter().position(|other| *other == process);
                         free.remove(at.expect("the generator must pick a free process"));
                         let flight =
-                            self.launch(process, op, time, flights.len(), &mut steps, &mut rng);
+                            self.schedule(process, op, time, flights.len(), &mut steps, &mut rng);
                         let event =
                             record(history, time, process, Phase::Invoke, flight.op.clone());
                         generator.observe(&event);
@@ -121,14 +121,14 @@ impl Simulation {
                 continue;
             }
             let Some(Reverse((at, step, flight))) = steps.pop() else {
-                let over = done || time - start >= self.end;
-                assert!(over, "a generator waits for an event that cannot happen");
+                let is_finished = done || time - start >= self.end;
+                assert!(is_finished, "a generator waits for an event that cannot happen");
                 return;
             };
             time = at;
             let flight = &mut flights[flight];
             match step {
-                FlightStep::Effect if flight.effect => {
+                OpStep::Effect if flight.effect => {
                     let result = store.apply(&flight.op);
                     if matches!(flight.phase, Phase::Ok(_)) {
                         flight.phase = match result {
@@ -137,8 +137,8 @@ impl Simulation {
                         };
                     }
                 }
-                FlightStep::Effect => {}
-                FlightStep::Completion => {
+                OpStep::Effect => {}
+                OpStep::Completion => {
                     let process = flight.process;
                     let crashed = matches!(flight.phase, Phase::Info(_));
                     let event = record(
@@ -160,15 +160,15 @@ impl Simulation {
     }
 
     /// Decides an operation's outcome, and schedules its effect and its completion.
-    fn launch(
+    fn schedule(
         &self,
         process: ProcessId,
         op: Op,
         time: u64,
         flight: usize,
-        steps: &mut BinaryHeap<Reverse<(u64, FlightStep, usize)>>,
+        steps: &mut BinaryHeap<Reverse<(u64, OpStep, usize)>>,
         rng: &mut Pcg64,
-    ) -> Flight {
+    ) -> InFlightOp {
         let completion = time + rng.random_range(self.latency.0..=self.latency.1);
         let mut effect_at = rng.random_range(time..=completion);
         let draw = rng.random_range(0..100);
@@ -177,16 +177,16 @@ impl Simulation {
                 (Phase::Fail(Reason::new("refused")), false)
             }
             FailureModel::Imperfect { fail, info } if draw < fail + info => {
-                let happens = rng.random_bool(0.5);
+                let takes_effect = rng.random_bool(0.5);
                 // The effect may happen long after the client has given up.
                 effect_at += rng.random_range(0..=10 * self.latency.1);
-                (Phase::Info(Reason::new("timeout")), happens)
+                (Phase::Info(Reason::new("timeout")), takes_effect)
             }
             _ => (Phase::Ok(Ret::Done), true),
         };
-        steps.push(Reverse((effect_at, FlightStep::Effect, flight)));
-        steps.push(Reverse((completion, FlightStep::Completion, flight)));
-        Flight {
+        steps.push(Reverse((effect_at, OpStep::Effect, flight)));
+        steps.push(Reverse((completion, OpStep::Completion, flight)));
+        InFlightOp {
             process,
             op,
             phase,

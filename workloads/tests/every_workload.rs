@@ -42,13 +42,13 @@ fn invocations(history: &History) -> impl Iterator<Item = &Op> {
 }
 
 #[test]
-fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
+fn keys_of_multi_key_operations_are_in_multi_key_blocks() {
     for known in ALL {
         let workload = by_name(known.name).unwrap();
         let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 300);
         let ops: Vec<&Op> = invocations(&history).collect();
         // In `transfers`, a transfer may cross shards, so it is not atomic.
-        let together = known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
+        let uses_multi_key_ops = known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
         for op in ops {
             let keys: Vec<&Key> = match op {
                 Op::Transfer { from, to, .. } => vec![from, to],
@@ -57,8 +57,8 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
                 op => op.key().into_iter().collect(),
             };
             for key in keys {
-                let known_as = checker::store::is_multi_key(key);
-                assert_eq!(known_as, together, "{}: {op:?}", known.name);
+                let is_marked_multi_key = checker::store::is_multi_key(key);
+                assert_eq!(is_marked_multi_key, uses_multi_key_ops, "{}: {op:?}", known.name);
             }
         }
     }
@@ -66,7 +66,7 @@ fn objects_that_one_operation_uses_together_are_known_by_their_keys() {
 
 /// Formats an operation as a short line for the file of expected plans.
 fn describe(op: &Op) -> String {
-    let of = |key: &Key| match key {
+    let format_key = |key: &Key| match key {
         Key::Int(number) => format!("{}.{}", number >> 40, number & ((1 << 40) - 1)),
         Key::Text(text) => text.to_string(),
     };
@@ -80,19 +80,19 @@ fn describe(op: &Op) -> String {
         }
         Op::Concat { suffix, .. } => suffix.to_string(),
         Op::Acquire { owner, .. } | Op::Release { owner, .. } => owner.to_string(),
-        Op::Transfer { from, to, amount } => format!("{} -> {} {amount}", of(from), of(to)),
-        Op::ReadAll { keys } => keys.iter().map(of).collect::<Vec<_>>().join(" "),
+        Op::Transfer { from, to, amount } => format!("{} -> {} {amount}", format_key(from), format_key(to)),
+        Op::ReadAll { keys } => keys.iter().map(format_key).collect::<Vec<_>>().join(" "),
         Op::Txn { ops } => {
             let steps = ops.iter().map(|op| match op {
-                Mop::Read { key } => format!("r {}", of(key)),
-                Mop::Write { key, value } => format!("w {} {value}", of(key)),
-                Mop::Append { key, value } => format!("a {} {value}", of(key)),
+                Mop::Read { key } => format!("r {}", format_key(key)),
+                Mop::Write { key, value } => format!("w {} {value}", format_key(key)),
+                Mop::Append { key, value } => format!("a {} {value}", format_key(key)),
             });
             steps.collect::<Vec<_>>().join(", ")
         }
         _ => String::new(),
     };
-    let key = op.key().map(of).unwrap_or_default();
+    let key = op.key().map(format_key).unwrap_or_default();
     let tokens = [op.name(), &key, &rest];
     let tokens = tokens.into_iter().filter(|word| !word.is_empty());
     tokens.collect::<Vec<_>>().join(" ")
@@ -130,9 +130,9 @@ fn a_correct_store_is_never_reported_invalid() {
         let verdicts = check_all(&history, &workload.checkers(), Budget::default());
         assert!(!verdicts.is_empty(), "{}", known.name);
         for (name, verdict) in verdicts {
-            let nobody = name == "nobody" && verdict.valid == Validity::Unknown;
+            let has_no_checker = name == "nobody" && verdict.valid == Validity::Unknown;
             assert!(
-                nobody || verdict.valid == Validity::Valid,
+                has_no_checker || verdict.valid == Validity::Valid,
                 "{}, {name}: {verdict:?}",
                 known.name
             );
@@ -170,12 +170,12 @@ fn the_reference_store_serves_every_operation_and_most_succeed() {
                 _ => {}
             }
         }
-        let share = match known.name {
+        let max_ops_per_success = match known.name {
             // Most acquires fail, because another thread holds the lock.
             "mutex" | "fenced-lock" | "semaphore" => 5,
             _ => 2,
         };
-        assert!(ok * share > 2_000, "{}: {ok} ok, {failed:?}", known.name);
+        assert!(ok * max_ops_per_success > 2_000, "{}: {ok} ok, {failed:?}", known.name);
         let expected = ["cas-mismatch", "held", "insufficient"];
         for code in failed.keys() {
             assert!(expected.contains(code), "{}: {failed:?}", known.name);
@@ -255,29 +255,29 @@ fn queues_are_empty_in_the_end() {
     for name in ["fifo-queue", "total-queue", "stack"] {
         let workload = by_name(name).unwrap();
         let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 3_000);
-        let (mut put, mut taken) = (BTreeSet::new(), BTreeSet::new());
+        let (mut inserted, mut removed) = (BTreeSet::new(), BTreeSet::new());
         for event in &history.events {
             match (&event.op, &event.phase) {
                 (Op::Enqueue { value, .. } | Op::Push { value, .. }, Phase::Ok(_)) => {
-                    put.insert(value.clone());
+                    inserted.insert(value.clone());
                 }
                 (Op::Dequeue { .. } | Op::Pop { .. }, Phase::Ok(Ret::Value(value)))
                     if *value != Value::Nil =>
                 {
                     assert!(
-                        taken.insert(value.clone()),
+                        removed.insert(value.clone()),
                         "{name}: {value} came out twice"
                     );
                 }
                 _ => {}
             }
         }
-        assert!(put.len() > 1_000 && put == taken, "{name}");
+        assert!(inserted.len() > 1_000 && inserted == removed, "{name}");
     }
 }
 
 #[test]
-fn a_bank_opens_once_whatever_fails_and_keeps_its_total() {
+fn accounts_are_opened_once_despite_failures_and_keep_their_total() {
     for seed in 0..20 {
         let workload = by_name("bank:accounts=5:balance=20").unwrap();
         let simulation = Simulation {
@@ -336,8 +336,8 @@ fn transactions_are_of_the_size_that_was_chosen() {
         assert!(count <= 5);
         assert_eq!(*values, (1..=count).collect::<Vec<_>>());
     }
-    let lives: BTreeSet<usize> = writes.values().map(Vec::len).collect();
-    assert_eq!(lives, (1..=5).collect());
+    let writes_per_key: BTreeSet<usize> = writes.values().map(Vec::len).collect();
+    assert_eq!(writes_per_key, (1..=5).collect());
 }
 
 #[test]

@@ -6,7 +6,7 @@ use workloads::generator::Limit;
 use workloads::simulate::{FailureModel, Simulation, Store};
 
 /// Checks a sequential history. Each operation is written as `f argument [type [result]]`.
-fn verdict_of(operations: &str) -> Verdict {
+fn check_history(operations: &str) -> Verdict {
     let mut text = r#"{"version":1,"workload":"watch","model":"watch"}"#.to_owned() + "\n";
     for (process, operation) in operations.split("; ").enumerate() {
         let tokens: Vec<&str> = operation.split(' ').collect();
@@ -46,7 +46,7 @@ fn each_kind_of_violation_is_named() {
         ),
         ("unexpected", "watch 0 ok [[5,1],[7,2],[8,3]]; publish 3"),
     ] {
-        let verdict = verdict_of(&format!("publish 1; publish 2; {rest}"));
+        let verdict = check_history(&format!("publish 1; publish 2; {rest}"));
         assert_eq!(verdict.valid, Validity::Invalid, "{rest}");
         assert_eq!(verdict.details[kind], 1, "{rest}: {verdict:?}");
     }
@@ -80,7 +80,7 @@ fn compacted_late_or_indefinite_events_are_not_violations() {
             "publish 1; publish 1; watch 0 ok [[5,1],[6,1]]",
         ),
     ] {
-        assert_eq!(verdict_of(operations).valid, valid, "{operations}");
+        assert_eq!(check_history(operations).valid, valid, "{operations}");
     }
 }
 
@@ -103,14 +103,14 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
         simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
-        let several = history
+        let multi_event_response = history
             .events
             .iter_mut()
             .find_map(|event| match &mut event.phase {
                 Phase::Ok(Ret::Map(events)) if events.len() > 1 => Some(events),
                 _ => None,
             });
-        let events = several.unwrap();
+        let events = multi_event_response.unwrap();
         *events = events[1..].into();
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.details["skipped"], 1, "seed {seed}");

@@ -136,7 +136,7 @@ fn no_value_is_written_twice_and_some_cas_succeed() {
 }
 
 #[test]
-fn keys_live_for_their_share_of_operations() {
+fn a_key_is_replaced_after_ops_per_key_operations() {
     let workload = workloads::Register::default().ops_per_key(100);
     let mut main = Limit::new(2_000, workload.generator(42));
     let history = imperfect(42).run(&mut main);

@@ -40,8 +40,8 @@ impl Admin for Strata {
             Some(node) => json!({ "to": self.member(node)?.number }),
             None => json!({}),
         };
-        let (shard, end) = (self.shards.in_use(), Instant::now() + limit);
-        self.administer(TRANSFER, body, shard, end).await
+        let (shard, deadline) = (self.shards.in_use(), Instant::now() + limit);
+        self.administer(TRANSFER, body, shard, deadline).await
     }
 
     async fn remove_member(&self, id: &NodeId, limit: Duration) -> Result<()> {
@@ -59,37 +59,37 @@ impl Strata {
     /// Applies the change to each shard in turn.
     async fn change_members(&self, change: &str, id: &NodeId, limit: Duration) -> Result<()> {
         let body = json!({ change: { "id": self.member(id)?.number } });
-        let end = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         for shard in 0..self.shards.count {
-            self.administer(MEMBERS, body.clone(), shard, end).await?;
+            self.administer(MEMBERS, body.clone(), shard, deadline).await?;
         }
         Ok(())
     }
 
-    /// Sends a request to the leader of a shard, retrying until `end`.
+    /// Sends a request to the leader of a shard, retrying until `deadline`.
     async fn administer(
         &self,
         path: &str,
         mut body: Value,
         shard: usize,
-        end: Instant,
+        deadline: Instant,
     ) -> Result<()> {
         if self.shards.count > 1 {
             body["shard"] = json!(shard);
         }
         loop {
             let (refusal, reason) = match self.leader(shard).await {
-                Ok(leader) => match self.post(&self.url(&leader, path)?, &body, end).await {
+                Ok(leader) => match self.post(&self.url(&leader, path)?, &body, deadline).await {
                     Ok(()) => return Ok(()),
                     Err((refusal, reason)) => (refusal, format!("{leader}: {reason}")),
                 },
-                Err(none) => (Refusal::Definite, none.to_string()),
+                Err(no_leader) => (Refusal::Definite, no_leader.to_string()),
             };
-            let again = matches!(
+            let should_retry = matches!(
                 (refusal, path),
                 (Refusal::Definite, _) | (Refusal::Unknown, MEMBERS)
             );
-            if !again || Instant::now() + PAUSE >= end {
+            if !should_retry || Instant::now() + PAUSE >= deadline {
                 return Err(Error::Failed(format!("strata: {path} {body}: {reason}")));
             }
             tokio::time::sleep(PAUSE).await;
@@ -99,11 +99,11 @@ impl Strata {
     /// Returns the node whose server claims leadership in the highest term.
     async fn leader(&self, shard: usize) -> Result<NodeId> {
         let responses = self.poll_all().await?;
-        let leading = responses.into_iter().filter_map(|(node, response)| {
+        let leaders = responses.into_iter().filter_map(|(node, response)| {
             let status = shard_status(&response, shard).ok()?;
             (status.role == "leader").then_some((status.term, node))
         });
-        leading
+        leaders
             .max_by_key(|(term, _)| *term)
             .map(|(_, node)| node)
             .ok_or_else(|| Error::Failed("there is no leader".into()))
@@ -113,9 +113,9 @@ impl Strata {
         &self,
         url: &str,
         body: &Value,
-        end: Instant,
+        deadline: Instant,
     ) -> std::result::Result<(), (Refusal, String)> {
-        let attempt_timeout = ATTEMPT_TIMEOUT.min(end.saturating_duration_since(Instant::now()));
+        let attempt_timeout = ATTEMPT_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let request = self.http.post(url).timeout(attempt_timeout).json(body);
         let response = request.send().await.map_err(classify_error)?;
         if response.status().is_success() {

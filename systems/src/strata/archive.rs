@@ -44,8 +44,8 @@ impl Strata {
     fn restore_program(&self, member: &Member, url: String) -> Program {
         let node = member.node.as_ref();
         let mut program = self.program(member);
-        let carried = self.binary.is_none().then(|| BUILT_IN.0.to_owned());
-        program.args = carried.into_iter().collect();
+        let subcommand = self.binary.is_none().then(|| BUILT_IN.0.to_owned());
+        program.args = subcommand.into_iter().collect();
         program.args.extend([
             "restore".into(),
             "--from".into(),
@@ -84,15 +84,15 @@ impl Archive for Strata {
             Error::Failed("strata has no archive; enable one with --set archive=folder".into())
         })?;
         node.remove_folder(&data_dir(node.as_ref())).await?;
-        let began = Instant::now();
+        let started_at = Instant::now();
         let process = node.spawn(&self.restore_program(&member, url)).await?;
         node.await_state(&process, ProcessState::Gone, limit)
             .await?;
-        let took_ms = began.elapsed().as_secs_f64() * 1e3;
+        let took_ms = started_at.elapsed().as_secs_f64() * 1e3;
         let output = node.read(&log(node.as_ref()), None, LOG_TAIL_BYTES).await?;
         let output = String::from_utf8_lossy(&output);
-        let begins = |line: &&str| line.starts_with("restored ") || line.starts_with("strata:");
-        match output.lines().rev().find(begins) {
+        let is_result_line = |line: &&str| line.starts_with("restored ") || line.starts_with("strata:");
+        match output.lines().rev().find(is_result_line) {
             Some(line) if line.starts_with("restored") => {
                 self.shards.forget_archived();
                 let mut deployment = self.deployment.lock();

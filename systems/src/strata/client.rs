@@ -68,12 +68,12 @@ impl StrataClient {
         let end = Instant::now() + deadline;
         loop {
             self.shards.assign(op, &mut kv);
-            let left = end.saturating_duration_since(Instant::now());
-            let response = match left.as_millis() {
+            let remaining = end.saturating_duration_since(Instant::now());
+            let response = match remaining.as_millis() {
                 0 => Err(Failure::definite(
                     "timeout: the deadline passed before the request was sent",
                 )),
-                _ => self.send(kv, stale, left).await,
+                _ => self.send(kv, stale, remaining).await,
             };
             match exchange.on_response(response) {
                 ExchangeStep::Ask(next) => kv = next,
@@ -107,9 +107,9 @@ impl StrataClient {
         if status == reqwest::StatusCode::OK {
             return serde_json::from_slice(&body).map_err(Failure::bad_response);
         }
-        let unexplained =
+        let malformed_error =
             |_| Failure::bad_response(format!("status {} without a reason", status.as_u16()));
-        let error: ApiError = serde_json::from_slice(&body).map_err(unexplained)?;
+        let error: ApiError = serde_json::from_slice(&body).map_err(malformed_error)?;
         let reason = format!("{}: {}", error.code, error.message);
         Err(if error.definite {
             Failure::definite(reason)

@@ -37,7 +37,7 @@ impl Server {
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 connections.fetch_add(1, Ordering::SeqCst);
-                tokio::spawn(converse(stream, behavior.clone(), requests.clone()));
+                tokio::spawn(serve_connection(stream, behavior.clone(), requests.clone()));
             }
         });
         server
@@ -53,7 +53,7 @@ impl Server {
     }
 }
 
-async fn converse(mut stream: TcpStream, behavior: Behavior, requests: Arc<AtomicUsize>) {
+async fn serve_connection(mut stream: TcpStream, behavior: Behavior, requests: Arc<AtomicUsize>) {
     while read_request(&mut stream).await.is_some() {
         requests.fetch_add(1, Ordering::SeqCst);
         match &behavior {
@@ -111,10 +111,10 @@ fn describe(outcome: Outcome) -> String {
 /// Returns the outcomes of a write and a read against such a server, and checks that each is sent exactly once.
 async fn outcomes(behavior: Behavior) -> (String, String) {
     let server = Server::start(behavior).await;
-    let wrote = describe(server.client().invoke(&write(), DEADLINE).await);
-    let seen = describe(server.client().invoke(&read(), DEADLINE).await);
+    let write_outcome = describe(server.client().invoke(&write(), DEADLINE).await);
+    let read_outcome = describe(server.client().invoke(&read(), DEADLINE).await);
     assert_eq!(server.counts(), (2, 2), "nothing is retried");
-    (wrote, seen)
+    (write_outcome, read_outcome)
 }
 
 fn http(status: &str, body: &str) -> String {
@@ -141,31 +141,31 @@ async fn a_refused_connection_is_a_definite_failure() {
 
 #[tokio::test]
 async fn a_connection_closed_without_a_response_leaves_a_write_unknown_and_fails_a_read() {
-    let (wrote, seen) = outcomes(Behavior::Close(String::new())).await;
+    let (write_outcome, read_outcome) = outcomes(Behavior::Close(String::new())).await;
     assert_eq!(
-        wrote,
+        write_outcome,
         "info broken: connection closed before message completed"
     );
     assert_eq!(
-        seen,
+        read_outcome,
         "fail broken: connection closed before message completed"
     );
 }
 
 #[tokio::test]
 async fn a_truncated_response_leaves_a_write_unknown_even_with_status_200() {
-    let half = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{\"value\":";
-    let (wrote, seen) = outcomes(Behavior::Close(half.to_owned())).await;
-    assert!(wrote.starts_with("info broken: "), "{wrote}");
-    assert!(seen.starts_with("fail broken: "), "{seen}");
+    let truncated_response = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{\"value\":";
+    let (write_outcome, read_outcome) = outcomes(Behavior::Close(truncated_response.to_owned())).await;
+    assert!(write_outcome.starts_with("info broken: "), "{write_outcome}");
+    assert!(read_outcome.starts_with("fail broken: "), "{read_outcome}");
 }
 
 #[tokio::test]
 async fn a_request_to_a_hung_server_times_out_at_the_deadline() {
     let start = tokio::time::Instant::now();
-    let (wrote, seen) = outcomes(Behavior::Hang).await;
+    let (write_outcome, read_outcome) = outcomes(Behavior::Hang).await;
     assert_eq!(
-        (wrote.as_str(), seen.as_str()),
+        (write_outcome.as_str(), read_outcome.as_str()),
         ("info timeout", "fail timeout")
     );
     assert!(start.elapsed() >= 2 * DEADLINE);
@@ -174,24 +174,24 @@ async fn a_request_to_a_hung_server_times_out_at_the_deadline() {
 
 #[tokio::test]
 async fn an_error_that_the_server_calls_definite_fails_with_its_code() {
-    let (wrote, seen) = outcomes(Behavior::Respond(http(
+    let (write_outcome, read_outcome) = outcomes(Behavior::Respond(http(
         "503 Service Unavailable",
         "{\"code\":\"no-leader\",\"definite\":true,\"message\":\"election on\"}",
     )))
     .await;
-    assert_eq!(wrote, "fail no-leader: election on");
-    assert_eq!(seen, "fail no-leader: election on");
+    assert_eq!(write_outcome, "fail no-leader: election on");
+    assert_eq!(read_outcome, "fail no-leader: election on");
 }
 
 #[tokio::test]
 async fn an_error_that_the_server_does_not_call_definite_leaves_a_write_unknown() {
-    let (wrote, seen) = outcomes(Behavior::Respond(http(
+    let (write_outcome, read_outcome) = outcomes(Behavior::Respond(http(
         "504 Gateway Timeout",
         "{\"code\":\"timeout\",\"definite\":false,\"message\":\"in 5 s\"}",
     )))
     .await;
-    assert_eq!(wrote, "info timeout: in 5 s");
-    assert_eq!(seen, "fail timeout: in 5 s");
+    assert_eq!(write_outcome, "info timeout: in 5 s");
+    assert_eq!(read_outcome, "fail timeout: in 5 s");
 }
 
 #[tokio::test]
@@ -216,23 +216,23 @@ async fn a_response_that_is_not_json_leaves_a_write_unknown() {
         http("200 OK", "hello"),
         http("500 Internal Server Error", "hello"),
     ] {
-        let (wrote, seen) = outcomes(Behavior::Respond(response)).await;
-        assert!(wrote.starts_with("info bad-answer: "), "{wrote}");
-        assert!(seen.starts_with("fail bad-answer: "), "{seen}");
+        let (write_outcome, read_outcome) = outcomes(Behavior::Respond(response)).await;
+        assert!(write_outcome.starts_with("info bad-answer: "), "{write_outcome}");
+        assert!(read_outcome.starts_with("fail bad-answer: "), "{read_outcome}");
     }
 }
 
 #[tokio::test]
 async fn a_redirect_is_not_followed() {
-    let elsewhere = Server::start(Behavior::Respond(http("200 OK", ""))).await;
+    let redirect_target = Server::start(Behavior::Respond(http("200 OK", ""))).await;
     let location = format!(
         "HTTP/1.1 307 Temporary Redirect\r\nlocation: http://{}/v1/kv\r\ncontent-length: 0\r\n\r\n",
-        elsewhere.addr
+        redirect_target.addr
     );
-    let (wrote, seen) = outcomes(Behavior::Respond(location)).await;
-    assert_eq!(wrote, "info bad-answer: status 307 without a reason");
-    assert_eq!(seen, "fail bad-answer: status 307 without a reason");
-    assert_eq!(elsewhere.counts(), (0, 0));
+    let (write_outcome, read_outcome) = outcomes(Behavior::Respond(location)).await;
+    assert_eq!(write_outcome, "info bad-answer: status 307 without a reason");
+    assert_eq!(read_outcome, "fail bad-answer: status 307 without a reason");
+    assert_eq!(redirect_target.counts(), (0, 0));
 }
 
 #[tokio::test]

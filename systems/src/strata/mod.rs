@@ -137,9 +137,9 @@ impl Strata {
             .filter(|(_, peer)| peer.id() != node.id())
             .map(|(i, peer)| format!("{}={}", i + 1, node.route(peer.id(), PEER_PORT)))
             .collect();
-        let (command, itself) = BUILT_IN;
-        let carried = self.binary.is_none().then(|| command.to_owned());
-        let mut args: Vec<String> = carried.into_iter().collect();
+        let (command, current_exe) = BUILT_IN;
+        let subcommand = self.binary.is_none().then(|| command.to_owned());
+        let mut args: Vec<String> = subcommand.into_iter().collect();
         args.extend([
             "serve".into(),
             "--id".into(),
@@ -163,7 +163,7 @@ impl Strata {
         }
         let installed = deployment.programs.get(node.id());
         Program {
-            path: installed.cloned().unwrap_or_else(|| itself.into()),
+            path: installed.cloned().unwrap_or_else(|| current_exe.into()),
             args,
             env: Vec::new(),
             log: log(node),
@@ -222,14 +222,14 @@ impl System for Strata {
                     .into(),
             ));
         }
-        let deploying = env.nodes().iter().map(|node| async move {
+        let installs = env.nodes().iter().map(|node| async move {
             node.make_folder(&data_dir(node.as_ref())).await?;
             Ok::<_, Error>(match &self.binary {
                 Some(binary) => Some((node.id().clone(), node.install(binary).await?)),
                 None => None,
             })
         });
-        let programs = try_join_all(deploying).await?.into_iter().flatten();
+        let programs = try_join_all(installs).await?.into_iter().flatten();
         let programs = programs.collect();
         *self.deployment.lock() = Deployment {
             env: Some(env),
@@ -353,23 +353,23 @@ fn log(node: &dyn Node) -> PathBuf {
 
 /// Checks that the program is an executable file, and returns its absolute path.
 fn executable(binary: &Path) -> Result<PathBuf> {
-    let fault = |what: String| {
+    let program_error = |what: String| {
         Error::Failed(format!(
             "the strata server program {} {what}",
             binary.display()
         ))
     };
     let meta = fs::metadata(binary).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => fault("does not exist".into()),
-        _ => fault(format!("cannot be accessed: {error}")),
+        std::io::ErrorKind::NotFound => program_error("does not exist".into()),
+        _ => program_error(format!("cannot be accessed: {error}")),
     })?;
     if !meta.is_file() {
-        return Err(fault("is not a file".into()));
+        return Err(program_error("is not a file".into()));
     }
     if meta.permissions().mode() & 0o111 == 0 {
-        return Err(fault("is not executable".into()));
+        return Err(program_error("is not executable".into()));
     }
-    fs::canonicalize(binary).map_err(|error| fault(format!("cannot be resolved: {error}")))
+    fs::canonicalize(binary).map_err(|error| program_error(format!("cannot be resolved: {error}")))
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub(super) struct FakeNode {
     dir: PathBuf,
     state: Mutex<ProcessState>,
     /// If set, a started program exits immediately and leaves this text in its log.
-    dies: Mutex<Option<&'static str>>,
+    exit_message: Mutex<Option<&'static str>>,
     pub(super) programs: Mutex<Vec<Program>>,
     signals: Mutex<Vec<Signal>>,
     status: Mutex<Option<Status>>,
@@ -40,7 +40,7 @@ impl FakeCluster {
                 id: NodeId::new(format!("n{i}")),
                 dir,
                 state: Mutex::new(ProcessState::Running),
-                dies: Mutex::default(),
+                exit_message: Mutex::default(),
                 programs: Mutex::default(),
                 signals: Mutex::default(),
                 status: Mutex::default(),
@@ -155,8 +155,8 @@ impl Node for FakeNode {
 
     async fn spawn(&self, program: &Program) -> testbed::Result<Process> {
         self.programs.lock().push(program.clone());
-        if let Some(phrase) = *self.dies.lock() {
-            fs::write(&program.log, phrase).unwrap();
+        if let Some(log_text) = *self.exit_message.lock() {
+            fs::write(&program.log, log_text).unwrap();
             *self.state.lock() = ProcessState::Gone;
         } else {
             *self.state.lock() = ProcessState::Running;
@@ -263,9 +263,9 @@ async fn a_server_is_started_with_its_peers_data_directory_and_settings() {
          --election-timeout 300ms --transfer-mode delta"
     );
     assert_eq!(program.log, cluster.fakes[1].dir.join("strata.log"));
-    let again = strata.start(&NodeId::new("n2")).await.unwrap_err();
+    let second_start_error = strata.start(&NodeId::new("n2")).await.unwrap_err();
     assert_eq!(
-        again.to_string(),
+        second_start_error.to_string(),
         "n2: the strata server is already running as process 77"
     );
 }
@@ -274,7 +274,7 @@ async fn a_server_is_started_with_its_peers_data_directory_and_settings() {
 async fn a_server_that_exits_at_startup_is_reported_with_the_end_of_its_log() {
     let cluster = FakeCluster::new(1).await;
     let strata = cluster.strata(&[]).await;
-    *cluster.fakes[0].dies.lock() = Some("one\ntwo\nthree\nfour\nfive\nno disk\n");
+    *cluster.fakes[0].exit_message.lock() = Some("one\ntwo\nthree\nfour\nfive\nno disk\n");
     let error = strata.start(&NodeId::new("n1")).await.unwrap_err();
     let log = cluster.fakes[0].dir.join("strata.log");
     assert_eq!(
@@ -308,25 +308,25 @@ async fn a_readiness_timeout_names_the_node_and_its_status() {
     }
     let limit = Duration::from_millis(120);
     let why = async || strata.ready(limit).await.unwrap_err().to_string();
-    let late = "strata is not ready after 120ms: ";
+    let timeout_prefix = "strata is not ready after 120ms: ";
     assert_eq!(
         why().await,
-        format!("{late}all servers follow n1, but its role is follower")
+        format!("{timeout_prefix}all servers follow n1, but its role is follower")
     );
     cluster.set_status(1, "leader", Some("n1"), 0);
     assert_eq!(
         why().await,
-        format!("{late}n1 is the leader but has committed nothing")
+        format!("{timeout_prefix}n1 is the leader but has committed nothing")
     );
     cluster.set_status(2, "pre-candidate", None, 0);
     assert_eq!(
         why().await,
-        format!("{late}n2 is a candidate and has no leader")
+        format!("{timeout_prefix}n2 is a candidate and has no leader")
     );
     *cluster.fakes[1].status.lock() = None;
     assert_eq!(
         why().await,
-        format!("{late}n2: connection closed before message completed")
+        format!("{timeout_prefix}n2: connection closed before message completed")
     );
 }
 

@@ -36,7 +36,7 @@ pub use crate::compat::strata_operations::*;
 pub struct Exchange {
     op: Op,
     /// For a dequeue or pop that has read its queue or stack, the value that it is trying to remove.
-    taking: Option<Value>,
+    removing: Option<Value>,
 }
 
 /// The next step of an [`Exchange`]: another request, or the final outcome.
@@ -52,7 +52,7 @@ impl Exchange {
     pub fn begin(op: &Op) -> Option<(Self, KvOp)> {
         let exchange = Self {
             op: op.clone(),
-            taking: None,
+            removing: None,
         };
         Some((exchange, request(op)?))
     }
@@ -68,7 +68,7 @@ impl Exchange {
                 return ExchangeStep::End(outcome(op, response.and_then(result)));
             }
         };
-        match (self.taking.take(), response) {
+        match (self.removing.take(), response) {
             (None, Ok(response)) => self.after_read(storage_key, response),
             // The read had no effect, so the failure is definite.
             (None, Err(failure)) => ExchangeStep::End(Outcome::Fail(failure.reason())),
@@ -90,7 +90,7 @@ impl Exchange {
         let Some((value, rest)) = split(&self.op, &contents) else {
             return ExchangeStep::End(Outcome::Fail(bad_response("no values", &contents)));
         };
-        self.taking = Some(value);
+        self.removing = Some(value);
         ExchangeStep::Ask(KvOp::Cas {
             key,
             from: Some(contents),
@@ -131,7 +131,7 @@ fn element(key: &Key, value: i64) -> String {
     format!("set/{key}/{:016x}", value.cast_unsigned() ^ 1 << 63)
 }
 
-fn element_from(text: &str) -> Option<i64> {
+fn parse_element(text: &str) -> Option<i64> {
     let digits = text.rsplit('/').next()?;
     let number = u64::from_str_radix(digits, 16).ok()?;
     Some((number ^ 1 << 63).cast_signed())
@@ -162,7 +162,7 @@ fn value(text: Option<String>) -> Value {
 }
 
 /// Returns whether appending `suffix` to any encoded register value still decodes as the intended string.
-fn is_plain(suffix: &str) -> bool {
+fn is_safe_suffix(suffix: &str) -> bool {
     suffix
         .chars()
         .next()
@@ -180,12 +180,12 @@ fn request(op: &Op) -> Option<KvOp> {
                 to,
             },
             None => KvOp::Txn(Transaction {
-                conditions: vec![is(register(key), text(from))],
+                conditions: vec![equals(register(key), text(from))],
                 steps: vec![Step::Delete { key: register(key) }],
             }),
         },
         Op::Delete { key } => KvOp::Delete { key: register(key) },
-        Op::Concat { key, suffix } if is_plain(suffix) => KvOp::Append {
+        Op::Concat { key, suffix } if is_safe_suffix(suffix) => KvOp::Append {
             key: register(key),
             value: suffix.to_string(),
         },
@@ -253,7 +253,7 @@ fn put(key: String, value: Option<String>) -> KvOp {
     }
 }
 
-fn is(key: String, value: Option<String>) -> Condition {
+fn equals(key: String, value: Option<String>) -> Condition {
     Condition::Is { key, value }
 }
 
@@ -313,7 +313,7 @@ fn acquire(key: &Key, owner: &Value) -> Transaction {
             ],
         },
         _ => Transaction {
-            conditions: vec![is(format!("lock/{key}"), None)],
+            conditions: vec![equals(format!("lock/{key}"), None)],
             steps: vec![
                 fence,
                 Step::Put {
@@ -337,7 +337,7 @@ fn release(key: &Key, owner: &Value) -> Transaction {
         _ => {
             let lock = format!("lock/{key}");
             Transaction {
-                conditions: vec![is(lock.clone(), Some(holder(owner)))],
+                conditions: vec![equals(lock.clone(), Some(holder(owner)))],
                 steps: vec![Step::Delete { key: lock }],
             }
         }
@@ -354,7 +354,7 @@ fn line(value: &Value) -> Option<String> {
 
 /// Splits the contents of a queue or stack into the value to remove and the rest.
 fn split(op: &Op, contents: &str) -> Option<(Value, String)> {
-    let (taken, rest) = match op {
+    let (removed_line, rest) = match op {
         Op::Pop { .. } => {
             let at = contents
                 .strip_suffix('\n')?
@@ -364,7 +364,7 @@ fn split(op: &Op, contents: &str) -> Option<(Value, String)> {
         }
         _ => contents.split_at(contents.find('\n')? + 1),
     };
-    Some((serde_json::from_str(taken).ok()?, rest.to_owned()))
+    Some((serde_json::from_str(removed_line).ok()?, rest.to_owned()))
 }
 
 fn decode_response(op: &Op, response: ApiResponse) -> Result<Ret, Reason> {
@@ -377,14 +377,14 @@ fn decode_response(op: &Op, response: ApiResponse) -> Result<Ret, Reason> {
             }
             let entries = response.entries.unwrap_or_default();
             let elements = entries.iter().map(|entry| {
-                element_from(&entry.key).ok_or_else(|| bad_response("no element", &entry.key))
+                parse_element(&entry.key).ok_or_else(|| bad_response("no element", &entry.key))
             });
             Ret::List(elements.collect::<Result<_, _>>()?)
         }
         Op::List { .. } => Ret::List(numbers(response.value)?),
         Op::Poll { from, .. } => Ret::polled(&numbers(response.value)?, *from),
         Op::Send { .. } => {
-            let log = numbers(given(response, 2)?.pop().flatten())?;
+            let log = numbers(step_results(response, 2)?.pop().flatten())?;
             Ret::Value(Value::Int(log.len() as i64 - 1))
         }
         Op::Generate { .. } => match value(response.value) {
@@ -396,7 +396,7 @@ fn decode_response(op: &Op, response: ApiResponse) -> Result<Ret, Reason> {
             Ret::Value(value(steps.next().flatten()))
         }
         Op::ReadAll { keys } => {
-            let values = given(response, keys.len())?;
+            let values = step_results(response, keys.len())?;
             let read = keys.iter().zip(values);
             Ret::Map(
                 read.map(|(key, text)| (key.clone(), seen(key, text)))
@@ -404,7 +404,7 @@ fn decode_response(op: &Op, response: ApiResponse) -> Result<Ret, Reason> {
             )
         }
         Op::Txn { ops } => {
-            let result = given(response, ops.len())?;
+            let result = step_results(response, ops.len())?;
             let seen: Result<Arc<[MopResult]>, Reason> = ops
                 .iter()
                 .zip(result)
@@ -438,7 +438,7 @@ fn numbers(text: Option<String>) -> Result<Vec<i64>, Reason> {
     numbers.map_err(|_| bad_response("not a list", &text))
 }
 
-fn given(response: ApiResponse, count: usize) -> Result<Vec<Option<String>>, Reason> {
+fn step_results(response: ApiResponse, count: usize) -> Result<Vec<Option<String>>, Reason> {
     let steps = response.steps.unwrap_or_default();
     if steps.len() == count {
         Ok(steps)

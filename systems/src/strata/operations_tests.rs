@@ -76,7 +76,7 @@ fn key(number: i64) -> Key {
 }
 
 /// Returns every kind of operation several times, ordered so that most of them act on existing data.
-fn everything() -> Vec<Op> {
+fn sample_operations() -> Vec<Op> {
     let mut ops = Vec::new();
     let text = |text: &str| Value::Text(text.into());
     let values = [
@@ -207,7 +207,7 @@ fn everything() -> Vec<Op> {
 fn strata_returns_the_same_results_as_the_reference_store() {
     let mut server = Server::default();
     let mut store = Store::default();
-    for op in everything() {
+    for op in sample_operations() {
         let expected = store.apply(&op);
         match (server.perform(&op), expected) {
             (Outcome::Ok(found), Ok(expected)) => assert_eq!(found, expected, "{op:?}"),
@@ -285,16 +285,16 @@ fn operations_become_requests_and_objects_of_different_kinds_stay_apart() {
 
 #[test]
 fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
-    let lost = || Err(Failure::Indefinite(Reason::new("timeout")));
-    let after = |op: &Op, responses: Vec<Result<ApiResponse, Failure>>| {
+    let timed_out = || Err(Failure::Indefinite(Reason::new("timeout")));
+    let last_step = |op: &Op, responses: Vec<Result<ApiResponse, Failure>>| {
         let (mut exchange, _) = Exchange::begin(op).unwrap();
-        let turns = responses
+        let exchange_steps = responses
             .into_iter()
             .map(|response| exchange.on_response(response));
-        turns.last().unwrap()
+        exchange_steps.last().unwrap()
     };
     let dequeue = Op::Dequeue { key: key(1) };
-    let held = || {
+    let queue_contents = || {
         Ok(ApiResponse {
             value: Some("4\n5\n".into()),
             ..ApiResponse::default()
@@ -302,29 +302,29 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
     };
     let fail = |code: &str| ExchangeStep::End(Outcome::Fail(Reason::new(code)));
     let info = ExchangeStep::End(Outcome::Info(Reason::new("timeout")));
-    assert_eq!(after(&dequeue, vec![lost()]), fail("timeout"));
-    assert_eq!(after(&dequeue, vec![held(), lost()]), info);
+    assert_eq!(last_step(&dequeue, vec![timed_out()]), fail("timeout"));
+    assert_eq!(last_step(&dequeue, vec![queue_contents(), timed_out()]), info);
     let refused = |code: &str| Err(Failure::Definite(Reason::new(code)));
     assert_eq!(
-        after(&dequeue, vec![held(), refused("no-leader")]),
+        last_step(&dequeue, vec![queue_contents(), refused("no-leader")]),
         fail("no-leader")
     );
     // After losing the race the client reads again, and a timeout of that read is a definite failure.
     assert_eq!(
-        after(&dequeue, vec![held(), refused("cas-mismatch"), lost()]),
+        last_step(&dequeue, vec![queue_contents(), refused("cas-mismatch"), timed_out()]),
         fail("timeout")
     );
     let read = Op::ReadAll {
         keys: [key(1)].into(),
     };
-    assert_eq!(after(&read, vec![lost()]), fail("timeout"));
+    assert_eq!(last_step(&read, vec![timed_out()]), fail("timeout"));
     let generate = Op::Generate { key: key(1) };
-    assert_eq!(after(&generate, vec![lost()]), info);
+    assert_eq!(last_step(&generate, vec![timed_out()]), info);
 }
 
 #[test]
 fn malformed_responses_are_rejected() {
-    let responded = |op: Op, value: &str| {
+    let outcome_for = |op: Op, value: &str| {
         let (mut exchange, _) = Exchange::begin(&op).unwrap();
         let response = ApiResponse {
             value: Some(value.into()),
@@ -338,24 +338,24 @@ fn malformed_responses_are_rejected() {
         }
     };
     let list = Op::List { key: key(1) };
-    assert_eq!(responded(list.clone(), "1 2 -3 "), "ok List([1, 2, -3])");
+    assert_eq!(outcome_for(list.clone(), "1 2 -3 "), "ok List([1, 2, -3])");
     assert_eq!(
-        responded(list, "1 x "),
+        outcome_for(list, "1 x "),
         "fail bad-answer: not a list: \"1 x \""
     );
     assert_eq!(
-        responded(Op::Generate { key: key(1) }, "x"),
+        outcome_for(Op::Generate { key: key(1) }, "x"),
         "info bad-answer: no id: \"\\\"x\\\"\""
     );
     assert_eq!(
-        responded(Op::Dequeue { key: key(1) }, "4"),
+        outcome_for(Op::Dequeue { key: key(1) }, "4"),
         "fail bad-answer: no values: \"4\""
     );
     let reads = Op::ReadAll {
         keys: [key(1), key(2)].into(),
     };
     assert_eq!(
-        responded(reads, ""),
+        outcome_for(reads, ""),
         "fail bad-answer: not all steps: \"0 of 2\""
     );
 }
@@ -371,10 +371,10 @@ fn unsupported_operations_are_not_started() {
         assert!(!supports(&concat(suffix)));
     }
     assert!(supports(&concat("a1")));
-    let nothing = Op::Enqueue {
+    let enqueue_nil = Op::Enqueue {
         key: key(1),
         value: Value::Nil,
     };
-    assert!(!supports(&nothing));
+    assert!(!supports(&enqueue_nil));
     assert!(!supports(&Op::Txn { ops: [].into() }));
 }

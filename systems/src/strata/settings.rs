@@ -312,13 +312,13 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn parse(chosen: &BTreeMap<String, String>) -> Result<Self> {
+    pub(super) fn parse(overrides: &BTreeMap<String, String>) -> Result<Self> {
         let mut values: BTreeMap<_, _> = SETTINGS
             .iter()
             .filter(|setting| !setting.default.is_empty())
             .map(|setting| (setting.key, setting.default.to_owned()))
             .collect();
-        for (key, value) in chosen {
+        for (key, value) in overrides {
             let keys = SETTINGS.iter().map(|setting| setting.key);
             let Some(setting) = SETTINGS.iter().find(|setting| setting.key == key) else {
                 return Err(Error::Setting(format!(
@@ -342,11 +342,11 @@ impl Settings {
     /// Returns a copy with the given settings changed.
     pub(super) fn with(&self, changed: &BTreeMap<String, String>) -> Result<Self> {
         let retained = self.values.iter();
-        let mut chosen: BTreeMap<String, String> = retained
+        let mut overrides: BTreeMap<String, String> = retained
             .map(|(key, value)| ((*key).to_owned(), value.clone()))
             .collect();
-        chosen.extend(changed.clone());
-        Self::parse(&chosen)
+        overrides.extend(changed.clone());
+        Self::parse(&overrides)
     }
 
     pub(super) fn shards(&self) -> usize {
@@ -461,11 +461,11 @@ mod tests {
     use super::*;
 
     fn parse(pairs: &[(&str, &str)]) -> Result<Settings> {
-        let chosen = pairs
+        let overrides = pairs
             .iter()
             .map(|(key, value)| (key.to_string(), value.to_string()))
             .collect();
-        Settings::parse(&chosen)
+        Settings::parse(&overrides)
     }
 
     #[test]
@@ -486,8 +486,8 @@ mod tests {
     #[test]
     fn changing_one_setting_keeps_the_others() {
         let changed = BTreeMap::from([("checkpoint.every".to_owned(), "7".to_owned())]);
-        let chosen = parse(&[("sync", "never"), ("checkpoint.every", "0")]).unwrap();
-        let arguments = chosen.with(&changed).unwrap().arguments().join(" ");
+        let overrides = parse(&[("sync", "never"), ("checkpoint.every", "0")]).unwrap();
+        let arguments = overrides.with(&changed).unwrap().arguments().join(" ");
         assert!(arguments.starts_with("--checkpoint-entries 7 "));
         assert!(arguments.contains("--sync never "), "{arguments}");
         assert!(can_change_on_restart("checkpoint.every") && !can_change_on_restart("disk"));
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn every_trade_off_of_recovery_can_be_chosen_and_reaches_its_flag() {
+    fn every_recovery_setting_maps_to_its_flag() {
         for (key, value, flag) in [
             ("checkpoint.every", "0", "--checkpoint-entries 0"),
             ("checkpoint.mode", "full", "--checkpoint-mode full"),
@@ -534,7 +534,7 @@ mod tests {
 
     #[test]
     fn settings_map_to_system_independent_guarantees() {
-        let promised = |pairs: &[(&str, &str)]| {
+        let guarantees_for = |pairs: &[(&str, &str)]| {
             let Guarantees {
                 interval,
                 durability,
@@ -543,20 +543,20 @@ mod tests {
             (interval.unwrap(), durability.unwrap())
         };
         assert_eq!(
-            promised(&[]),
+            guarantees_for(&[]),
             (Interval::Entries(1_000), Durability::Always)
         );
         let never = ("checkpoint.every", "0");
         assert_eq!(
-            promised(&[never, ("sync", "interval=500ms")]),
+            guarantees_for(&[never, ("sync", "interval=500ms")]),
             (Interval::Never, Durability::WithinSeconds(0.5))
         );
         assert_eq!(
-            promised(&[never, ("checkpoint.bytes", "8MiB"), ("sync", "never")]),
+            guarantees_for(&[never, ("checkpoint.bytes", "8MiB"), ("sync", "never")]),
             (Interval::Bytes(8 << 20), Durability::Checkpointed)
         );
         assert_eq!(
-            promised(&[never, ("checkpoint.seconds", "2m")]).0,
+            guarantees_for(&[never, ("checkpoint.seconds", "2m")]).0,
             Interval::Seconds(120.0)
         );
     }

@@ -118,24 +118,24 @@ pub(super) fn bounds(count: usize) -> String {
 
 /// Adds a prefix to all keys of a request.
 fn prefix_keys(prefix: &str, kv: &mut KvOp) {
-    let put = |key: &mut String| key.insert_str(0, prefix);
+    let add_prefix = |key: &mut String| key.insert_str(0, prefix);
     match kv {
         KvOp::Get { key }
         | KvOp::Put { key, .. }
         | KvOp::Delete { key }
         | KvOp::Cas { key, .. }
         | KvOp::Append { key, .. }
-        | KvOp::Add { key, .. } => put(key),
+        | KvOp::Add { key, .. } => add_prefix(key),
         KvOp::Scan(scan) => {
-            put(&mut scan.from);
+            add_prefix(&mut scan.from);
             if let Some(to) = &mut scan.to {
-                put(to);
+                add_prefix(to);
             }
         }
         KvOp::Txn(transaction) => {
             for condition in &mut transaction.conditions {
                 let (Condition::Is { key, .. } | Condition::AtLeast { key, .. }) = condition;
-                put(key);
+                add_prefix(key);
             }
             for step in &mut transaction.steps {
                 let (Step::Get { key }
@@ -143,7 +143,7 @@ fn prefix_keys(prefix: &str, kv: &mut KvOp) {
                 | Step::Delete { key }
                 | Step::Append { key, .. }
                 | Step::Add { key, .. }) = step;
-                put(key);
+                add_prefix(key);
             }
         }
         // The accounts of a transfer are prefixed individually, in `Shards::assign`.
@@ -190,9 +190,9 @@ mod tests {
         assert_eq!(found, [1, 1, 1]);
         assert_eq!(shards.in_use(), 1);
         let (_, original) = Exchange::begin(&read(1)).unwrap();
-        let mut placed = original.clone();
-        Shards::new(1).assign(&read(1), &mut placed);
-        assert_eq!(placed, original);
+        let mut assigned = original.clone();
+        Shards::new(1).assign(&read(1), &mut assigned);
+        assert_eq!(assigned, original);
     }
 
     #[test]

@@ -32,12 +32,12 @@ impl Strata {
         let (url, env) = (self.url(id, "/status")?, self.env()?);
         let nodes = (1..).zip(env.nodes());
         let names = BTreeMap::from_iter(nodes.map(|(i, node)| (format!("n{i}"), node.id())));
-        let take_in = |(shard, status): (usize, Status)| {
+        let record_and_translate = |(shard, status): (usize, Status)| {
             self.shards.note_archived(shard, status.archive.snapshot);
             translate(status, &names)
         };
         let shards = fetch(&self.http, &url, limit).await;
-        Ok(shards.map(|shards| shards.into_iter().enumerate().map(take_in).collect()))
+        Ok(shards.map(|shards| shards.into_iter().enumerate().map(record_and_translate).collect()))
     }
 }
 
@@ -130,8 +130,8 @@ fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus 
         ("torn_bytes", status.recovery.torn_bytes),
     ];
     // Only the server that is archiving knows the archive's progress.
-    let archives = ["opening", "archiving", "failing", "stopped"];
-    let archives = archives.contains(&status.archive.state.as_str());
+    let is_archiving = ["opening", "archiving", "failing", "stopped"];
+    let is_archiving = is_archiving.contains(&status.archive.state.as_str());
     ServerStatus {
         role: match status.role.as_str() {
             "pre-candidate" => "candidate".into(),
@@ -164,8 +164,8 @@ fn translate(status: Status, names: &BTreeMap<String, &NodeId>) -> ServerStatus 
         learners: status.members.learners.into_iter().map(node).collect(),
         recovery_ms: status.recovery.phases_ms,
         recovery_counts: counts.map(|(name, count)| (name.to_owned(), count)).into(),
-        archive_index: archives.then_some(status.archive.index),
-        archive_lag_ms: archives.then_some(status.archive.lag_ms),
+        archive_index: is_archiving.then_some(status.archive.index),
+        archive_lag_ms: is_archiving.then_some(status.archive.lag_ms),
         uptime_ms: status.uptime_ms,
     }
 }
@@ -181,12 +181,12 @@ pub(super) fn why_not_ready(responses: &[(NodeId, ShardStatuses)], shard: usize)
         };
         match (status.leader.as_deref(), leader) {
             (None, _) => return Some(format!("{node} is a {} and has no leader", status.role)),
-            (Some(one), Some((other, another))) if one != another => {
+            (Some(node_leader), Some((other, other_leader))) if node_leader != other_leader => {
                 return Some(format!(
-                    "{node} follows {one}, but {other} follows {another}"
+                    "{node} follows {node_leader}, but {other} follows {other_leader}"
                 ));
             }
-            (Some(one), _) => leader = Some((node, one)),
+            (Some(node_leader), _) => leader = Some((node, node_leader)),
         }
     }
     let (_, leader) = leader?;

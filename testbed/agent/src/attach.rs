@@ -30,8 +30,8 @@ pub async fn attach(args: &RunArgs, only_if_there: bool) -> Result<()> {
     let (mut from, mut to) = stream.into_split();
     let (mut input, mut output) = (tokio::io::stdin(), tokio::io::stdout());
     tokio::select! {
-        exited = tokio::io::copy(&mut input, &mut to) => exited,
-        exited = tokio::io::copy(&mut from, &mut output) => exited,
+        exit_result = tokio::io::copy(&mut input, &mut to) => exit_result,
+        exit_result = tokio::io::copy(&mut from, &mut output) => exit_result,
     }
     .context("the connection to the agent failed")?;
     Ok(())
@@ -63,12 +63,12 @@ async fn start(args: &RunArgs, dir: &Path) -> Result<UnixStream> {
     let mut child = command.spawn()?;
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        let exited = child.try_wait()?;
+        let exit_result = child.try_wait()?;
         // Try even if the child has exited: another connection may have started the daemon first.
         if let Ok(stream) = UnixStream::connect(&socket).await {
             return Ok(stream);
         }
-        if let Some(status) = exited {
+        if let Some(status) = exit_result {
             let log_tail = testbed::files::read(&dir.join(leftovers::LOG), None, 2_000)?;
             let log_tail = String::from_utf8_lossy(&log_tail);
             if is_new {

@@ -18,7 +18,7 @@ const FILE: &str = "clock.json";
 
 /// The kernel's id of the initial pid namespace. Any other namespace means a container, which shares the clock of its
 /// host.
-const FIRST_PID_NAMESPACE: &str = "pid:[4026531836]";
+const INITIAL_PID_NAMESPACE: &str = "pid:[4026531836]";
 
 /// The bit of `CAP_SYS_TIME`, the capability to set the clock.
 const SYS_TIME: u64 = 1 << 25;
@@ -49,11 +49,11 @@ struct Baseline {
 /// Returns why the clock cannot be skewed on this machine, or `None` if it can.
 pub fn why_unavailable() -> Option<String> {
     let namespace = fs::read_link("/proc/self/ns/pid").ok()?;
-    if namespace != Path::new(FIRST_PID_NAMESPACE) {
+    if namespace != Path::new(INITIAL_PID_NAMESPACE) {
         return Some("it is a container and shares the clock of its host".into());
     }
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    if !may_set(&status) {
+    if !has_cap_sys_time(&status) {
         return Some("the agent lacks permission to set it (CAP_SYS_TIME)".into());
     }
     fs::read_dir("/proc")
@@ -78,12 +78,12 @@ pub fn set(dir: &Path, ahead_ms: i64) -> Result<()> {
             baseline
         }
     };
-    let wanted = now(ClockId::CLOCK_BOOTTIME)? + baseline.ahead_of_boot_ns + ahead_ms * 1_000_000;
-    let wanted = u64::try_from(wanted)
+    let target_ns = now(ClockId::CLOCK_BOOTTIME)? + baseline.ahead_of_boot_ns + ahead_ms * 1_000_000;
+    let target_ns = u64::try_from(target_ns)
         .map_err(|_| Error::Failed("a clock can't be set before 1970".into()))?;
     clock_settime(
         ClockId::CLOCK_REALTIME,
-        TimeSpec::from(Duration::from_nanos(wanted)),
+        TimeSpec::from(Duration::from_nanos(target_ns)),
     )
     .map_err(|errno| at(Path::new("set the clock"))(errno.into()))?;
     if ahead_ms == 0 {
@@ -109,7 +109,7 @@ fn now(clock: ClockId) -> Result<i64> {
 }
 
 /// Returns whether the content of `/proc/<pid>/status` includes `CAP_SYS_TIME`.
-fn may_set(status: &str) -> bool {
+fn has_cap_sys_time(status: &str) -> bool {
     let line = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
     let capabilities =
         line.and_then(|capabilities| u64::from_str_radix(capabilities.trim(), 16).ok());
@@ -181,9 +181,9 @@ mod tests {
 
     #[test]
     fn the_capability_to_set_the_clock_is_one_bit() {
-        assert!(may_set("Name:\tx\nCapEff:\t000001ffffffffff\n"));
-        assert!(!may_set("CapEff:\t000001fffdffffff\n"));
-        assert!(!may_set(""));
+        assert!(has_cap_sys_time("Name:\tx\nCapEff:\t000001ffffffffff\n"));
+        assert!(!has_cap_sys_time("CapEff:\t000001fffdffffff\n"));
+        assert!(!has_cap_sys_time(""));
     }
 
     #[test]

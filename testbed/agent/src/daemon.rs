@@ -59,24 +59,24 @@ pub async fn serve(dir: &Path, idle_timeout: Duration) -> Result<ExitReason> {
         on_request: Notify::new(),
         shutdown: Notify::new(),
     });
-    let accepting = tokio::spawn(accept(listener, daemon.clone()));
-    let mut terminated = signal(SignalKind::terminate()).map_err(|source| Error::Io {
+    let accept_task = tokio::spawn(accept(listener, daemon.clone()));
+    let mut sigterm = signal(SignalKind::terminate()).map_err(|source| Error::Io {
         what: "listen for signals".into(),
         source,
     })?;
     let why = tokio::select! {
         () = daemon.shutdown.notified() => ExitReason::Requested,
         () = daemon.await_idle(idle_timeout) => ExitReason::IdleTimeout,
-        _ = terminated.recv() => ExitReason::Terminated,
+        _ = sigterm.recv() => ExitReason::Terminated,
     };
     tracing::info!(?why, "the agent is shutting down");
-    accepting.abort();
-    let undone = daemon.host.undo().await;
+    accept_task.abort();
+    let cleanup_result = daemon.host.undo().await;
     // The response to the last request may still be in flight.
     tokio::time::sleep(Duration::from_millis(50)).await;
     // A stale socket would suggest that the daemon is still running.
     let _ = std::fs::remove_file(&path);
-    undone.map(|()| why)
+    cleanup_result.map(|()| why)
 }
 
 impl Daemon {
@@ -100,10 +100,10 @@ impl Daemon {
 
     fn controllers(&self) -> u64 {
         let last_request = self.last_request.lock();
-        let present = last_request
+        let active = last_request
             .values()
             .filter(|last| last.elapsed() < MAX_SILENCE);
-        present.count() as u64
+        active.count() as u64
     }
 }
 

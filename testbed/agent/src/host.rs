@@ -68,7 +68,7 @@ impl Host {
             AgentCommand::Clock => Ok(AgentResponse::Clock(facts::clocks())),
             AgentCommand::SetClock { ahead_ms } => {
                 let dir = self.dir.clone();
-                done(move || clock::set(&dir, ahead_ms)).await
+                run_blocking_command(move || clock::set(&dir, ahead_ms)).await
             }
             AgentCommand::Boot => Ok(AgentResponse::Boot(process::boot())),
             AgentCommand::Reboot { boot } => {
@@ -95,16 +95,16 @@ impl Host {
                 Ok(AgentResponse::Number(files::resident(&process)))
             }
             AgentCommand::ProcessorTime { process } => {
-                let received = process::stat::cpu_time(&process)?;
-                Ok(AgentResponse::Number(received.as_nanos() as u64))
+                let cpu_duration = process::stat::cpu_time(&process)?;
+                Ok(AgentResponse::Number(cpu_duration.as_nanos() as u64))
             }
             AgentCommand::Write { path, bytes } => {
                 let bytes = BASE64_STANDARD.decode(bytes);
                 let bytes = bytes.map_err(|error| Error::Failed(error.to_string()))?;
-                done(move || files::write_synced(&path, &bytes)).await
+                run_blocking_command(move || files::write_synced(&path, &bytes)).await
             }
-            AgentCommand::MakeFolder { path } => done(move || files::create_dir(&path)).await,
-            AgentCommand::RemoveFolder { path } => done(move || files::remove_dir(&path)).await,
+            AgentCommand::MakeFolder { path } => run_blocking_command(move || files::create_dir(&path)).await,
+            AgentCommand::RemoveFolder { path } => run_blocking_command(move || files::remove_dir(&path)).await,
             AgentCommand::Read {
                 path,
                 offset,
@@ -141,7 +141,7 @@ impl Host {
             AgentCommand::Shape { peer, quality } => {
                 let links = self.links.lock().await;
                 let shapes = network(&links)?.shapes.clone();
-                done(move || shapes.set(&peer, quality)).await
+                run_blocking_command(move || shapes.set(&peer, quality)).await
             }
             AgentCommand::HealLinks => {
                 // Hold the lock throughout, so that no link is blocked in the meantime.
@@ -149,7 +149,7 @@ impl Host {
                 if let Some(network) = links.as_ref() {
                     network.rules.change(rules::unblock_all()).await?;
                 }
-                done(shapes::heal).await
+                run_blocking_command(shapes::heal).await
             }
             AgentCommand::Counters => self.counters().await,
             AgentCommand::Probe { peer, to, token } => {
@@ -158,11 +158,11 @@ impl Host {
                 Ok(AgentResponse::Done)
             }
             AgentCommand::Arrived { token, limit } => {
-                let waiting = {
+                let pending_arrival = {
                     let links = self.links.lock().await;
                     probes(&links)?.arrival(token)
                 };
-                Ok(AgentResponse::Yes(waiting.within(limit).await))
+                Ok(AgentResponse::Yes(pending_arrival.within(limit).await))
             }
             AgentCommand::Leave => {
                 self.undo().await?;
@@ -173,7 +173,7 @@ impl Host {
                     .flatten()
                     .map(|entry| entry.path())
                     .filter(|path| path.is_dir());
-                done(move || dirs.try_for_each(|dir| files::remove_dir(&dir))).await
+                run_blocking_command(move || dirs.try_for_each(|dir| files::remove_dir(&dir))).await
             }
         }
     }
@@ -203,12 +203,12 @@ impl Host {
     /// Sets up the links to the peers. A repeated request replaces them, since a reconnecting controller may have other
     /// peers.
     async fn join(&self, links: Links) -> Result<AgentResponse> {
-        let mut held = self.links.lock().await;
+        let mut network_guard = self.links.lock().await;
         // Close the previous socket first, because its port may be reused.
-        if let Some(before) = held.as_mut() {
-            before.probes = None;
+        if let Some(previous) = network_guard.as_mut() {
+            previous.probes = None;
         }
-        let rules_lock = match held.as_mut().and_then(|before| before.lock.take()) {
+        let rules_lock = match network_guard.as_mut().and_then(|previous| previous.lock.take()) {
             Some(lock) => lock,
             None => rules::hold()?,
         };
@@ -218,7 +218,7 @@ impl Host {
         rules
             .change(rules::table(&links.peers, &links.spared))
             .await?;
-        *held = Some(Network {
+        *network_guard = Some(Network {
             shapes: Arc::new(Shaper::new(links.peers.clone(), links.spared.clone())),
             links,
             probes: Some(probes),
@@ -251,12 +251,12 @@ impl Host {
     async fn counters(&self) -> Result<AgentResponse> {
         let links = self.links.lock().await;
         let peers = &network(&links)?.links.peers;
-        let listed = blocking(|| {
+        let listing = blocking(|| {
             let args = ["-j", "list", "counters", "table", "inet", "shakedown"];
             tools::run("nft", &args, "")
         })
         .await?;
-        let counts = rules::parse_counters(&listed, peers)
+        let counts = rules::parse_counters(&listing, peers)
             .map_err(|error| Error::Failed(format!("nft -j list counters: {error}")))?;
         let mut from = counts.from;
         let doubled = probes(&links).map(Probes::doubled).unwrap_or_default();
@@ -272,19 +272,19 @@ impl Host {
     /// Kills all started processes and reverts the disks, the clock and the network. Idempotent.
     pub async fn undo(&self) -> Result<()> {
         self.disk.clear_fault();
-        let ended = self.spawner.kill_all(EXIT_TIMEOUT).await;
+        let kill_result = self.spawner.kill_all(EXIT_TIMEOUT).await;
         self.disk.unmount();
         let clock = clock::set(&self.dir, 0);
         let mut links = self.links.lock().await;
         if links.is_some() {
-            done(|| {
+            run_blocking_command(|| {
                 let rules = tools::run("nft", &["-f", "-"], &rules::delete_table());
                 shapes::heal().and(rules.map(drop))
             })
             .await?;
             *links = None;
         }
-        ended.and(clock)
+        kill_result.and(clock)
     }
 }
 
@@ -303,8 +303,8 @@ fn network(links: &Option<Network>) -> Result<&Network> {
 }
 
 fn probes(links: &Option<Network>) -> Result<&Probes> {
-    let none = || Error::Failed("the node's links are still being set up".into());
-    network(links)?.probes.as_ref().ok_or_else(none)
+    let not_ready = || Error::Failed("the node's links are still being set up".into());
+    network(links)?.probes.as_ref().ok_or_else(not_ready)
 }
 
 /// An `nft` process that is started ahead of time, so that a rule change takes effect immediately.
@@ -314,7 +314,7 @@ struct Rules(parking_lot::Mutex<Option<PendingCommand>>);
 impl Rules {
     async fn change(self: &Arc<Self>, script: String) -> Result<()> {
         let rules = self.clone();
-        done(move || {
+        run_blocking_command(move || {
             let ready = rules.0.lock().take().map_or_else(Self::start, Ok)?;
             ready.finish(&script).map(drop)
         })
@@ -333,7 +333,7 @@ impl Rules {
     }
 }
 
-async fn done(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<AgentResponse> {
+async fn run_blocking_command(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<AgentResponse> {
     blocking(work).await.map(|()| AgentResponse::Done)
 }
 

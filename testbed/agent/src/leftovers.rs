@@ -27,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Returns the directory of a run under `base`. Fails unless `run` is a plain file name.
 pub fn run_dir(base: &Path, run: &str) -> Result<PathBuf> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    if run.is_empty() || run.starts_with('.') || !run.chars().all(plain) {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if run.is_empty() || run.starts_with('.') || !run.chars().all(is_allowed) {
         bail!("--run {run}: the name may contain only letters, digits, - _ and .");
     }
     Ok(base.join("runs").join(run))
@@ -49,8 +49,8 @@ pub fn hold(base: &Path, run: &str) -> Result<Flock<File>> {
         if let Ok(lock) = Flock::lock(file, FlockArg::LockExclusiveNonblock) {
             // The previous holder may have removed the file after it was opened here. A lock on it would protect
             // nothing.
-            let ours = lock.metadata()?.ino();
-            if fs::metadata(&path).is_ok_and(|there| there.ino() == ours) {
+            let locked_inode = lock.metadata()?.ino();
+            if fs::metadata(&path).is_ok_and(|on_disk| on_disk.ino() == locked_inode) {
                 fs::write(&path, run)?;
                 return Ok(lock);
             }
@@ -94,7 +94,7 @@ pub fn remove(base: &Path, dir: &Path, keep_programs: bool) -> Result<()> {
 /// Removes the abandoned directories of other runs. The caller must hold the host lock.
 pub fn remove_others(base: &Path, dir: &Path) -> Result<()> {
     for other in entries(&base.join("runs"))? {
-        if other != dir && is_ours(&other) {
+        if other != dir && is_run_dir(&other) {
             fs::remove_dir_all(&other).with_context(|| other.display().to_string())?;
         }
     }
@@ -147,7 +147,7 @@ pub fn heal(base: &Path, keep_programs: bool) -> Result<Healed> {
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned();
-        if !is_ours(&dir) {
+        if !is_run_dir(&dir) {
             healed.foreign.push(dir.display().to_string());
             continue;
         }
@@ -180,16 +180,16 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// Returns whether an agent created this directory, which its log shows. Symbolic links are never followed.
-fn is_ours(dir: &Path) -> bool {
+fn is_run_dir(dir: &Path) -> bool {
     let is_dir = fs::symlink_metadata(dir).is_ok_and(|found| found.is_dir());
     is_dir && dir.join(LOG).exists()
 }
 
 fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<()> {
-    let left = Agent::connect(dir)
+    let shut_down = Agent::connect(dir)
         .map(|agent| agent.leave(dir))
         .transpose()?;
-    match left {
+    match shut_down {
         Some(true) => healed.agents.push(name.to_owned()),
         None if !is_starting(base, dir, name) => {}
         _ => {

@@ -137,19 +137,19 @@ fn run() -> Result<()> {
         } => {
             let attached = attach::attach(&run_args, only_if_there);
             let runtime = runtime()?;
-            let ended = runtime.block_on(attached);
-            if let Err(error) = &ended {
+            let result = runtime.block_on(attached);
+            if let Err(error) = &result {
                 eprintln!("{error:#}");
             }
             // A pending read of standard input would block the shutdown of the runtime.
-            std::process::exit(i32::from(ended.is_err()))
+            std::process::exit(i32::from(result.is_err()))
         }
         Command::Serve(args) => {
             tracing_subscriber::fmt().with_ansi(false).init();
-            let _held = leftovers::hold(&args.base, &args.run)?;
+            let _host_lock = leftovers::hold(&args.base, &args.run)?;
             let dir = leftovers::run_dir(&args.base, &args.run)?;
             let idle_timeout: Duration = args.patience.into();
-            let served = || -> Result<()> {
+            let run_daemon = || -> Result<()> {
                 leftovers::undo(&args.base)?;
                 leftovers::remove_others(&args.base, &dir)?;
                 let watcher = watch::Watcher::start(&args)?;
@@ -163,7 +163,7 @@ fn run() -> Result<()> {
                     ExitReason::Terminated => Ok(()),
                 }
             };
-            served().with_context(|| dir.display().to_string())
+            run_daemon().with_context(|| dir.display().to_string())
         }
         Command::Receive { folder: directory } => {
             testbed::tree::receive(std::io::stdin().lock(), &directory)

@@ -180,7 +180,7 @@ pub fn parse_counters(
         let name = format!("{what}_{}_{number}", direction.name());
         packets.get(&name).copied().unwrap_or_default()
     };
-    let all = |direction: Direction| {
+    let counters_by_peer = |direction: Direction| {
         let peers = peers.keys().enumerate();
         peers
             .map(|(number, peer)| {
@@ -194,8 +194,8 @@ pub fn parse_counters(
             .collect()
     };
     Ok(PacketCounts {
-        from: all(Direction::In),
-        to: all(Direction::Out),
+        from: counters_by_peer(Direction::In),
+        to: counters_by_peer(Direction::Out),
     })
 }
 

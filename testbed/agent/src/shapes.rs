@@ -167,7 +167,7 @@ impl Bands {
     }
 
     fn is_free(&self, band: usize) -> bool {
-        self.0.values().all(|(taken, _)| *taken != band)
+        self.0.values().all(|(used_band, _)| *used_band != band)
     }
 }
 
@@ -179,9 +179,9 @@ pub fn heal() -> Result<()> {
         Err(Error::Unsupported(_)) => return Ok(()),
         Err(error) => return Err(error),
     };
-    let ours = all.iter().filter(|discipline| discipline.is_ours());
+    let own_qdiscs = all.iter().filter(|discipline| discipline.is_ours());
     // Try all interfaces even if one fails.
-    let failed: Vec<String> = ours
+    let failed: Vec<String> = own_qdiscs
         .filter_map(|discipline| tc(&["qdisc", "del", "dev", &discipline.dev, "root"]).err())
         .map(|error| error.to_string())
         .collect();
@@ -226,9 +226,9 @@ fn netem_args(quality: &LinkQuality) -> Vec<String> {
             netem_args.push(us(half));
         }
     }
-    for (name, share) in [("loss", quality.loss), ("duplicate", quality.duplicate)] {
-        if share > 0.0 {
-            netem_args.extend([name.to_owned(), format!("{}%", share * 100.0)]);
+    for (name, probability) in [("loss", quality.loss), ("duplicate", quality.duplicate)] {
+        if probability > 0.0 {
+            netem_args.extend([name.to_owned(), format!("{}%", probability * 100.0)]);
         }
     }
     netem_args
@@ -327,16 +327,16 @@ mod tests {
     #[test]
     fn peers_of_one_quality_share_a_netem_until_the_last_leaves() {
         let (mut bands, address) = (Bands::default(), "192.0.2.1".parse().unwrap());
-        let twice = LinkQuality {
+        let duplicating = LinkQuality {
             duplicate: 0.25,
             ..LinkQuality::default()
         };
         let joined: String = (0..20)
-            .map(|peer| bands.join("eth0", peer, &address, twice).unwrap())
+            .map(|peer| bands.join("eth0", peer, &address, duplicating).unwrap())
             .collect();
         assert_eq!(joined.matches("netem").count(), 1, "{joined}");
         assert_eq!(joined.matches("flowid 5d0:2\n").count(), 20);
-        let lossy = LinkQuality { loss: 0.5, ..twice };
+        let lossy = LinkQuality { loss: 0.5, ..duplicating };
         assert!(
             bands
                 .join("eth0", 20, &address, lossy)
@@ -344,8 +344,8 @@ mod tests {
                 .contains("parent 5d0:3 netem")
         );
         for peer in 0..20 {
-            let left = bands.leave("eth0", peer).unwrap();
-            assert_eq!(left.contains("qdisc del dev eth0 parent 5d0:2"), peer == 19);
+            let leave_script = bands.leave("eth0", peer).unwrap();
+            assert_eq!(leave_script.contains("qdisc del dev eth0 parent 5d0:2"), peer == 19);
         }
         assert_eq!(bands.leave("eth0", 0), None);
     }

@@ -41,17 +41,17 @@ pub fn watch(args: &RunArgs) -> Result<()> {
         return Ok(());
     }
     // If another agent holds the host lock by now, it did the same cleanup at startup.
-    let Ok(mut held) = leftovers::hold(&args.base, &args.run) else {
+    let Ok(mut host_lock) = leftovers::hold(&args.base, &args.run) else {
         return Ok(());
     };
     leftovers::undo(&args.base)?;
     let dir = leftovers::run_dir(&args.base, &args.run)?;
     if dir.exists() {
-        drop(held);
+        drop(host_lock);
         // The controller may continue with another agent, which needs the servers' data.
         testbed::process::within(args.patience.into(), POLL_INTERVAL, || !dir.exists());
-        held = match leftovers::hold(&args.base, &args.run) {
-            Ok(held) => held,
+        host_lock = match leftovers::hold(&args.base, &args.run) {
+            Ok(host_lock) => host_lock,
             // Another agent holds the lock, or the base directory is gone.
             Err(_) => return Ok(()),
         };
@@ -62,6 +62,6 @@ pub fn watch(args: &RunArgs) -> Result<()> {
         // `heal` has removed everything except the lock, which this process held.
         leftovers::remove_empty(&args.base)
     }
-    drop(held);
+    drop(host_lock);
     Ok(())
 }

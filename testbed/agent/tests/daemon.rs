@@ -87,7 +87,7 @@ impl Connection {
         }
     }
 
-    fn sleeper(&mut self, dir: &Path) -> Process {
+    fn spawn_sleep(&mut self, dir: &Path) -> Process {
         let start = Start {
             key: self.next,
             node: NodeId::numbered(1),
@@ -114,9 +114,9 @@ fn gone_within(process: &Process, limit: Duration) -> bool {
     within(limit, || stat::state(process) == ProcessState::Gone)
 }
 
-fn within(limit: Duration, holds: impl Fn() -> bool) -> bool {
+fn within(limit: Duration, condition: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + limit;
-    while !holds() {
+    while !condition() {
         if Instant::now() >= deadline {
             return false;
         }
@@ -130,7 +130,7 @@ fn servers_outlive_a_connection_and_are_killed_on_request() {
     let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut first = Connection::open(base.path(), "60s");
-    let process = first.sleeper(base.path());
+    let process = first.spawn_sleep(base.path());
     first.cut();
     let mut second = Connection::open(base.path(), "60s");
     let requested = process.clone();
@@ -171,7 +171,7 @@ fn an_agent_cleans_up_when_no_controller_reconnects() {
     let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "1s");
-    let (process, agent) = (connection.sleeper(base.path()), connection.agent());
+    let (process, agent) = (connection.spawn_sleep(base.path()), connection.agent());
     connection.cut();
     assert!(gone_within(&process, TIMEOUT));
     assert!(gone_within(&agent, TIMEOUT));
@@ -182,7 +182,7 @@ fn servers_die_with_a_killed_agent_and_heal_removes_the_rest() {
     let _host = lock_host();
     let base = tempfile::tempdir().unwrap();
     let mut connection = Connection::open(base.path(), "60s");
-    let process = connection.sleeper(&base.path().join("runs/a-run/n1"));
+    let process = connection.spawn_sleep(&base.path().join("runs/a-run/n1"));
     let agent = connection.agent();
     testbed::process::terminate_foreign(&agent, Duration::ZERO).unwrap();
     assert!(gone_within(&process, TIMEOUT));

@@ -4,8 +4,8 @@
 //! sudo cargo run --release -p faultfs --example observing [SECONDS_PER_TURN]
 //! ```
 //!
-//! The observed disk is armed as in an exploration, with all points but 400 known ones. The backing directory is in memory, so
-//! that no real disk hides the cost.
+//! The observed disk is armed as it is during crash-point exploration: at every point except 400 known ones. The
+//! backing directory is in memory, so that the latency of a real disk does not hide the cost.
 
 use faultfs::{Disk, Point};
 use nix::mount::{MsFlags, mount};
@@ -45,20 +45,20 @@ fn replace(root: &Path, number: u64) -> io::Result<()> {
 
 /// Returns the workload's iterations per second.
 fn throughput(workload: Workload, root: &Path, time: Duration) -> io::Result<f64> {
-    let (began, mut count) = (Instant::now(), 0);
-    while began.elapsed() < time {
+    let (started_at, mut count) = (Instant::now(), 0);
+    while started_at.elapsed() < time {
         workload(root, count)?;
         count += 1;
     }
-    Ok(count as f64 / began.elapsed().as_secs_f64())
+    Ok(count as f64 / started_at.elapsed().as_secs_f64())
 }
 
-/// Returns the points that the disk has passed, after enough others to make a list of realistic length.
+/// Returns the points that the disk has passed, preceded by enough synthetic ones to make a list of realistic length.
 fn known_points(disk: &Disk) -> Result<Vec<Point>, Box<dyn Error>> {
     let passed = Vec::from_iter(disk.points().into_keys());
     let mut points = Vec::new();
-    for (number, like) in (passed.len()..KNOWN_POINTS).zip(passed.iter().cycle()) {
-        points.push(format!("{like}/{}", "z".repeat(number % 40 + 1)).parse()?);
+    for (number, template) in (passed.len()..KNOWN_POINTS).zip(passed.iter().cycle()) {
+        points.push(format!("{template}/{}", "z".repeat(number % 40 + 1)).parse()?);
     }
     points.extend(passed);
     Ok(points)

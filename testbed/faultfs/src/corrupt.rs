@@ -45,16 +45,16 @@ pub fn choose(
         }
         let mut at = random.random_range(0..all);
         let found = files.iter().find(|(_, bytes)| {
-            let here = at < *bytes;
-            at -= if here { 0 } else { *bytes };
-            here
+            let is_in_file = at < *bytes;
+            at -= if is_in_file { 0 } else { *bytes };
+            is_in_file
         });
         let Some((file, bytes)) = found else { continue };
         let from = at - at % SAMPLE_BYTES as u64;
         let mut sample = vec![0; SAMPLE_BYTES.min((bytes - from) as usize)];
         fs::File::open(root.join(file))?.read_exact_at(&mut sample, from)?;
-        let written = sample.iter().position(|byte| *byte != 0);
-        let Some(first) = written else { continue };
+        let nonzero_content = sample.iter().position(|byte| *byte != 0);
+        let Some(first) = nonzero_content else { continue };
         let index = random.random_range(first..sample.len());
         let flip = Flip {
             file: file.clone(),
@@ -62,18 +62,18 @@ pub fn choose(
             was: sample[index],
             is: sample[index] ^ (1 << random.random_range(0..8)),
         };
-        let is_near = |known: &&Flip| known.file == flip.file && known.offset == flip.offset;
-        if !flips.iter().any(|known| is_near(&known)) {
+        let is_duplicate = |known: &&Flip| known.file == flip.file && known.offset == flip.offset;
+        if !flips.iter().any(|known| is_duplicate(&known)) {
             flips.push(flip);
         }
     }
     Ok(flips)
 }
 
-fn list(root: &Path, below: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
-    for entry in fs::read_dir(root.join(below))? {
+fn list(root: &Path, relative_dir: &Path, files: &mut Vec<(PathBuf, u64)>) -> io::Result<()> {
+    for entry in fs::read_dir(root.join(relative_dir))? {
         let entry = entry?;
-        let (kind, path) = (entry.file_type()?, below.join(entry.file_name()));
+        let (kind, path) = (entry.file_type()?, relative_dir.join(entry.file_name()));
         if kind.is_dir() {
             list(root, &path, files)?;
         } else if kind.is_file() {
@@ -99,13 +99,13 @@ impl FlippedBits {
             }
         }
         for flip in flips {
-            let mut left = flip.context(root)?;
+            let mut context_after_flip = flip.context(root)?;
             // Ignore trailing zeros: they may be preallocated space that a log will append to.
-            while left.len() as u64 > flip.offset.min(CONTEXT_BYTES) + 1 && left.last() == Some(&0)
+            while context_after_flip.len() as u64 > flip.offset.min(CONTEXT_BYTES) + 1 && context_after_flip.last() == Some(&0)
             {
-                left.pop();
+                context_after_flip.pop();
             }
-            self.0.push((flip.clone(), left));
+            self.0.push((flip.clone(), context_after_flip));
         }
         Ok(())
     }
@@ -113,8 +113,8 @@ impl FlippedBits {
     /// Reverts the flips whose surroundings are unchanged. Data that a server has repaired or replaced is left alone.
     pub fn revert(&mut self, root: &Path, flips: &[Flip]) -> io::Result<()> {
         let mut untouched = Vec::new();
-        for (flip, left) in &self.0 {
-            if flips.contains(flip) && flip.context(root)?.starts_with(left) {
+        for (flip, context_after_flip) in &self.0 {
+            if flips.contains(flip) && flip.context(root)?.starts_with(context_after_flip) {
                 untouched.push(flip);
             }
         }
@@ -169,17 +169,17 @@ mod tests {
         let mut flipped = FlippedBits::default();
         flipped.apply(root, &flips).unwrap();
         let found = fs::read(root.join("wal/1.log")).unwrap();
-        let wrong = found.iter().zip(&log).filter(|(a, b)| a != b);
-        let bits: u32 = wrong.map(|(a, b)| (a ^ b).count_ones()).sum();
+        let differing = found.iter().zip(&log).filter(|(a, b)| a != b);
+        let bits: u32 = differing.map(|(a, b)| (a ^ b).count_ones()).sum();
         assert_eq!(bits, 3);
         flipped.revert(root, &flips).unwrap();
         assert!(fs::read(root.join("wal/1.log")).unwrap() == log);
         // The server has repaired the file, or has written new data that happens to contain the corrupt byte.
-        for written in [log.clone(), vec![flips[0].is; 6_000]] {
+        for nonzero_content in [log.clone(), vec![flips[0].is; 6_000]] {
             flipped.apply(root, &flips).unwrap();
-            fs::write(root.join("wal/1.log"), &written).unwrap();
+            fs::write(root.join("wal/1.log"), &nonzero_content).unwrap();
             flipped.revert(root, &flips).unwrap();
-            assert!(fs::read(root.join("wal/1.log")).unwrap() == written);
+            assert!(fs::read(root.join("wal/1.log")).unwrap() == nonzero_content);
         }
         // A file that the server has removed since then.
         flipped.apply(root, &flips).unwrap();

@@ -193,7 +193,7 @@ impl Disk {
         self.state.gate.arm(points, true);
     }
 
-    /// Lets each point that is armed next be passed this many times before it freezes the disk. [`Disk::act`] ends that.
+    /// Lets the disk pass each armed point this many times before it freezes there. [`Disk::act`] resets the count.
     pub fn skip(&self, passes: u64) {
         self.state.gate.skip(passes);
     }

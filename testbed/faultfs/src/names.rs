@@ -65,9 +65,9 @@ pub enum Change {
 
 /// A name operation that is not durable.
 pub struct NameOperation {
-    /// Text for the proof of a power loss, such as `rename a -> b`.
+    /// How the operation appears in the report of a power loss, such as `rename a -> b`.
     pub description: String,
-    /// Number of the file or directory that was named, removed or truncated.
+    /// Inode number of the file or directory that was created, linked, renamed, removed or truncated.
     pub subject: u64,
     pub is_directory: bool,
     pub change: Change,
@@ -157,7 +157,7 @@ impl Journal {
         self.pending.drain(..old);
     }
 
-    /// Records a sync of a file that was last written when `written_at` was the next sequence number.
+    /// Records a sync of a file. `written_at` is the sequence number of the first name operation after its last write.
     ///
     /// ext4 commits its journal, and xfs forces its log, up to the file's last change. POSIX promises nothing about names.
     pub fn file_synced(&mut self, file: u64, written_at: u64) {
@@ -186,15 +186,15 @@ impl Journal {
     /// Empties the journal, and returns the operations that a power loss undoes, oldest first.
     pub fn lose(&mut self) -> Vec<NameOperation> {
         // A file's new length reaches the disk with its data.
-        let is_saved =
+        let is_written_back =
             |pending: &Pending| (pending.operation.change.tail()).is_some_and(Tail::is_obsolete);
         match self.filesystem {
             Filesystem::Ordered => {
-                self.commit_through_last(is_saved);
+                self.commit_through_last(is_written_back);
                 let survivors = self.random.random_range(0..=self.pending.len());
                 self.pending.drain(..survivors);
             }
-            Filesystem::Posix => self.pending.retain(|pending| !is_saved(pending)),
+            Filesystem::Posix => self.pending.retain(|pending| !is_written_back(pending)),
         }
         Vec::from_iter(self.pending.drain(..).map(|pending| pending.operation))
     }
@@ -207,12 +207,12 @@ impl Journal {
         self.pending.drain(..index.map_or(0, |index| index + 1));
     }
 
-    /// Makes the operations in one directory durable, and the earlier ones that they depend on. The rest can then be undone
-    /// in reverse order, although later operations stay.
+    /// Makes the operations in one directory durable, along with the earlier ones that they depend on. The remaining
+    /// operations can then still be undone in reverse order, even though some later ones are durable.
     fn commit_directory(&mut self, directory: u64) {
         let mut directories = HashSet::from([directory]);
         let mut entries = HashSet::new();
-        // A durable move between directories must not end in one that is lost, or in its own subtree.
+        // A durable move between directories must not target a directory that is lost, or one in its own subtree.
         let mut needs_hierarchy = false;
         let mut remaining = VecDeque::new();
         while let Some(pending) = self.pending.pop_back() {

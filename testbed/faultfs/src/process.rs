@@ -44,7 +44,7 @@ pub fn has_signal_pending(thread: u32, signals: &[i32]) -> bool {
         // FUSE reports 0 for a thread outside of this pid namespace.
         Err(error) => return thread != 0 && error.kind() == io::ErrorKind::NotFound,
     };
-    let wanted = signals
+    let signal_mask = signals
         .iter()
         .fold(0, |set, signal| set | 1 << (signal - 1));
     String::from_utf8_lossy(&status)
@@ -53,5 +53,5 @@ pub fn has_signal_pending(thread: u32, signals: &[i32]) -> bool {
             line.strip_prefix("SigPnd:")
                 .or(line.strip_prefix("ShdPnd:"))
         })
-        .any(|set| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| set & wanted != 0))
+        .any(|set| u64::from_str_radix(set.trim(), 16).is_ok_and(|set| set & signal_mask != 0))
 }

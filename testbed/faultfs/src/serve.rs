@@ -48,7 +48,8 @@ pub struct DiskState {
     /// Its lock is taken before `tree`.
     pub gate: Gate,
     pub throttle: crate::throttle::Throttle,
-    /// Whether operations pass the gate without a name. Only a benchmark sets this.
+    /// Whether crash points are ignored, so that operations are neither labeled nor counted. Only a benchmark sets
+    /// this.
     pub is_unobserved: AtomicBool,
     /// `None` if names are durable immediately. Only `writeback_delay` may be locked while this is held.
     journal: Mutex<Option<Journal>>,
@@ -79,7 +80,7 @@ struct OpenFile {
 /// The entries of a directory at the time it was opened.
 type Listing = Vec<(u64, FileType, OsString)>;
 
-fn gone() -> io::Error {
+fn not_found() -> io::Error {
     io::Error::from_raw_os_error(libc::ENOENT)
 }
 
@@ -208,15 +209,15 @@ impl DiskState {
             let content = &mut self.state(&content).unsynced;
             if !content.is_synced() {
                 let file = writable(path)?;
-                let of_file = match tear {
+                let file_bytes = match tear {
                     None => (content.undo(&file)?, 0),
                     Some(mut tear) => {
                         tear.seed ^= number;
                         content.tear(&file, tear)?
                     }
                 };
-                lost += of_file.0;
-                retained += of_file.1;
+                lost += file_bytes.0;
+                retained += file_bytes.1;
             }
         }
         Ok((lost, retained))
@@ -224,7 +225,7 @@ impl DiskState {
 
     /// Returns the current path of a file. The caller must hold `names`.
     fn locate(&self, number: u64) -> io::Result<PathBuf> {
-        let path = self.tree.lock().path(number).ok_or_else(gone)?;
+        let path = self.tree.lock().path(number).ok_or_else(not_found)?;
         // For the root itself the path ends with a slash, so that the `/proc` link is followed.
         Ok(self.root.join(path))
     }
@@ -256,19 +257,19 @@ impl DiskState {
         let found = match self.path(number).ok() {
             Some(path) => fs::symlink_metadata(path)?,
             // The file has been removed but is still open.
-            None => self.still_open(number)?.metadata()?,
+            None => self.clone_open_file(number)?.metadata()?,
         };
         attributes(number, &found)
     }
 
-    fn still_open(&self, number: u64) -> io::Result<File> {
+    fn clone_open_file(&self, number: u64) -> io::Result<File> {
         let all = self.open.lock();
         let open = all.values().find(|open| open.number == number);
-        open.ok_or_else(gone)?.file.try_clone()
+        open.ok_or_else(not_found)?.file.try_clone()
     }
 
     fn opened(&self, number: u64, file: File) -> io::Result<Arc<OpenFile>> {
-        let content = self.tree.lock().content(number).ok_or_else(gone)?;
+        let content = self.tree.lock().content(number).ok_or_else(not_found)?;
         self.state(&content).unsynced.forgive_exited(&file)?;
         Ok(Arc::new(OpenFile {
             number,
@@ -278,9 +279,9 @@ impl DiskState {
         }))
     }
 
-    fn keep<T>(&self, among: &Mutex<HashMap<u64, T>>, open: T) -> FileHandle {
+    fn register_handle<T>(&self, table: &Mutex<HashMap<u64, T>>, open: T) -> FileHandle {
         let handle = self.handles.fetch_add(1, Ordering::Relaxed);
-        among.lock().insert(handle, open);
+        table.lock().insert(handle, open);
         FileHandle(handle)
     }
 
@@ -343,20 +344,20 @@ impl DiskState {
         let (found, file) = self.make(dir, name, owner, |path| options.open(path))?;
         Ok((
             found,
-            self.keep(&self.open, self.opened(found.ino.0, file)?),
+            self.register_handle(&self.open, self.opened(found.ino.0, file)?),
         ))
     }
 
     fn open(&self, number: u64, flags: OpenFlags, caller: u32) -> io::Result<FileHandle> {
         let file = match self.path(number).ok() {
             Some(path) => options(flags).open(path)?,
-            None => self.still_open(number)?,
+            None => self.clone_open_file(number)?,
         };
         let open = self.opened(number, file)?;
         if flags.acc_mode() == OpenAccMode::O_RDONLY && open.content.lock().unsynced.has_failed() {
             *open.reader.lock() = Process::from_thread(caller);
         }
-        Ok(self.keep(&self.open, open))
+        Ok(self.register_handle(&self.open, open))
     }
 
     /// Called while a program closes a descriptor. The handle is released later.
@@ -398,7 +399,7 @@ impl DiskState {
         let open = self.handle(handle)?;
         let (file, mut state) = (&open.file, self.state(&open.content));
         if self.ignores_writes.load(Ordering::Relaxed) {
-            // After a success, the kernel would show these bytes to readers although the file lacks them.
+            // If the write succeeded, the kernel would show these bytes to readers although the file lacks them.
             if !is_writeback {
                 return Err(io::Error::from_raw_os_error(libc::EIO));
             }
@@ -410,13 +411,13 @@ impl DiskState {
             self.check_space()?;
         }
         self.record_write(open.number, &mut state, data);
-        self.note_change(&mut state);
+        self.record_change(&mut state);
         state.unsynced.before_write(file, offset, bytes)?;
         file.write_all_at(data, offset)
     }
 
     /// Records which name operations precede a change of a file's content or length.
-    fn note_change(&self, state: &mut FileState) {
+    fn record_change(&self, state: &mut FileState) {
         state.written_at = self.next_sequence.load(Ordering::Relaxed);
     }
 
@@ -488,7 +489,7 @@ impl DiskState {
             self.check_space()?;
         }
         self.record_truncation(&open, &mut state, bytes);
-        self.note_change(&mut state);
+        self.record_change(&mut state);
         state.unsynced.before_resize(file, bytes)?;
         file.set_len(bytes)
     }
@@ -504,7 +505,7 @@ impl DiskState {
         if !state.reserved.covers(offset..offset + bytes) {
             self.check_space()?;
         }
-        self.note_change(&mut state);
+        self.record_change(&mut state);
         state.unsynced.before_write(file, offset, 0)?;
         fallocate(file, mode, offset as i64, bytes as i64)?;
         state.reserved.add(offset..offset + bytes);
@@ -527,7 +528,7 @@ impl DiskState {
             let number = self.tree.lock().found(dir.0, &name, found.ino());
             entries.push((number, kind, name));
         }
-        Ok(self.keep(&self.listings, entries))
+        Ok(self.register_handle(&self.listings, entries))
     }
 
     /// Sets the mode, owner and timestamps of a file.
@@ -546,16 +547,16 @@ impl DiskState {
             fs::set_permissions(&path, Permissions::from_mode(mode & 0o7777))?;
         }
         if times.0.is_some() || times.1.is_some() {
-            let moment = |time| match time {
+            let to_system_time = |time| match time {
                 TimeOrNow::SpecificTime(time) => time,
                 TimeOrNow::Now => SystemTime::now(),
             };
             let mut set = FileTimes::new();
             if let Some(time) = times.0 {
-                set = set.set_accessed(moment(time));
+                set = set.set_accessed(to_system_time(time));
             }
             if let Some(time) = times.1 {
-                set = set.set_modified(moment(time));
+                set = set.set_modified(to_system_time(time));
             }
             File::open(&path)?.set_times(set)?;
         }

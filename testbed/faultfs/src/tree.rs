@@ -117,8 +117,8 @@ impl Tree {
 
     /// Records that the kernel has forgotten this number, and will not use it again without a new lookup.
     pub fn forgotten(&mut self, number: u64) {
-        let gone = |file: &File| file.names.is_empty();
-        if number != ROOT && self.files.get(&number).is_some_and(gone) {
+        let is_unlinked = |file: &File| file.names.is_empty();
+        if number != ROOT && self.files.get(&number).is_some_and(is_unlinked) {
             self.files.remove(&number);
         }
     }
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_its_number_wherever_it_goes() {
+    fn a_file_keeps_its_inode_number_across_renames() {
         let mut tree = Tree::new();
         let dir = tree.found(ROOT, "a".as_ref(), 100);
         let file = tree.found(dir, "log".as_ref(), 101);

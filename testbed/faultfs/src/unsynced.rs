@@ -387,7 +387,7 @@ mod tests {
     #[test]
     fn each_sector_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
         for (sector, reorders) in [(512, false), (512, true), (4096, false), (4096, true)] {
-            let (mut gaps, mut partly) = (0, 0);
+            let (mut gaps, mut partial_tears) = (0, 0);
             for seed in 0..40 {
                 let file = tempfile::tempfile().unwrap();
                 let mut old = vec![1; 10_000];
@@ -419,9 +419,9 @@ mod tests {
                     found != new
                 });
                 gaps += usize::from(!Vec::from_iter(is_lost).is_sorted());
-                partly += usize::from(lost > 0 && retained > 0);
+                partial_tears += usize::from(lost > 0 && retained > 0);
             }
-            assert!(partly > 20);
+            assert!(partial_tears > 20);
             assert_eq!(gaps > 0, reorders);
         }
     }

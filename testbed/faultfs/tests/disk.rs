@@ -45,11 +45,11 @@ fn disk(prepare: impl FnOnce(&Path)) -> Option<(TempDir, Disk)> {
 
 #[test]
 fn the_mount_behaves_like_its_backing_directory() {
-    let before = |root: &Path| {
+    let populate = |root: &Path| {
         fs::create_dir(root.join("old")).unwrap();
         fs::write(root.join("old/file"), "text").unwrap();
     };
-    let Some((dir, disk)) = disk(before) else {
+    let Some((dir, disk)) = disk(populate) else {
         return;
     };
     let root = dir.path();
@@ -97,8 +97,8 @@ fn the_mount_behaves_like_its_backing_directory() {
 
 #[test]
 fn a_power_loss_discards_only_unsynced_data() {
-    let before = |root: &Path| fs::write(root.join("old"), "as it was").unwrap();
-    let Some((dir, disk)) = disk(before) else {
+    let populate = |root: &Path| fs::write(root.join("old"), "as it was").unwrap();
+    let Some((dir, disk)) = disk(populate) else {
         return;
     };
     let root = dir.path();
@@ -145,8 +145,8 @@ fn changes_to_mapped_memory_are_lost_too() {
     if !tools::has(&["python3"]) {
         return;
     }
-    let before = |root: &Path| fs::write(root.join("mapped"), vec![b'a'; 8192]).unwrap();
-    let Some((dir, disk)) = disk(before) else {
+    let populate = |root: &Path| fs::write(root.join("mapped"), vec![b'a'; 8192]).unwrap();
+    let Some((dir, disk)) = disk(populate) else {
         return;
     };
     let script = "
@@ -171,23 +171,23 @@ os.kill(os.getpid(), 9)
 
 #[test]
 fn each_fault_affects_its_operations_until_it_is_cleared() {
-    let before = |root: &Path| fs::write(root.join("file"), "content").unwrap();
-    let Some((dir, disk)) = disk(before) else {
+    let populate = |root: &Path| fs::write(root.join("file"), "content").unwrap();
+    let Some((dir, disk)) = disk(populate) else {
         return;
     };
     let path = dir.path().join("file");
     let mut file = OpenOptions::new().append(true).open(&path).unwrap();
 
     disk.set_fault(DiskFault::Full);
-    let full = |result: std::io::Result<()>| {
+    let assert_full = |result: std::io::Result<()>| {
         assert_eq!(result.unwrap_err().kind(), ErrorKind::StorageFull);
     };
-    full(file.write_all(b"more"));
-    full(fs::write(dir.path().join("new"), ""));
-    full(fs::create_dir(dir.path().join("folder")));
+    assert_full(file.write_all(b"more"));
+    assert_full(fs::write(dir.path().join("new"), ""));
+    assert_full(fs::create_dir(dir.path().join("folder")));
     // Overwriting in place needs no space.
-    let inside = OpenOptions::new().write(true).open(&path).unwrap();
-    inside.write_all_at(b"C", 0).unwrap();
+    let overwriter = OpenOptions::new().write(true).open(&path).unwrap();
+    overwriter.write_all_at(b"C", 0).unwrap();
     assert_eq!(disk.met(), 3);
     assert_eq!(disk.probe().unwrap_err().kind(), ErrorKind::StorageFull);
 
@@ -196,18 +196,18 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
     assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(5));
     assert_eq!(disk.met(), 1);
 
-    let long = Duration::from_millis(60);
-    disk.set_fault(DiskFault::Slow(long));
+    let slowdown = Duration::from_millis(60);
+    disk.set_fault(DiskFault::Slow(slowdown));
     let start = Instant::now();
     file.sync_data().unwrap();
-    assert!(start.elapsed() >= long);
+    assert!(start.elapsed() >= slowdown);
     assert_eq!(disk.met(), 1);
 
-    assert!(disk.probe().unwrap() >= long);
+    assert!(disk.probe().unwrap() >= slowdown);
 
     disk.set_fault(DiskFault::None);
     // The failed sync has dropped these bytes.
-    inside.write_all_at(b"Contentmore", 0).unwrap();
+    overwriter.write_all_at(b"Contentmore", 0).unwrap();
     file.sync_data().unwrap();
     disk.probe().unwrap();
     disk.lose_power().unwrap();
@@ -216,17 +216,17 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
 
 #[test]
 fn flipped_bits_are_visible_immediately() {
-    let before = |root: &Path| fs::write(root.join("file"), vec![b'a'; 10_000]).unwrap();
-    let Some((dir, disk)) = disk(before) else {
+    let populate = |root: &Path| fs::write(root.join("file"), vec![b'a'; 10_000]).unwrap();
+    let Some((dir, disk)) = disk(populate) else {
         return;
     };
     let read = || fs::read(dir.path().join("file")).unwrap();
-    let wrong = || read().iter().filter(|byte| **byte != b'a').count();
-    assert_eq!(wrong(), 0);
+    let corrupt_bytes = || read().iter().filter(|byte| **byte != b'a').count();
+    assert_eq!(corrupt_bytes(), 0);
     let flips = disk.corrupt(1, 2).unwrap();
-    assert_eq!((flips.len(), wrong()), (2, 2));
+    assert_eq!((flips.len(), corrupt_bytes()), (2, 2));
     disk.repair(&flips).unwrap();
-    assert_eq!(wrong(), 0);
+    assert_eq!(corrupt_bytes(), 0);
 }
 
 #[test]
@@ -234,8 +234,8 @@ fn a_request_to_a_hung_disk_resumes_when_the_fault_is_cleared() {
     let Some((_dir, disk)) = disk(|_| ()) else {
         return;
     };
-    let long = Duration::from_secs(120);
-    disk.set_fault(DiskFault::Slow(long));
+    let slowdown = Duration::from_secs(120);
+    disk.set_fault(DiskFault::Slow(slowdown));
     std::thread::scope(|scope| {
         let probe = scope.spawn(|| disk.probe());
         while disk.met() == 0 && !probe.is_finished() {
@@ -243,7 +243,7 @@ fn a_request_to_a_hung_disk_resumes_when_the_fault_is_cleared() {
         }
         assert!(!probe.is_finished());
         disk.set_fault(DiskFault::None);
-        assert!(probe.join().unwrap().unwrap() < long);
+        assert!(probe.join().unwrap().unwrap() < slowdown);
     });
 }
 
@@ -366,7 +366,7 @@ fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
     log.write_all(b"old").unwrap();
     std::thread::sleep(delay);
     log.write_all(b" young").unwrap();
-    // Keeps the second write young, however slowly this test runs.
+    // Prevent writeback of the second write, however slowly this test runs.
     disk.set_writeback_delay(Duration::MAX);
     disk.lose_power().unwrap();
     assert_eq!(fs::read(path("log")).unwrap(), b"old");
@@ -380,8 +380,8 @@ fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
 
 #[test]
 fn a_file_that_the_server_keeps_mapped_is_not_part_of_the_setup() {
-    let before = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
-    let Some((dir, disk)) = disk(before).filter(|_| tools::has(&["python3"])) else {
+    let populate = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
+    let Some((dir, disk)) = disk(populate).filter(|_| tools::has(&["python3"])) else {
         return;
     };
     let script = "

@@ -43,9 +43,9 @@ impl Maps {
 
     fn enter_as_user(&self, namespaces: CloneFlags) -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWUSER | namespaces)?;
-        put(c"/proc/self/setgroups", "deny")?;
-        put(c"/proc/self/uid_map", &self.uid)?;
-        put(c"/proc/self/gid_map", &self.gid)
+        write_file(c"/proc/self/setgroups", "deny")?;
+        write_file(c"/proc/self/uid_map", &self.uid)?;
+        write_file(c"/proc/self/gid_map", &self.gid)
     }
 }
 
@@ -134,7 +134,7 @@ fn netlink_request(request: &[u8]) -> nix::Result<()> {
     }
 }
 
-fn put(path: &CStr, text: &str) -> nix::Result<()> {
+fn write_file(path: &CStr, text: &str) -> nix::Result<()> {
     let file = open(path, OFlag::O_WRONLY | OFlag::O_CLOEXEC, Mode::empty())?;
     write(&file, text.as_bytes()).map(drop)
 }

@@ -71,28 +71,28 @@ pub fn examine() -> Vec<Capability> {
 }
 
 /// Chooses an environment. An error names what the requested one is missing and how to get it.
-pub fn choose(wanted: EnvironmentKind) -> Result<Choice> {
+pub fn choose(requested: EnvironmentKind) -> Result<Choice> {
     // This machine's capabilities matter only if the nodes run on it.
-    if netns::is_inside() || wanted.is_remote() {
-        return decide(wanted, &[]);
+    if netns::is_inside() || requested.is_remote() {
+        return decide(requested, &[]);
     }
-    decide(wanted, &examine())
+    decide(requested, &examine())
 }
 
 /// Chooses an environment from test results. A capability that is not listed counts as working.
-fn decide(wanted: EnvironmentKind, found: &[Capability]) -> Result<Choice> {
-    let Some(known) = wanted.description() else {
-        return choose_automatically(found);
+fn decide(requested: EnvironmentKind, capabilities: &[Capability]) -> Result<Choice> {
+    let Some(candidate) = requested.description() else {
+        return choose_automatically(capabilities);
     };
-    if known.elsewhere && cfg!(not(feature = "ssh")) {
-        let name = known.name;
+    if candidate.elsewhere && cfg!(not(feature = "ssh")) {
+        let name = candidate.name;
         return Err(Error::Unsupported(format!(
             "this program was built without {name}: leave out --no-default-features, or add --features ssh"
         )));
     }
-    match missing_for(known, found) {
+    match missing_for(candidate, capabilities) {
         None => Ok(Choice {
-            name: known.name.to_owned(),
+            name: candidate.name.to_owned(),
             why: "requested".into(),
         }),
         Some(missing) => Err(Error::Unsupported(missing.to_string())),
@@ -100,12 +100,12 @@ fn decide(wanted: EnvironmentKind, found: &[Capability]) -> Result<Choice> {
 }
 
 /// Chooses the first local environment that works, and explains why the preferred one does not.
-fn choose_automatically(found: &[Capability]) -> Result<Choice> {
+fn choose_automatically(capabilities: &[Capability]) -> Result<Choice> {
     let mut why = "it is the preferred environment, and it works here".to_owned();
     let mut last = None;
-    for known in environments::ALL.iter().filter(|known| !known.elsewhere) {
-        let name = known.name;
-        match missing_for(known, found) {
+    for candidate in environments::ALL.iter().filter(|candidate| !candidate.elsewhere) {
+        let name = candidate.name;
+        match missing_for(candidate, capabilities) {
             None => {
                 let name = name.to_owned();
                 return Ok(Choice { name, why });
@@ -121,10 +121,10 @@ fn choose_automatically(found: &[Capability]) -> Result<Choice> {
     ))
 }
 
-fn missing_for<'a>(known: &Description, found: &'a [Capability]) -> Option<&'a Capability> {
-    found
+fn missing_for<'a>(candidate: &Description, capabilities: &'a [Capability]) -> Option<&'a Capability> {
+    capabilities
         .iter()
-        .find(|found| found.status == Status::Missing && known.needs.contains(&found.ability))
+        .find(|capabilities| capabilities.status == Status::Missing && candidate.needs.contains(&capabilities.ability))
 }
 
 fn root() -> Capability {
@@ -255,14 +255,14 @@ mod tests {
 
     #[test]
     fn user_namespaces_alone_are_not_needed_by_root() {
-        let found = [missing(Ability::UserNamespaces)];
-        assert_eq!(decide(EnvironmentKind::Auto, &found).unwrap().name, "netns");
+        let capabilities = [missing(Ability::UserNamespaces)];
+        assert_eq!(decide(EnvironmentKind::Auto, &capabilities).unwrap().name, "netns");
     }
 
     #[test]
-    fn a_wanted_environment_that_does_not_work_is_refused_with_the_remedy() {
-        let found = [missing(Ability::PacketSockets)];
-        let error = decide(EnvironmentKind::Netns, &found)
+    fn a_requested_environment_that_does_not_work_is_refused_with_the_remedy() {
+        let capabilities = [missing(Ability::PacketSockets)];
+        let error = decide(EnvironmentKind::Netns, &capabilities)
             .unwrap_err()
             .to_string();
         assert!(
@@ -270,7 +270,7 @@ mod tests {
             "{error}"
         );
         assert_eq!(
-            decide(EnvironmentKind::Loopback, &found).unwrap().name,
+            decide(EnvironmentKind::Loopback, &capabilities).unwrap().name,
             "loopback"
         );
     }
@@ -282,10 +282,10 @@ mod tests {
                 .map(|kind| std::fs::read_link(format!("/proc/thread-self/ns/{kind}")).unwrap())
         };
         let before = namespaces();
-        let found = examine();
+        let capabilities = examine();
         assert_eq!(namespaces(), before);
-        assert_eq!(found.len(), 8);
-        for capability in found {
+        assert_eq!(capabilities.len(), 8);
+        for capability in capabilities {
             println!("{capability}");
         }
     }

@@ -40,19 +40,19 @@ impl Link {
         *self.open.borrow()
     }
 
-    /// Runs `forward` unless the link is cut, and counts a chunk if `whole` confirms that it was written completely.
-    /// `forward` must not block, because a cut waits for it.
+    /// Runs `forward` unless the link is cut, and counts a chunk if `is_complete` confirms that it was written
+    /// completely. `forward` must not block, because a cut waits for it.
     pub fn pass<T>(
         &self,
         forward: impl FnOnce() -> T,
-        whole: impl FnOnce(&T) -> bool,
+        is_complete: impl FnOnce(&T) -> bool,
     ) -> Option<T> {
         let open = self.open.borrow();
         open.then(|| {
             // Count first, so that an observer who sees the bytes arrive also sees them counted.
             self.passed.fetch_add(1, Ordering::Relaxed);
             let outcome = forward();
-            if !whole(&outcome) {
+            if !is_complete(&outcome) {
                 self.passed.fetch_sub(1, Ordering::Relaxed);
             }
             outcome

@@ -191,9 +191,9 @@ impl Fabric {
     async fn connect_probes(&mut self) -> Result<()> {
         let mut ports = HashMap::new();
         for endpoint in self.endpoints.all() {
-            let own = self.block.node(endpoint);
-            let failed = Error::io(format!("listen for probes on {own}"));
-            let (listener, sink) = proxy::listen((own, 0).into()).map_err(failed)?;
+            let endpoint_ip = self.block.node(endpoint);
+            let failed = Error::io(format!("listen for probes on {endpoint_ip}"));
+            let (listener, sink) = proxy::listen((endpoint_ip, 0).into()).map_err(failed)?;
             self.run(probe::sink(listener, self.tokens.clone()));
             ports.insert(endpoint, sink.port());
         }
@@ -232,9 +232,9 @@ impl Fabric {
         if let Some(address) = routes.get(&key) {
             return Ok(*address);
         }
-        let wanted = SocketAddr::new(self.block.address(from.octet(), to.octet()), port);
+        let preferred_address = SocketAddr::new(self.block.address(from.octet(), to.octet()), port);
         let (listener, address) =
-            proxy::listen(wanted).map_err(Error::io(format!("listen on {wanted}")))?;
+            proxy::listen(preferred_address).map_err(Error::io(format!("listen on {preferred_address}")))?;
         let route = proxy::Route {
             listen: address,
             target: SocketAddr::new(self.block.node(to), port),

@@ -40,7 +40,7 @@ pub(super) struct Route {
 }
 
 /// How a connection ended: normally, or because the target is not listening.
-enum Dial {
+enum ConnectionEnd {
     Ended,
     Refused,
 }
@@ -67,7 +67,7 @@ pub(super) async fn serve(route: Arc<Route>, listener: std::net::TcpListener) ->
 }
 
 /// Accepts connections until the target refuses one, and then stops listening.
-async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut JoinSet<Dial>) {
+async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut JoinSet<ConnectionEnd>) {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -77,8 +77,8 @@ async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut Joi
                 // File descriptors have run out, or the client has already disconnected. Retry after a pause.
                 Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
             },
-            Some(ended) = connections.join_next() => {
-                if matches!(ended, Ok(Dial::Refused)) {
+            Some(outcome) = connections.join_next() => {
+                if matches!(outcome, Ok(ConnectionEnd::Refused)) {
                     return;
                 }
             }
@@ -87,7 +87,7 @@ async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut Joi
 }
 
 /// Returns when the target accepts connections again, or when a cut hides whether it does.
-async fn await_target(route: &Route, connections: &mut JoinSet<Dial>) {
+async fn await_target(route: &Route, connections: &mut JoinSet<ConnectionEnd>) {
     loop {
         if !route.forth.is_open() || !route.back.is_open() || dial(route).await.is_ok() {
             return;
@@ -149,7 +149,7 @@ async fn dial(route: &Route) -> io::Result<TcpStream> {
 }
 
 fn is_shortage(error: &io::Error) -> bool {
-    let lacking = [
+    let shortage_errors = [
         Errno::EADDRNOTAVAIL,
         Errno::EADDRINUSE,
         Errno::EMFILE,
@@ -158,11 +158,11 @@ fn is_shortage(error: &io::Error) -> bool {
         Errno::ENOMEM,
     ];
     let errno = error.raw_os_error().map(Errno::from_raw);
-    errno.is_some_and(|errno| lacking.contains(&errno))
+    errno.is_some_and(|errno| shortage_errors.contains(&errno))
 }
 
 /// Connects to the target, and forwards one connection until it ends.
-async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
+async fn connection(route: Arc<Route>, mut client: TcpStream) -> ConnectionEnd {
     // The opening handshake needs both directions.
     while !route.forth.is_open() || !route.back.is_open() {
         route.forth.opened().await;
@@ -173,9 +173,9 @@ async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
         Err(error) => {
             reset(&client);
             return if is_shortage(&error) {
-                Dial::Ended
+                ConnectionEnd::Ended
             } else {
-                Dial::Refused
+                ConnectionEnd::Refused
             };
         }
     };
@@ -183,15 +183,15 @@ async fn connection(route: Arc<Route>, mut client: TcpStream) -> Dial {
     let _ = server.set_nodelay(true);
     let (from_client, to_client) = client.split();
     let (from_server, to_server) = server.split();
-    let ended = tokio::try_join!(
+    let outcome = tokio::try_join!(
         stream(from_client, to_server, &route.forth),
         stream(from_server, to_client, &route.back),
     );
-    if ended.is_err() {
+    if outcome.is_err() {
         reset(&client);
         reset(&server);
     }
-    Dial::Ended
+    ConnectionEnd::Ended
 }
 
 /// Forwards one direction until the stream ends. An error represents a reset that has passed the link.
@@ -227,9 +227,9 @@ async fn write(to: &WriteHalf<'_>, mut chunk: &[u8], link: &Link) -> io::Result<
             return Err(io::ErrorKind::TimedOut.into());
         }
         to.writable().await?;
-        let whole =
+        let is_complete =
             |written: &io::Result<usize>| matches!(written, Ok(length) if *length == chunk.len());
-        match link.pass(|| to.try_write(chunk), whole) {
+        match link.pass(|| to.try_write(chunk), is_complete) {
             None => {}
             Some(Ok(length)) => chunk = &chunk[length..],
             Some(Err(error)) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -263,14 +263,14 @@ mod tests {
         let stream = socket.connect(target.local_addr().unwrap()).await.unwrap();
         let address = stream.local_addr().unwrap();
         assert!(address.ip() == source && address.port() != 0, "{address}");
-        let (_, seen) = target.accept().await.unwrap();
-        assert_eq!(seen, address);
+        let (_, peer_address) = target.accept().await.unwrap();
+        assert_eq!(peer_address, address);
     }
 
     #[test]
     fn a_local_shortage_is_not_a_refusal() {
-        let of = |errno: Errno| is_shortage(&errno.into());
-        assert!(of(Errno::EADDRNOTAVAIL) && of(Errno::EMFILE));
-        assert!(!of(Errno::ECONNREFUSED) && !of(Errno::ECONNRESET));
+        let is_shortage_errno = |errno: Errno| is_shortage(&errno.into());
+        assert!(is_shortage_errno(Errno::EADDRNOTAVAIL) && is_shortage_errno(Errno::EMFILE));
+        assert!(!is_shortage_errno(Errno::ECONNREFUSED) && !is_shortage_errno(Errno::ECONNRESET));
     }
 }

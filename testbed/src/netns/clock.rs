@@ -62,9 +62,9 @@ pub(super) fn check(process: &Process) -> Result<()> {
     let dir = PathBuf::from(format!("/proc/{}", process.pid));
     let maps = fs::read_to_string(dir.join("maps")).unwrap_or_default();
     // A process that has just exited has no mappings.
-    let lacks = !maps.is_empty() && !maps.contains("libfaketime");
+    let lacks_libfaketime = !maps.is_empty() && !maps.contains("libfaketime");
     let why = incompatibility(&fs::read_link(dir.join("exe")).unwrap_or_default())
-        .or(lacks.then(|| "its server has not loaded libfaketime".into()));
+        .or(lacks_libfaketime.then(|| "its server has not loaded libfaketime".into()));
     why.map_or(Ok(()), |why| {
         Err(Error::Unsupported(format!("{}: {why}", process.node)))
     })
@@ -127,15 +127,15 @@ impl Clock {
             .kill_on_drop(true);
         let before = now();
         let printed = date.output().await.map_err(Error::io("run date"))?;
-        let half = (now() - before) / 2;
+        let half_round_trip = (now() - before) / 2;
         let printed = String::from_utf8_lossy(&printed.stdout);
         let read: i64 = printed
             .trim()
             .parse()
             .map_err(|_| Error::Failed(format!("cannot parse the output of date: {printed:?}")))?;
         Ok(ClockOffset {
-            offset_ns: read - before - half,
-            uncertainty_ns: half.unsigned_abs(),
+            offset_ns: read - before - half_round_trip,
+            uncertainty_ns: half_round_trip.unsigned_abs(),
         })
     }
 }

@@ -82,12 +82,12 @@ fn outer() -> Result<Entered> {
     }
     unshare_all()?;
     let signals = block_signals()?;
-    let (lifeline, held) = pipe2(nix::fcntl::OFlag::O_CLOEXEC)
+    let (lifeline, lifeline_writer) = pipe2(nix::fcntl::OFlag::O_CLOEXEC)
         .map_err(Error::system("make a pipe to the process inside"))?;
     let mut command = reexec(STAGE_INIT)?;
     // A separate process group makes the terminal signal only this process, which forwards each signal once.
     command.process_group(0);
-    tether::bind(&mut command, lifeline, &held);
+    tether::bind(&mut command, lifeline, &lifeline_writer);
     let init = command
         .spawn()
         .map_err(Error::io("start the process inside the namespaces"))?;
@@ -144,9 +144,9 @@ fn prepare_mounts() -> Result<()> {
 
 /// Returns a command that re-executes this program with the same arguments in another stage.
 fn reexec(stage: &str) -> Result<Command> {
-    let own = std::env::current_exe().map_err(Error::io("find the path of this program"))?;
+    let executable = std::env::current_exe().map_err(Error::io("find the path of this program"))?;
     let mut args = std::env::args_os();
-    let mut command = Command::new(own);
+    let mut command = Command::new(executable);
     if let Some(name) = args.next() {
         command.arg0(name);
     }

@@ -20,7 +20,7 @@ pub(super) struct Link {
     jitter_ns: AtomicU64,
     passed: AtomicU64,
     bytes: AtomicU64,
-    stopped: AtomicU64,
+    dropped_while_cut: AtomicU64,
     lost: AtomicU64,
     doubled: AtomicU64,
 }
@@ -81,7 +81,7 @@ impl Link {
     pub fn counters(&self) -> LinkCounters {
         LinkCounters {
             passed: self.passed.load(Relaxed),
-            cut: self.stopped.load(Relaxed),
+            cut: self.dropped_while_cut.load(Relaxed),
             lost: self.lost.load(Relaxed),
             doubled: self.doubled.load(Relaxed),
         }
@@ -101,11 +101,11 @@ impl Link {
         if jitter_ns > 0 {
             delay_ns = delay_ns.saturating_add(rng.random_range(0..jitter_ns));
         }
-        let twice = self.duplicate.hit(rng);
-        self.doubled.fetch_add(u64::from(twice), Relaxed);
+        let is_duplicated = self.duplicate.hit(rng);
+        self.doubled.fetch_add(u64::from(is_duplicated), Relaxed);
         PacketAction::Pass {
             delay: Duration::from_nanos(delay_ns),
-            copies: 1 + u8::from(twice),
+            copies: 1 + u8::from(is_duplicated),
         }
     }
 
@@ -114,7 +114,7 @@ impl Link {
     pub fn stops(&self) -> bool {
         let cut = self.cut.load(Relaxed);
         if cut {
-            self.stopped.fetch_add(1, Relaxed);
+            self.dropped_while_cut.fetch_add(1, Relaxed);
         }
         cut
     }
@@ -132,7 +132,7 @@ impl Link {
         self.passed.fetch_add(1, Relaxed);
     }
 
-    /// Recounts a packet as lost that was counted as passed, but that the kernel had no buffer space for.
+    /// Reclassifies a passed packet as lost, because the kernel had no buffer space for it.
     pub fn count_refused(&self) {
         self.passed.fetch_sub(1, Relaxed);
         self.count_overrun();
@@ -146,14 +146,14 @@ impl Link {
 
 impl Probability {
     fn set(&self, probability: f64) {
-        let share = probability.clamp(0.0, 1.0) * f64::from(u32::MAX);
-        self.0.store(share as u32, Relaxed);
+        let threshold = probability.clamp(0.0, 1.0) * f64::from(u32::MAX);
+        self.0.store(threshold as u32, Relaxed);
     }
 
     fn hit(&self, rng: &mut Pcg64) -> bool {
         match self.0.load(Relaxed) {
             0 => false,
-            share => rng.random_ratio(share, u32::MAX),
+            threshold => rng.random_ratio(threshold, u32::MAX),
         }
     }
 }
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenth_of_loss_loses_about_a_tenth() {
+    fn ten_percent_loss_drops_about_ten_percent_of_packets() {
         let quality = LinkQuality {
             loss: 0.1,
             ..LinkQuality::default()
@@ -204,12 +204,12 @@ mod tests {
         let (link, _) = actions(quality, 100_000);
         let lost = link.counters().lost;
         assert!((9_000..11_000).contains(&lost), "{lost} of 100000 lost");
-        let everything = LinkQuality {
+        let total_loss = LinkQuality {
             loss: 1.0,
             ..LinkQuality::default()
         };
         assert!(
-            actions(everything, 100)
+            actions(total_loss, 100)
                 .1
                 .iter()
                 .all(|action| *action == PacketAction::Drop)

@@ -26,13 +26,13 @@ pub(super) struct Namespaces {
 impl Namespaces {
     /// Creates namespaces for the nodes and the switch. The controller uses the caller's.
     pub fn new(endpoints: &Endpoints) -> Result<Self> {
-        let mut namespaces = vec![own()?];
+        let mut namespaces = vec![current_namespace()?];
         for _ in endpoints.nodes() {
-            namespaces.push(fresh()?);
+            namespaces.push(create_namespace()?);
         }
         Ok(Self {
             endpoints: namespaces,
-            switch: fresh()?,
+            switch: create_namespace()?,
         })
     }
 
@@ -47,15 +47,15 @@ impl Namespaces {
     /// Connects every endpoint to the switch. Returns the interface indexes on the switch's side.
     pub fn connect(&self, endpoints: &Endpoints) -> Result<Vec<u32>> {
         self.disconnect_controller()?;
-        let cables = inside(&self.switch, || {
-            netlink(|handle| self.cables(endpoints, handle))
+        let veth_pairs = inside(&self.switch, || {
+            netlink(|handle| self.veth_pairs(endpoints, handle))
         })?;
         for endpoint in endpoints.all() {
             inside(self.for_endpoint(endpoint), || {
                 netlink(|handle| configure(endpoints, endpoint, handle))
             })?;
         }
-        Ok(cables)
+        Ok(veth_pairs)
     }
 
     /// Removes the controller's interface. The kernel removes the others with their namespaces.
@@ -67,36 +67,36 @@ impl Namespaces {
                     .del(index)
                     .execute()
                     .await
-                    .map_err(refused("remove the controller's interface")),
+                    .map_err(netlink_error("remove the controller's interface")),
                 None => Ok(()),
             })
         })
     }
 
-    async fn cables(&self, endpoints: &Endpoints, handle: Handle) -> Result<Vec<u32>> {
+    async fn veth_pairs(&self, endpoints: &Endpoints, handle: Handle) -> Result<Vec<u32>> {
         let mut indices = Vec::new();
         for endpoint in endpoints.all() {
-            let side = format!("to-{}", endpoints.name(endpoint));
+            let switch_interface = format!("to-{}", endpoints.name(endpoint));
             // Interface names hold at most 15 bytes.
-            let side = side.get(..15).unwrap_or(&side).to_owned();
-            let far = LinkMessageBuilder::<LinkUnspec>::new()
+            let switch_interface = switch_interface.get(..15).unwrap_or(&switch_interface).to_owned();
+            let peer_end = LinkMessageBuilder::<LinkUnspec>::new()
                 .name(INTERFACE)
                 .address(address::mac(endpoint).to_vec())
                 .setns_by_fd(self.for_endpoint(endpoint).as_raw_fd())
                 .build();
-            let cable = LinkVeth::new(&side, INTERFACE)
-                .set_info_data(InfoData::Veth(InfoVeth::Peer(far)))
+            let veth = LinkVeth::new(&switch_interface, INTERFACE)
+                .set_info_data(InfoData::Veth(InfoVeth::Peer(peer_end)))
                 .promiscuous(true)
                 .up()
                 .build();
             let what = format!("create the link of {}", endpoints.name(endpoint));
             handle
                 .link()
-                .add(cable)
+                .add(veth)
                 .execute()
                 .await
-                .map_err(refused(what.clone()))?;
-            let index = index(&handle, &side).await?;
+                .map_err(netlink_error(what.clone()))?;
+            let index = index(&handle, &switch_interface).await?;
             indices.push(
                 index.ok_or_else(|| Error::Failed(format!("{what}: the interface is missing")))?,
             );
@@ -115,7 +115,7 @@ async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) ->
             .set(up)
             .execute()
             .await
-            .map_err(refused(format!("{name}: bring {interface} up")))?;
+            .map_err(netlink_error(format!("{name}: bring {interface} up")))?;
     }
     let index = index(&handle, INTERFACE)
         .await?
@@ -125,7 +125,7 @@ async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) ->
         .add(index, address::ip(endpoint), address::PREFIX_LENGTH)
         .execute()
         .await
-        .map_err(refused(format!("{name}: set the address")))?;
+        .map_err(netlink_error(format!("{name}: set the address")))?;
     for other in endpoints.all().filter(|other| *other != endpoint) {
         let ip: IpAddr = address::ip(other);
         handle
@@ -136,7 +136,7 @@ async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) ->
             .replace()
             .execute()
             .await
-            .map_err(refused(format!("{name}: set the neighbour {ip}")))?;
+            .map_err(netlink_error(format!("{name}: set the neighbour {ip}")))?;
     }
     Ok(())
 }
@@ -144,11 +144,11 @@ async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) ->
 async fn index(handle: &Handle, interface: &str) -> Result<Option<u32>> {
     // List all interfaces, because the error for a missing one cannot be distinguished from other errors.
     let mut links = handle.link().get().execute();
-    while let Some(link) = links.try_next().await.map_err(refused("list interfaces"))? {
-        let named = link.attributes.iter().any(|attribute| {
+    while let Some(link) = links.try_next().await.map_err(netlink_error("list interfaces"))? {
+        let has_name = link.attributes.iter().any(|attribute| {
             matches!(attribute, rtnetlink::packet_route::link::LinkAttribute::IfName(name) if name == interface)
         });
-        if named {
+        if has_name {
             return Ok(Some(link.header.index));
         }
     }
@@ -168,7 +168,7 @@ pub(super) fn inside<T: Send>(
 }
 
 /// Creates a network namespace with IPv6 disabled, because IPv6 sends packets on its own.
-fn fresh() -> Result<OwnedFd> {
+fn create_namespace() -> Result<OwnedFd> {
     on_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET).map_err(Error::system("create a network namespace"))?;
         for scope in ["all", "default"] {
@@ -180,11 +180,11 @@ fn fresh() -> Result<OwnedFd> {
                 _ => {}
             }
         }
-        own()
+        current_namespace()
     })
 }
 
-fn own() -> Result<OwnedFd> {
+fn current_namespace() -> Result<OwnedFd> {
     let path = "/proc/thread-self/ns/net";
     let file = File::open(path).map_err(Error::io(path))?;
     Ok(file.into())
@@ -217,7 +217,7 @@ fn netlink<T>(work: impl AsyncFnOnce(Handle) -> Result<T>) -> Result<T> {
     })
 }
 
-fn refused(what: impl Into<String>) -> impl FnOnce(rtnetlink::Error) -> Error {
+fn netlink_error(what: impl Into<String>) -> impl FnOnce(rtnetlink::Error) -> Error {
     let what = what.into();
     move |error| Error::Failed(format!("{what}: {error}"))
 }

@@ -162,11 +162,11 @@ fn hosts_file(endpoints: &Endpoints, node_dir: &Path) -> Result<Option<CString>>
         text += &format!("{} {}\n", address::ip(endpoint), endpoints.name(endpoint));
     }
     let path = node_dir.join("hosts");
-    let shown = path.display().to_string();
-    std::fs::write(&path, text).map_err(Error::io(shown.clone()))?;
+    let path_text = path.display().to_string();
+    std::fs::write(&path, text).map_err(Error::io(path_text.clone()))?;
     CString::new(path.as_os_str().as_bytes())
         .map(Some)
-        .map_err(|_| Error::Failed(format!("{shown}: a path cannot contain a NUL byte")))
+        .map_err(|_| Error::Failed(format!("{path_text}: a path cannot contain a NUL byte")))
 }
 
 /// Mounts a disk over the directory, unless the slot already has one.
@@ -214,14 +214,14 @@ impl Environment for Netns {
     }
 
     async fn teardown(&self) -> Result<()> {
-        let ended = self.spawner.kill_all(TEARDOWN_TIMEOUT).await;
+        let kill_result = self.spawner.kill_all(TEARDOWN_TIMEOUT).await;
         let disks: Vec<_> = self.disks.iter().map(|disk| lock(disk).take()).collect();
         // Unmounting blocks.
         let unmounted = tokio::task::spawn_blocking(move || drop(disks)).await;
         unmounted.map_err(|error| Error::Failed(format!("unmount the disks: {error}")))?;
         self.fabric.switch.stop();
         self.namespaces.disconnect_controller()?;
-        ended
+        kill_result
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) const HEADER: usize = 10;
 
 /// Opens a non-blocking socket in the calling thread's network namespace. It ignores the interface's outgoing packets.
 pub(crate) fn open(interface: u32, buffer_bytes: usize) -> io::Result<OwnedFd> {
-    let everything = (libc::ETH_P_ALL as u16).to_be();
+    let all_protocols = (libc::ETH_P_ALL as u16).to_be();
     let kind = libc::SOCK_RAW | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
     // SAFETY: socket(2) takes no pointers. Protocol 0 receives nothing until bind names one.
     let fd = Errno::result(unsafe { libc::socket(libc::AF_PACKET, kind, 0) })?;
@@ -33,7 +33,7 @@ pub(crate) fn open(interface: u32, buffer_bytes: usize) -> io::Result<OwnedFd> {
     // SAFETY: all bytes zero is a valid `sockaddr_ll`, a struct of integers.
     let mut address: libc::sockaddr_ll = unsafe { std::mem::zeroed() };
     address.sll_family = libc::AF_PACKET as u16;
-    address.sll_protocol = everything;
+    address.sll_protocol = all_protocols;
     address.sll_ifindex = libc::c_int::try_from(interface).map_err(io::Error::other)?;
     // SAFETY: the pointer is to a live `sockaddr_ll` and the length is its own; bind only reads it.
     Errno::result(unsafe {

@@ -27,7 +27,7 @@ impl Probes {
     /// Opens a socket in every endpoint's namespace. Must be called within a tokio runtime.
     pub fn open(endpoints: &Endpoints, namespaces: &Namespaces) -> Result<Self> {
         let sockets = endpoints.all().map(|endpoint| {
-            let address = socket_of(endpoint);
+            let address = probe_address(endpoint);
             let socket = inside(namespaces.for_endpoint(endpoint), || {
                 let failed = Error::io(format!("open the probe socket {address}"));
                 UdpSocket::bind(address).map_err(failed)
@@ -47,12 +47,12 @@ impl Probes {
         let (source, target) = (&self.sockets[from.index()], &self.sockets[to.index()]);
         let deadline = Instant::now() + limit;
         loop {
-            let address = Some(socket_of(to));
+            let address = Some(probe_address(to));
             source.send(self.endpoints.name(to), address, token).await?;
-            let left = deadline.saturating_duration_since(Instant::now());
+            let remaining = deadline.saturating_duration_since(Instant::now());
             if target
                 .arrival(token)
-                .within(left.min(RESEND_INTERVAL))
+                .within(remaining.min(RESEND_INTERVAL))
                 .await
             {
                 return Ok(true);
@@ -64,6 +64,6 @@ impl Probes {
     }
 }
 
-fn socket_of(endpoint: Endpoint) -> SocketAddr {
+fn probe_address(endpoint: Endpoint) -> SocketAddr {
     SocketAddr::new(address::ip(endpoint), PORT)
 }

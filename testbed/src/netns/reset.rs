@@ -4,7 +4,7 @@ use super::packet::HEADER;
 
 const ETHERNET_BYTES: usize = 14;
 /// Length of an IPv4 header and of a TCP header without options.
-const BASIC_BYTES: usize = 20;
+const MIN_HEADER_BYTES: usize = 20;
 const PROTOCOL_TCP: u8 = 6;
 const RST: u8 = 0x04;
 const ACK: u8 = 0x10;
@@ -13,10 +13,10 @@ const ACK: u8 = 0x10;
 /// an established TCP connection. Both frames begin with the packet socket's header.
 pub(super) fn reply_to(frame: &[u8]) -> Option<Vec<u8>> {
     let (ethernet, packet) = frame.get(HEADER..)?.split_at_checked(ETHERNET_BYTES)?;
-    let ip = packet.get(..BASIC_BYTES)?;
+    let ip = packet.get(..MIN_HEADER_BYTES)?;
     let tcp = packet
         .get(usize::from(ip[0] & 0x0f) * 4..)?
-        .get(..BASIC_BYTES)?;
+        .get(..MIN_HEADER_BYTES)?;
     if ip[9] != PROTOCOL_TCP || tcp[13] & (ACK | RST) != ACK {
         return None;
     }
@@ -31,7 +31,7 @@ pub(super) fn reply_to(frame: &[u8]) -> Option<Vec<u8>> {
     // The ports are swapped. The sender accepts only the sequence number that it has just acknowledged.
     let fields = [0, 0, 0, 0, 0x50, RST, 0, 0, 0, 0, 0, 0];
     let mut reply_tcp = [&tcp[2..4], &tcp[..2], &tcp[8..12], &fields].concat();
-    let pseudo_header = [&addresses[..], &[0, PROTOCOL_TCP, 0, BASIC_BYTES as u8]].concat();
+    let pseudo_header = [&addresses[..], &[0, PROTOCOL_TCP, 0, MIN_HEADER_BYTES as u8]].concat();
     let sum = checksum(&[&pseudo_header[..], &reply_tcp].concat());
     reply_tcp[16..18].copy_from_slice(&sum);
 

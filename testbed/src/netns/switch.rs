@@ -105,12 +105,12 @@ struct Forwarding<'a> {
 #[derive(Default)]
 struct Delayed {
     /// Ordered by due time, then by arrival.
-    queue: BTreeMap<(Instant, u64), Waiting>,
+    queue: BTreeMap<(Instant, u64), DelayedPacket>,
     bytes: usize,
     order: u64,
 }
 
-struct Waiting {
+struct DelayedPacket {
     from: usize,
     to: usize,
     frame: Vec<u8>,
@@ -126,7 +126,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
         held: BTreeMap::new(),
     };
     let mut buffer = vec![0; MAX_FRAME_BYTES];
-    let mut watched: Vec<PollFd> = ports
+    let mut poll_fds: Vec<PollFd> = ports
         .iter()
         .map(|port| port.socket.as_fd())
         .chain([stopped.as_fd()])
@@ -139,7 +139,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
             .chain(forwarding.delayed.next())
             .min()
             .map(TimeSpec::from_duration);
-        match ppoll(&mut watched, timeout, None) {
+        match ppoll(&mut poll_fds, timeout, None) {
             Ok(_) => {}
             Err(Errno::EINTR) => continue,
             Err(errno) => {
@@ -148,7 +148,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
             }
         }
         let ready = |fd: &PollFd| fd.any().unwrap_or(true);
-        let (stopped, sockets) = watched
+        let (stopped, sockets) = poll_fds
             .split_last()
             .expect("the poll set contains at least `stopped`");
         if ready(stopped) {
@@ -253,9 +253,9 @@ impl<'a> Forwarding<'a> {
             false
         });
         self.held = held;
-        while let Some(waiting) = self.delayed.take_due(Instant::now()) {
-            if !self.link(waiting.from, waiting.to).stops() {
-                self.send(waiting.from, waiting.to, &waiting.frame);
+        while let Some(delayed_packet) = self.delayed.take_due(Instant::now()) {
+            if !self.link(delayed_packet.from, delayed_packet.to).stops() {
+                self.send(delayed_packet.from, delayed_packet.to, &delayed_packet.frame);
             }
         }
     }
@@ -292,8 +292,8 @@ impl Delayed {
         }
         self.bytes += frame.len();
         self.order += 1;
-        let (turn, frame) = ((Instant::now() + delay, self.order), frame.to_vec());
-        self.queue.insert(turn, Waiting { from, to, frame });
+        let (queue_key, frame) = ((Instant::now() + delay, self.order), frame.to_vec());
+        self.queue.insert(queue_key, DelayedPacket { from, to, frame });
         true
     }
 
@@ -303,11 +303,11 @@ impl Delayed {
         Some(due.saturating_duration_since(Instant::now()))
     }
 
-    fn take_due(&mut self, now: Instant) -> Option<Waiting> {
+    fn take_due(&mut self, now: Instant) -> Option<DelayedPacket> {
         let first = self.queue.first_entry()?;
-        let waiting = (first.key().0 <= now).then(|| first.remove())?;
-        self.bytes -= waiting.frame.len();
-        Some(waiting)
+        let delayed_packet = (first.key().0 <= now).then(|| first.remove())?;
+        self.bytes -= delayed_packet.frame.len();
+        Some(delayed_packet)
     }
 }
 
@@ -344,7 +344,7 @@ mod tests {
         assert!(delayed.take_due(Instant::now()).is_none());
         let later = Instant::now() + Duration::from_secs(3);
         let order: Vec<_> = std::iter::from_fn(|| delayed.take_due(later))
-            .map(|waiting| waiting.frame)
+            .map(|delayed_packet| delayed_packet.frame)
             .collect();
         assert_eq!(order, [b"soon", b"late"]);
         assert_eq!(delayed.bytes, 0);

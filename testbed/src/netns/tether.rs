@@ -16,12 +16,12 @@ pub(super) fn restore_sigchld() -> nix::Result<()> {
 
 /// Makes the child receive SIGKILL when this thread exits. Across a pid namespace, the child cannot see whether its
 /// parent was still alive when it requested that. So it also checks a pipe whose write end only the parent holds:
-/// `lifeline` is the read end, and `held` the write end.
-pub(super) fn bind(command: &mut Command, lifeline: OwnedFd, held: &OwnedFd) {
-    let held = held.as_raw_fd();
+/// `lifeline` is the read end, and `lifeline_writer` the write end.
+pub(super) fn bind(command: &mut Command, lifeline: OwnedFd, lifeline_writer: &OwnedFd) {
+    let lifeline_writer = lifeline_writer.as_raw_fd();
     let hook = move || -> io::Result<()> {
         nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
-        nix::unistd::close(held)?;
+        nix::unistd::close(lifeline_writer)?;
         let mut watched = [PollFd::new(lifeline.as_fd(), PollFlags::POLLIN)];
         match poll(&mut watched, PollTimeout::ZERO)? {
             0 => Ok(()),
@@ -30,7 +30,7 @@ pub(super) fn bind(command: &mut Command, lifeline: OwnedFd, held: &OwnedFd) {
     };
     // SAFETY: the hook runs between fork and exec and makes three system calls (prctl, close, poll) on
     // values made before the fork; it neither allocates nor takes a lock. It closes only the child's copy
-    // of `held`, which nothing in the child owns or uses: exec would close it next.
+    // of `lifeline_writer`, which nothing in the child owns or uses: exec would close it next.
     unsafe {
         command.pre_exec(hook);
     }

@@ -27,7 +27,7 @@ pub fn signal_descendants(root: &Process, signal: Signal) {
 /// is new, because the kernel's list may be incomplete while processes start, exit and are reparented.
 pub fn freeze(root: &Process) -> Vec<Process> {
     let mut known: Vec<Process> = Vec::new();
-    let mut quiet = 0;
+    let mut quiet_scans = 0;
     send(root, Signal::SIGSTOP);
     within(TIMEOUT, POLL_INTERVAL, || {
         let new = members(root)
@@ -35,10 +35,10 @@ pub fn freeze(root: &Process) -> Vec<Process> {
             .filter(|member| !known.contains(member));
         let new: Vec<Process> = new.collect();
         new.iter().for_each(|member| send(member, Signal::SIGSTOP));
-        quiet = if new.is_empty() { quiet + 1 } else { 0 };
+        quiet_scans = if new.is_empty() { quiet_scans + 1 } else { 0 };
         known.extend(new);
-        let moves = |process: &Process| stat::state(process) == ProcessState::Running;
-        quiet >= QUIET_SCANS && !known.iter().chain([root]).any(moves)
+        let is_running = |process: &Process| stat::state(process) == ProcessState::Running;
+        quiet_scans >= QUIET_SCANS && !known.iter().chain([root]).any(is_running)
     });
     known
 }
@@ -99,7 +99,7 @@ fn children(pid: i32) -> Vec<i32> {
 mod tests {
     use super::*;
     use crate::process::{LaunchContext, Spawner, await_state};
-    use crate::{NodeId, Program, Signal as Order};
+    use crate::{NodeId, Program, Signal as NodeSignal};
     use std::time::Instant;
 
     const TIMEOUT: Duration = Duration::from_secs(5);
@@ -143,19 +143,19 @@ mod tests {
     async fn detached_descendants_are_paused_and_killed_with_their_program() {
         let (spawner, root, members, _dir) = family().await;
         assert_eq!(members.len(), 2);
-        spawner.signal(&root, Order::Stop).unwrap();
+        spawner.signal(&root, NodeSignal::Stop).unwrap();
         for member in &members {
             await_state(member, ProcessState::Stopped, TIMEOUT)
                 .await
                 .unwrap();
         }
-        spawner.signal(&root, Order::Continue).unwrap();
+        spawner.signal(&root, NodeSignal::Continue).unwrap();
         for member in &members {
             await_state(member, ProcessState::Running, TIMEOUT)
                 .await
                 .unwrap();
         }
-        spawner.signal(&root, Order::Kill).unwrap();
+        spawner.signal(&root, NodeSignal::Kill).unwrap();
         for member in members.iter().chain([&root]) {
             await_state(member, ProcessState::Gone, TIMEOUT)
                 .await

@@ -29,7 +29,7 @@ pub fn terminate_foreign(process: &Process, grace: Duration) -> Result<bool> {
             return Ok(true);
         }
     }
-    // It may not lead a group, but while it is alive no other group can have its pid as id.
+    // The process may not lead a group. That is safe: while it is alive, no other group can have its pid as id.
     check_sent(process, killpg(pid, Signal::SIGKILL))?;
     check_sent(process, kill(pid, Signal::SIGKILL))?;
     if within(KILL_TIMEOUT, POLL_INTERVAL, gone) {
@@ -79,23 +79,23 @@ mod tests {
             if leads_group {
                 command.process_group(0);
             }
-            let (mut child, left) = started(&mut command);
-            let another = Process {
-                started: left.started + 1,
-                ..left.clone()
+            let (mut child, leftover) = started(&mut command);
+            let reused_pid = Process {
+                started: leftover.started + 1,
+                ..leftover.clone()
             };
-            assert!(!terminate_foreign(&another, Duration::ZERO).unwrap());
-            assert_eq!(stat::state(&left), ProcessState::Running);
-            assert!(terminate_foreign(&left, Duration::ZERO).unwrap());
-            assert!(!terminate_foreign(&left, Duration::ZERO).unwrap());
+            assert!(!terminate_foreign(&reused_pid, Duration::ZERO).unwrap());
+            assert_eq!(stat::state(&leftover), ProcessState::Running);
+            assert!(terminate_foreign(&leftover, Duration::ZERO).unwrap());
+            assert!(!terminate_foreign(&leftover, Duration::ZERO).unwrap());
             assert_eq!(child.wait().unwrap().signal(), Some(9));
         }
     }
 
     #[test]
     fn a_grace_period_sends_sigterm_first() {
-        let (mut child, left) = started(Command::new("sleep").arg("60"));
-        assert!(terminate_foreign(&left, Duration::from_secs(5)).unwrap());
+        let (mut child, leftover) = started(Command::new("sleep").arg("60"));
+        assert!(terminate_foreign(&leftover, Duration::from_secs(5)).unwrap());
         assert_eq!(child.wait().unwrap().signal(), Some(15));
     }
 }

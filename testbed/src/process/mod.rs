@@ -166,9 +166,9 @@ impl Spawner {
                 send(SIGKILL)?;
                 match family::end(descendants).first() {
                     None => Ok(()),
-                    Some(left) => Err(Error::Failed(format!(
+                    Some(remaining) => Err(Error::Failed(format!(
                         "{}: process {}, a descendant of {}, is still running after SIGKILL",
-                        process.node, left.pid, process.pid
+                        process.node, remaining.pid, process.pid
                     ))),
                 }
             }
@@ -182,15 +182,15 @@ impl Spawner {
         let _thread = lock(&self.jobs).take();
         let deadline = Instant::now() + limit;
         loop {
-            let left = self.children.kill();
-            if left.is_empty() {
+            let remaining = self.children.kill();
+            if remaining.is_empty() {
                 self.orphans.iter().for_each(Orphans::end);
                 output::flush();
                 return Ok(());
             }
             if Instant::now() >= deadline {
                 return Err(Error::Failed(format!(
-                    "processes still alive {limit:?} after SIGKILL: {left:?}"
+                    "processes still alive {limit:?} after SIGKILL: {remaining:?}"
                 )));
             }
             tokio::time::sleep(STATE_POLL).await;
@@ -304,8 +304,8 @@ fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Resul
         .map_err(Error::io(format!("{node}: start {program}")))?;
     let pid = child.id() as i32;
     // The child has not been reaped, so its entry exists even if it has already exited.
-    let unread = Error::io(format!("{node}: read /proc/{pid}/stat"));
-    let process = stat::identify(node, pid).map_err(unread)?;
+    let read_error = Error::io(format!("{node}: read /proc/{pid}/stat"));
+    let process = stat::identify(node, pid).map_err(read_error)?;
     lock(&children.live).insert(pid, process.clone());
     let registry = children.clone();
     thread::Builder::new()

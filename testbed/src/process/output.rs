@@ -36,11 +36,11 @@ pub fn log_pipe(path: &Path) -> Result<PipeWriter> {
         let (pipe, writer) = io::pipe()?;
         fcntl(&pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
         let relay = Arc::new(Relay { pipe, log });
-        let own = relay.clone();
+        let thread_relay = relay.clone();
         // The thread cannot exit and unregister while `writer` is still open.
         std::thread::Builder::new()
             .name("log".into())
-            .spawn(move || own.run())?;
+            .spawn(move || thread_relay.run())?;
         lock(&RELAYS).push(relay);
         io::Result::Ok(writer)
     };

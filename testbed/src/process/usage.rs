@@ -13,14 +13,14 @@ pub struct Usage {
 
 impl Usage {
     pub fn measure(process: &Process) -> Self {
-        let all = super::family::members(process);
-        let others: u64 = all.iter().filter_map(written).sum();
+        let descendants = super::family::members(process);
+        let descendant_bytes: u64 = descendants.iter().filter_map(written).sum();
         Self {
-            resident: all
+            resident: descendants
                 .iter()
                 .map(files::resident)
                 .fold(files::resident(process), u64::max),
-            written: written(process).map(|own| own + others),
+            written: written(process).map(|own_bytes| own_bytes + descendant_bytes),
         }
     }
 }

@@ -79,14 +79,14 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Timeout of the first handshake. Starting an agent is slow on emulated machines that share two cores.
 const FIRST_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Description of a gap after which a different agent is running.
+/// Description of a connection outage after which a different agent is running.
 const AGENT_REPLACED: &str =
     "the agent was replaced by a new one: the old agent's servers and network faults were undone";
 
-/// Description of a gap after which the same agent is running.
+/// Description of a connection outage after which the same agent is running.
 const AGENT_SURVIVED: &str = "its servers and faults continued";
 
-/// Description of a gap during which the machine has discarded the run.
+/// Description of a connection outage during which the machine has discarded the run.
 const RUN_DISCARDED: &str = "its agent timed out waiting for the controller and removed the run, including the servers' \
                       data, so the node can no longer take part";
 
@@ -130,13 +130,13 @@ impl Channel {
     pub async fn open(node: NodeId, host: Arc<dyn Host>) -> Result<Self> {
         let stream = host.connect().await?;
         let shared = Arc::new(Shared::default());
-        let (greeted, facts) = greet(stream, &shared)
+        let (established, facts) = handshake(stream, &shared)
             .await
             .map_err(|why| Error::Failed(format!("{node}: its agent failed to start: {why}")))?;
         let connection_task = tokio::spawn(maintain_connection(
             node.clone(),
             host,
-            greeted,
+            established,
             shared.clone(),
         ));
         Ok(Self {
@@ -222,25 +222,25 @@ impl Channel {
 
     /// Returns the response, and its time on the machine's monotonic clock.
     async fn reply(&self, command: Message, limit: Duration) -> Result<(AgentResponse, u64)> {
-        let latest = Instant::now() + limit + RECONNECT_TIMEOUT;
+        let final_deadline = Instant::now() + limit + RECONNECT_TIMEOUT;
         for attempt in 0.. {
-            let began = Instant::now();
+            let attempt_start = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
                 && !matches!(command, Message::Agent(AgentCommand::Leave))
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
-            let left = self
-                .reconnect_deadline(latest)
-                .saturating_duration_since(began);
-            if left.is_zero() {
+            let remaining = self
+                .reconnect_deadline(final_deadline)
+                .saturating_duration_since(attempt_start);
+            if remaining.is_zero() {
                 break;
             }
-            match tokio::time::timeout(limit.min(left), self.once(&command)).await {
+            match tokio::time::timeout(limit.min(remaining), self.send_once(&command)).await {
                 Ok(Some(reply)) => {
                     let response = match reply.answer {
                         // An earlier attempt, whose response was lost, has already killed the process.
-                        Err(ErrorResponse::Gone(_)) if attempt > 0 && command.ends() => {
+                        Err(ErrorResponse::Gone(_)) if attempt > 0 && command.terminates_process() => {
                             AgentResponse::Done
                         }
                         response => response.map_err(|refusal| refusal.at(&self.node))?,
@@ -250,7 +250,7 @@ impl Channel {
                 Ok(None) if self.is_closed() => break,
                 // The connection broke.
                 Ok(None) => tokio::time::sleep(INITIAL_BACKOFF).await,
-                Err(_) if *lock(&self.shared.last_received) >= Some(began) => {
+                Err(_) if *lock(&self.shared.last_received) >= Some(attempt_start) => {
                     return Err(Error::Failed(format!(
                         "{}: its agent did not respond within {limit:?}",
                         self.node
@@ -260,14 +260,14 @@ impl Channel {
                 Err(_) => {}
             }
         }
-        Err(Error::Failed(self.silence()))
+        Err(Error::Failed(self.no_response_message()))
     }
 
     /// Returns the deadline for waiting for a connection.
-    fn reconnect_deadline(&self, latest: Instant) -> Instant {
+    fn reconnect_deadline(&self, final_deadline: Instant) -> Instant {
         match lock(&self.shared.gaps).last() {
-            Some(gap) if gap.back.is_none() => latest.min(gap.lost + RECONNECT_TIMEOUT),
-            _ => latest,
+            Some(outage) if outage.back.is_none() => final_deadline.min(outage.lost + RECONNECT_TIMEOUT),
+            _ => final_deadline,
         }
     }
 
@@ -277,9 +277,9 @@ impl Channel {
         command: AgentCommand,
         limit: Duration,
     ) -> Result<AgentResponse> {
-        match tokio::time::timeout(limit, self.once(&Message::Agent(command))).await {
+        match tokio::time::timeout(limit, self.send_once(&Message::Agent(command))).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
-            _ => Err(Error::Failed(self.silence())),
+            _ => Err(Error::Failed(self.no_response_message())),
         }
     }
 
@@ -318,7 +318,7 @@ impl Channel {
         ))
     }
 
-    fn silence(&self) -> String {
+    fn no_response_message(&self) -> String {
         let node = &self.node;
         match lock(&self.shared.gaps).last() {
             Some(ConnectionOutage {
@@ -329,13 +329,13 @@ impl Channel {
     }
 
     /// Sends a request once. Returns `None` if the connection was lost before the reply arrived.
-    async fn once(&self, command: &Message) -> Option<Reply> {
+    async fn send_once(&self, command: &Message) -> Option<Reply> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, replied) = oneshot::channel();
         let mut out = self.shared.out.subscribe();
         let sender = out.wait_for(Option::is_some).await.ok()?.clone()?;
         lock(&self.shared.awaited).insert(id, reply);
-        let _forgotten = Awaited {
+        let _unregister_guard = Awaited {
             id,
             shared: &self.shared,
         };
@@ -376,7 +376,7 @@ enum Message {
 
 impl Message {
     /// Returns whether the request normally terminates a process.
-    fn ends(&self) -> bool {
+    fn terminates_process(&self) -> bool {
         let Self::Agent(AgentCommand::Signal { signal, .. }) = self else {
             return false;
         };
@@ -428,7 +428,7 @@ impl Lines {
 
 /// Performs the handshake, which precedes all other requests: identifies the agent, and initializes it if it has
 /// replaced another. An error prefers the agent's standard error, if there is any.
-async fn greet(
+async fn handshake(
     stream: Stream,
     shared: &Shared,
 ) -> std::result::Result<(Connection, Facts), String> {
@@ -444,7 +444,7 @@ async fn greet(
     };
     let lines = Lines(BufReader::new(from));
     let mut connection = Connection { lines, to, stderr };
-    let greeting = async {
+    let exchange = async {
         let hello = AgentCommand::Hello { version: VERSION };
         let facts = match handshake_request(&mut connection, &hello, shared, limit).await? {
             AgentResponse::Hello(facts) if facts.version == VERSION => facts,
@@ -464,8 +464,8 @@ async fn greet(
             if before.0 != agent.0 {
                 lock(&shared.clocks).new_boot();
             }
-            let again = lock(&shared.first).clone();
-            if let Some(command) = again {
+            let init_request = lock(&shared.first).clone();
+            if let Some(command) = init_request {
                 handshake_request(&mut connection, &command, shared, limit).await?;
             }
             let mut why = AGENT_REPLACED;
@@ -473,26 +473,26 @@ async fn greet(
                 why = RUN_DISCARDED;
                 *lock(&shared.lost) = Some(RUN_DISCARDED.to_owned());
             }
-            add_to_gap(shared, why);
+            append_to_outage(shared, why);
         } else if before.is_some() {
-            add_to_gap(shared, AGENT_SURVIVED);
+            append_to_outage(shared, AGENT_SURVIVED);
         }
         *lock(&shared.agent) = Some(agent);
         Ok(facts)
     };
-    let greeted = tokio::time::timeout(limit, greeting)
+    let established = tokio::time::timeout(limit, exchange)
         .await
         .unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
-    match greeted {
+    match established {
         Ok(facts) => Ok((connection, facts)),
         Err(why) => Err(prefer_stderr(why, &connection.stderr)),
     }
 }
 
-/// Appends to the last gap what happened to the node while there was no connection.
-fn add_to_gap(shared: &Shared, what: &str) {
-    if let Some(gap) = lock(&shared.gaps).last_mut() {
-        gap.why = format!("{}; {what}", gap.why);
+/// Appends to the last outage's description what happened to the node during it.
+fn append_to_outage(shared: &Shared, what: &str) {
+    if let Some(outage) = lock(&shared.gaps).last_mut() {
+        outage.why = format!("{}; {what}", outage.why);
     }
 }
 
@@ -528,11 +528,11 @@ fn prefer_stderr(why: String, stderr: &RemoteStderr) -> String {
 async fn maintain_connection(
     node: NodeId,
     host: Arc<dyn Host>,
-    mut greeted: Connection,
+    mut established: Connection,
     shared: Arc<Shared>,
 ) {
     loop {
-        let why = serve_connection(greeted, &shared).await;
+        let why = serve_connection(established, &shared).await;
         shared.out.send_replace(None);
         tracing::warn!(%node, why, "lost the connection to the agent");
         lock(&shared.gaps).push(ConnectionOutage {
@@ -543,26 +543,26 @@ async fn maintain_connection(
             asked_for: shared.resetting.swap(false, Ordering::Relaxed),
         });
         let mut pause = INITIAL_BACKOFF;
-        greeted = loop {
+        established = loop {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(MAX_BACKOFF);
             let connected = async {
                 let stream = host.connect().await.map_err(|error| error.to_string())?;
-                greet(stream, &shared).await
+                handshake(stream, &shared).await
             };
             match connected.await {
-                Ok((greeted, _)) => break greeted,
+                Ok((established, _)) => break established,
                 Err(why) => {
                     tracing::debug!(%node, why, "no connection to the agent yet");
-                    if let Some(gap) = lock(&shared.gaps).last_mut() {
-                        gap.why = why;
+                    if let Some(outage) = lock(&shared.gaps).last_mut() {
+                        outage.why = why;
                     }
                 }
             }
         };
         tracing::info!(%node, "reconnected to the agent");
-        if let Some(gap) = lock(&shared.gaps).last_mut() {
-            gap.back = Some(Instant::now());
+        if let Some(outage) = lock(&shared.gaps).last_mut() {
+            outage.back = Some(Instant::now());
         }
     }
 }
@@ -586,7 +586,7 @@ fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
 async fn serve_connection(mut connection: Connection, shared: &Shared) -> String {
     let (sender, mut requests) = mpsc::unbounded_channel::<Vec<u8>>();
     let heartbeat = sender.clone();
-    let beat = Mutex::new(None);
+    let heartbeat_sent_at = Mutex::new(None);
     shared.out.send_replace(Some(sender));
     let writing = async {
         while let Some(line) = requests.recv().await {
@@ -596,12 +596,12 @@ async fn serve_connection(mut connection: Connection, shared: &Shared) -> String
         }
         "the connection was closed".to_owned()
     };
-    let beating = async {
-        let mut beats = tokio::time::interval(HEARTBEAT);
+    let heartbeat_loop = async {
+        let mut heartbeat_timer = tokio::time::interval(HEARTBEAT);
         loop {
-            beats.tick().await;
+            heartbeat_timer.tick().await;
             // The heartbeat's reply also samples the clock. A failed send is reported by the writer.
-            *lock(&beat) = Some(RequestTime::now());
+            *lock(&heartbeat_sent_at) = Some(RequestTime::now());
             let _ = heartbeat.send(b"{\"id\":0,\"ask\":\"clock\"}\n".to_vec());
         }
     };
@@ -612,20 +612,20 @@ async fn serve_connection(mut connection: Connection, shared: &Shared) -> String
                 Err(why) => return why,
             };
             if let (0, Ok(AgentResponse::Clock(clocks))) = (reply.id, &reply.answer)
-                && let Some(sent_at) = lock(&beat).take()
+                && let Some(sent_at) = lock(&heartbeat_sent_at).take()
             {
                 lock(&shared.clocks).add(sent_at, clocks);
             }
-            if let Some(waiting) = lock(&shared.awaited).remove(&reply.id) {
+            if let Some(waiter) = lock(&shared.awaited).remove(&reply.id) {
                 // The caller may have stopped waiting.
-                let _ = waiting.send(reply);
+                let _ = waiter.send(reply);
             }
         }
     };
     let why = tokio::select! {
         why = writing => why,
         why = reading => why,
-        () = beating => unreachable!("the heartbeat loop never ends"),
+        () = heartbeat_loop => unreachable!("the heartbeat loop never ends"),
     };
     prefer_stderr(why, &connection.stderr)
 }

@@ -3,12 +3,12 @@ use super::*;
 use tokio::io::DuplexStream;
 
 /// A host whose connections are supplied by the test.
-struct Fake {
+struct FakeHost {
     streams: tokio::sync::Mutex<mpsc::UnboundedReceiver<DuplexStream>>,
 }
 
 #[async_trait]
-impl Host for Fake {
+impl Host for FakeHost {
     async fn connect(&self) -> Result<Stream> {
         let next = self.streams.lock().await.recv().await;
         let stream = next.ok_or_else(|| Error::Failed("no more".into()))?;
@@ -92,20 +92,20 @@ impl Agent {
 }
 
 fn agent() -> (Agent, DuplexStream) {
-    let (ours, theirs) = tokio::io::duplex(1 << 16);
-    let lines = BufReader::new(ours);
-    (Agent { lines }, theirs)
+    let (agent_end, controller_end) = tokio::io::duplex(1 << 16);
+    let lines = BufReader::new(agent_end);
+    (Agent { lines }, controller_end)
 }
 
 const LIMIT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn replies_are_matched_to_requests_in_any_order() {
-    let (give, streams) = mpsc::unbounded_channel();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
     let (mut agent, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     let streams = tokio::sync::Mutex::new(streams);
-    let fake = Arc::new(Fake { streams });
+    let fake = Arc::new(FakeHost { streams });
     let opening = Channel::open(NodeId::numbered(1), fake);
     let (channel, ()) = tokio::join!(opening, agent.greet(7));
     let channel = channel.unwrap();
@@ -119,64 +119,64 @@ async fn replies_are_matched_to_requests_in_any_order() {
         let refusal = ErrorResponse::Failed("no room".into());
         agent.reply(clock.id, Err(refusal)).await;
     };
-    let (one, two, ()) = tokio::join!(
+    let (clock_result, counters_result, ()) = tokio::join!(
         channel.call(AgentCommand::Clock, LIMIT),
         channel.call(AgentCommand::Counters, LIMIT),
         responding
     );
-    assert_eq!(one.unwrap_err().to_string(), "n1: no room");
-    assert!(matches!(two.unwrap(), AgentResponse::Number(2)));
+    assert_eq!(clock_result.unwrap_err().to_string(), "n1: no room");
+    assert!(matches!(counters_result.unwrap(), AgentResponse::Number(2)));
 }
 
 #[tokio::test]
 async fn a_lost_connection_is_restored_and_requests_are_resent() {
-    let (give, streams) = mpsc::unbounded_channel();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
     let (mut first, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     let streams = tokio::sync::Mutex::new(streams);
-    let fake = Arc::new(Fake { streams });
+    let fake = Arc::new(FakeHost { streams });
     let opening = Channel::open(NodeId::numbered(1), fake);
     let (channel, ()) = tokio::join!(opening, first.greet(7));
     let channel = channel.unwrap();
     channel.set_init_request(AgentCommand::HealLinks);
-    let breaking = async {
+    let disconnect = async {
         first.request().await;
         drop(first);
         let (mut second, stream) = agent();
-        give.send(stream).unwrap();
+        stream_sender.send(stream).unwrap();
         // A replacement agent is initialized before it receives any other request.
         second.greet(8).await;
         let value = second.next().await;
         assert!(matches!(value.ask, AgentCommand::HealLinks), "{value:?}");
         second.reply(0, Ok(AgentResponse::Done)).await;
-        let again = second.request().await;
-        second.reply(again.id, Ok(AgentResponse::Number(5))).await;
+        let resent = second.request().await;
+        second.reply(resent.id, Ok(AgentResponse::Number(5))).await;
         second
     };
-    let (response, mut second) = tokio::join!(channel.call(AgentCommand::Clock, LIMIT), breaking);
+    let (response, mut second) = tokio::join!(channel.call(AgentCommand::Clock, LIMIT), disconnect);
     assert!(matches!(response.unwrap(), AgentResponse::Number(5)));
     let gaps = channel.gaps();
     assert!(gaps.len() == 1 && gaps[0].back.is_some(), "{gaps:?}");
     assert!(gaps[0].why.ends_with(AGENT_REPLACED), "{gaps:?}");
     assert_eq!(channel.agent(), Some(("one".into(), 8)));
 
-    let breaking = async {
+    let disconnect = async {
         second.request().await;
         drop(second);
     };
     let try_request = channel.try_request(AgentCommand::Clock, Duration::from_millis(300));
-    let (response, ()) = tokio::join!(try_request, breaking);
+    let (response, ()) = tokio::join!(try_request, disconnect);
     let error = response.unwrap_err().to_string();
     assert!(error.starts_with("n1: there is no connection"), "{error}");
 }
 
 #[tokio::test]
 async fn closing_a_closed_channel_returns_immediately() {
-    let (give, streams) = mpsc::unbounded_channel();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
     let (mut agent, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     let streams = tokio::sync::Mutex::new(streams);
-    let opening = Channel::open(NodeId::numbered(1), Arc::new(Fake { streams }));
+    let opening = Channel::open(NodeId::numbered(1), Arc::new(FakeHost { streams }));
     let (channel, ()) = tokio::join!(opening, agent.greet(7));
     let channel = channel.unwrap();
     let responding = async {
@@ -191,12 +191,12 @@ async fn closing_a_closed_channel_returns_immediately() {
 
 #[tokio::test]
 async fn a_startup_error_of_the_agent_is_reported_immediately() {
-    let (give, streams) = mpsc::unbounded_channel();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
     let (agent, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     drop(agent);
     let streams = tokio::sync::Mutex::new(streams);
-    let opened = Channel::open(NodeId::numbered(1), Arc::new(Fake { streams })).await;
+    let opened = Channel::open(NodeId::numbered(1), Arc::new(FakeHost { streams })).await;
     let error = opened.err().map(|error| error.to_string());
     assert_eq!(
         error.as_deref(),
@@ -206,14 +206,14 @@ async fn a_startup_error_of_the_agent_is_reported_immediately() {
 
 #[tokio::test(start_paused = true)]
 async fn the_reconnect_timeout_counts_from_the_loss_of_the_connection() {
-    let (give, streams) = mpsc::unbounded_channel();
-    let (mut only, stream) = agent();
-    give.send(stream).unwrap();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
+    let (mut fake_agent, stream) = agent();
+    stream_sender.send(stream).unwrap();
     let streams = tokio::sync::Mutex::new(streams);
-    let opening = Channel::open(NodeId::numbered(1), Arc::new(Fake { streams }));
-    let (channel, ()) = tokio::join!(opening, only.greet(7));
+    let opening = Channel::open(NodeId::numbered(1), Arc::new(FakeHost { streams }));
+    let (channel, ()) = tokio::join!(opening, fake_agent.greet(7));
     let channel = channel.unwrap();
-    drop(only);
+    drop(fake_agent);
     // Let the channel notice the loss first.
     tokio::time::sleep(INITIAL_BACKOFF).await;
     lock(&channel.shared.gaps)[0].lost -= RECONNECT_TIMEOUT;
@@ -225,16 +225,16 @@ async fn the_reconnect_timeout_counts_from_the_loss_of_the_connection() {
 
 #[tokio::test]
 async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
-    let (give, streams) = mpsc::unbounded_channel();
+    let (stream_sender, streams) = mpsc::unbounded_channel();
     let (mut first, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     let streams = tokio::sync::Mutex::new(streams);
-    let opening = Channel::open(NodeId::numbered(1), Arc::new(Fake { streams }));
+    let opening = Channel::open(NodeId::numbered(1), Arc::new(FakeHost { streams }));
     let (channel, ()) = tokio::join!(opening, first.greet_as(7, true));
     let channel = channel.unwrap();
     drop(first);
     let (mut second, stream) = agent();
-    give.send(stream).unwrap();
+    stream_sender.send(stream).unwrap();
     second.greet_as(8, true).await;
     // Wait until the channel has processed the handshake.
     while lock(&channel.shared.lost).is_none() {

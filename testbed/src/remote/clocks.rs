@@ -44,8 +44,8 @@ pub(super) struct Readings {
 
 /// A reading of the machine's monotonic clock, with the corresponding time on the controller's.
 struct Monotonic {
-    middle: Instant,
-    half: Duration,
+    midpoint: Instant,
+    half_round_trip: Duration,
     remote_ns: u64,
 }
 
@@ -60,13 +60,13 @@ struct Wall {
 impl Readings {
     /// Records a response that has just arrived, and returns the wall clock offset that it shows.
     pub fn add(&mut self, request: RequestTime, clocks: &Clocks) -> ClockOffset {
-        let half = request.at.elapsed() / 2;
+        let half_round_trip = request.at.elapsed() / 2;
         self.monotonic.push(Monotonic {
-            middle: request.at + half,
-            half,
+            midpoint: request.at + half_round_trip,
+            half_round_trip,
             remote_ns: clocks.monotonic_ns,
         });
-        let half_ns = half.as_nanos() as u64;
+        let half_ns = half_round_trip.as_nanos() as u64;
         let offset = ClockOffset {
             offset_ns: clocks.unix_ns as i64 - (request.unix_ns + half_ns) as i64,
             uncertainty_ns: half_ns,
@@ -91,14 +91,14 @@ impl Readings {
     /// Converts a time on the machine's monotonic clock to the controller's. Returns `None` before the first round
     /// trip.
     pub fn moment(&self, remote_ns: u64) -> Option<Instant> {
-        let away =
+        let distance =
             |reading: &Monotonic| Duration::from_nanos(reading.remote_ns.abs_diff(remote_ns));
-        let max_error = |reading: &&Monotonic| reading.half + away(reading) / INVERSE_DRIFT;
+        let max_error = |reading: &&Monotonic| reading.half_round_trip + distance(reading) / INVERSE_DRIFT;
         let best = self.monotonic.iter().min_by_key(max_error)?;
         if remote_ns >= best.remote_ns {
-            best.middle.checked_add(away(best))
+            best.midpoint.checked_add(distance(best))
         } else {
-            best.middle.checked_sub(away(best))
+            best.midpoint.checked_sub(distance(best))
         }
     }
 }
@@ -109,11 +109,11 @@ impl fmt::Display for Readings {
             return f.write_str("unknown");
         };
         let ms = |ns: i64| ns as f64 / 1e6;
-        let uncertain = ms(wall.first.uncertainty_ns.max(wall.last.uncertainty_ns) as i64);
+        let uncertainty_ms = ms(wall.first.uncertainty_ns.max(wall.last.uncertainty_ns) as i64);
         write!(
             f,
             "offset from the controller: {:+.2} ms at the start, {:+.2} ms now, between {:+.2} and {:+.2} ms overall \
-             (± {uncertain:.2} ms)",
+             (± {uncertainty_ms:.2} ms)",
             ms(wall.first.offset_ns),
             ms(wall.last.offset_ns),
             ms(wall.min_ns),
@@ -126,13 +126,13 @@ impl fmt::Display for Readings {
 mod tests {
     use super::*;
 
-    /// Returns a round trip of `took_ms`, at whose midpoint the remote clock showed `there_ms`.
-    fn reading(start: Instant, sent_ms: u64, took_ms: u64, there_ms: u64) -> Monotonic {
-        let half = Duration::from_millis(took_ms) / 2;
+    /// Returns a round trip of `took_ms`, at whose midpoint the remote clock showed `remote_ms`.
+    fn reading(start: Instant, sent_ms: u64, took_ms: u64, remote_ms: u64) -> Monotonic {
+        let half_round_trip = Duration::from_millis(took_ms) / 2;
         Monotonic {
-            middle: start + Duration::from_millis(sent_ms) + half,
-            half,
-            remote_ns: there_ms * 1_000_000,
+            midpoint: start + Duration::from_millis(sent_ms) + half_round_trip,
+            half_round_trip,
+            remote_ns: remote_ms * 1_000_000,
         }
     }
 

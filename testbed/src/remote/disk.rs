@@ -86,9 +86,9 @@ impl AgentDisk {
     /// starts any thread.
     pub fn prepare() -> Self {
         let none = None::<&str>;
-        let own = unshare(CloneFlags::CLONE_NEWNS)
+        let unshare_result = unshare(CloneFlags::CLONE_NEWNS)
             .and_then(|()| mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none));
-        let why_unavailable = match own {
+        let why_unavailable = match unshare_result {
             Ok(()) => crate::disk::unavailable()
                 .map(|why| format!("{why}; run as root on that host: modprobe fuse")),
             Err(errno) => Some(format!("cannot create a mount namespace: {errno}")),
@@ -187,7 +187,8 @@ impl AgentDisk {
     pub fn unmount(&self) {
         if let Some((directory, disk)) = lock(&self.mounted).take() {
             drop(disk);
-            // This fails unless the mount was still busy.
+            // This fails harmlessly if dropping the disk has already unmounted it. It is needed if the mount was still
+            // busy.
             let _ = umount2(&directory, MntFlags::MNT_DETACH);
         }
     }

@@ -156,7 +156,7 @@ pub fn parse(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
                 .map_err(|what| failed(format!("hosts: {node}: {what}")))
         })
         .collect::<Result<_>>()?;
-    distinct(&logins).map_err(failed)?;
+    check_distinct(&logins).map_err(failed)?;
     Ok(logins)
 }
 
@@ -185,8 +185,8 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
     let user = fields.user.unwrap_or_else(|| home.user.clone());
     let dir = fields.dir.unwrap_or_else(|| DEFAULT_DIR.into());
     // The directory's content is deleted after a run.
-    let leads_up = dir.components().any(|part| part == Component::ParentDir);
-    if !dir.is_absolute() || leads_up || dir.components().count() < 3 {
+    let has_parent_component = dir.components().any(|part| part == Component::ParentDir);
+    if !dir.is_absolute() || has_parent_component || dir.components().count() < 3 {
         return Err(format!(
             "dir: {} is not a dedicated directory: it must be absolute, without .., and at least two levels deep",
             dir.display()
@@ -216,7 +216,7 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
 
 /// Fails if the list is empty or has duplicates. Two nodes on one machine would interfere with each other's processes
 /// and links.
-fn distinct(logins: &[Login]) -> std::result::Result<(), String> {
+fn check_distinct(logins: &[Login]) -> std::result::Result<(), String> {
     if logins.is_empty() {
         return Err("hosts: the list is empty".into());
     }
@@ -238,12 +238,12 @@ pub(crate) fn is_among<'p>(
     mut patterns: impl Iterator<Item = &'p str> + Clone,
 ) -> bool {
     let name = name.to_ascii_lowercase();
-    let fits = |pattern: &str| WildMatch::new(&pattern.to_ascii_lowercase()).matches(&name);
+    let is_match = |pattern: &str| WildMatch::new(&pattern.to_ascii_lowercase()).matches(&name);
     !patterns
         .clone()
         .filter_map(|pattern| pattern.strip_prefix('!'))
-        .any(fits)
-        && patterns.any(fits)
+        .any(is_match)
+        && patterns.any(is_match)
 }
 
 /// Parses the output of `vagrant ssh-config`, or a similar ssh configuration with a `Host NAME` block for each machine.
@@ -313,15 +313,15 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
         // `HostName` defaults to the block's name.
         fields.host.get_or_insert_with(|| name.clone());
         // Blocks with matching patterns provide defaults.
-        let wider = blocks.iter().filter(|(patterns, _)| {
+        let matching_defaults = blocks.iter().filter(|(patterns, _)| {
             *patterns != name && is_among(&name, patterns.split_whitespace())
         });
-        let fields = wider.fold(fields, |fields, (_, wider)| fields.or(wider));
+        let fields = matching_defaults.fold(fields, |fields, (_, matching_defaults)| fields.or(matching_defaults));
         let login = login(NodeId::numbered(number), fields, home)
             .map_err(|what| Error::Failed(format!("{origin}: {name}: {what}")))?;
         logins.push(login);
     }
-    distinct(&logins).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
+    check_distinct(&logins).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
     Ok(logins)
 }
 

@@ -21,7 +21,7 @@ const REACH_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ATTEMPTS: u32 = 3;
 
 pub(super) struct RemoteNetwork {
-    ends: BTreeMap<NodeId, Endpoint>,
+    endpoints: BTreeMap<NodeId, Endpoint>,
     /// The controller's probe socket.
     probes: Probes,
     token: AtomicU64,
@@ -60,51 +60,51 @@ impl RemoteNetwork {
             }
         });
         let network = Self {
-            ends: try_join_all(joining).await?.into_iter().collect(),
+            endpoints: try_join_all(joining).await?.into_iter().collect(),
             probes: Probes::open(NodeId::controller(), &addresses, 0).await?,
             // Tokens of an earlier controller must not be mistaken for this one's.
             token: AtomicU64::new(super::unix_ns()),
         };
-        network.try_all().await?;
+        network.check_all_links().await?;
         Ok(Arc::new(network))
     }
 
     /// Returns the address of a port of a node. For an unknown node, returns one that refuses connections.
     pub fn route(&self, node: &NodeId, port: u16) -> SocketAddr {
-        match self.ends.get(node) {
-            Some(end) => SocketAddr::new(end.sink.ip(), port),
+        match self.endpoints.get(node) {
+            Some(endpoint) => SocketAddr::new(endpoint.sink.ip(), port),
             None => SocketAddr::new(std::net::Ipv4Addr::LOCALHOST.into(), 0),
         }
     }
 
     /// Checks that every link works before the test starts. The controller's probes go first, because they give the
     /// nodes its address.
-    async fn try_all(&self) -> Result<()> {
+    async fn check_all_links(&self) -> Result<()> {
         let controller = &NodeId::controller();
-        try_join_all(self.ends.keys().map(|to| self.try_link(controller, to))).await?;
-        let others = self.ends.keys().flat_map(|from| {
-            let peers = self.ends.keys().filter(move |to| *to != from);
-            peers.chain([controller]).map(|to| self.try_link(from, to))
+        try_join_all(self.endpoints.keys().map(|to| self.check_link(controller, to))).await?;
+        let others = self.endpoints.keys().flat_map(|from| {
+            let peers = self.endpoints.keys().filter(move |to| *to != from);
+            peers.chain([controller]).map(|to| self.check_link(from, to))
         });
         try_join_all(Vec::from_iter(others)).await.map(drop)
     }
 
-    async fn try_link(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+    async fn check_link(&self, from: &NodeId, to: &NodeId) -> Result<()> {
         // Retry, because a single probe may be lost, especially the first.
         for _ in 0..MAX_ATTEMPTS {
             if self.probe(from, to, REACH_TIMEOUT).await? {
                 return Ok(());
             }
         }
-        let at = self.ends.get(to).map(|end| format!(" at {}", end.sink));
+        let at = self.endpoints.get(to).map(|endpoint| format!(" at {}", endpoint.sink));
         Err(Error::Unsupported(format!(
             "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports",
             at.unwrap_or_default()
         )))
     }
 
-    fn end(&self, node: &NodeId) -> Result<&Endpoint> {
-        self.ends.get(node).ok_or_else(|| Error::unknown(node))
+    fn endpoint(&self, node: &NodeId) -> Result<&Endpoint> {
+        self.endpoints.get(node).ok_or_else(|| Error::unknown(node))
     }
 
     /// Sends one request to each affected node, and returns when the last one completed it.
@@ -123,7 +123,7 @@ impl RemoteNetwork {
             }
         }
         let changing = changes.into_iter().map(|(node, peers)| async move {
-            self.end(node)?
+            self.endpoint(node)?
                 .channel
                 .done(command(peers), RULES_TIMEOUT)
                 .await
@@ -132,7 +132,7 @@ impl RemoteNetwork {
     }
 
     async fn done(&self, at: &NodeId, command: AgentCommand) -> Result<()> {
-        self.end(at)?
+        self.endpoint(at)?
             .channel
             .done(command, RULES_TIMEOUT)
             .await
@@ -195,15 +195,15 @@ impl Network for RemoteNetwork {
     }
 
     fn no_shapes(&self) -> Option<String> {
-        self.ends.iter().find_map(|(node, end)| {
-            let why = end.channel.facts().no_shapes.as_ref()?;
+        self.endpoints.iter().find_map(|(node, endpoint)| {
+            let why = endpoint.channel.facts().no_shapes.as_ref()?;
             Some(format!("links of {node} cannot be degraded: {why}"))
         })
     }
 
     async fn shape(&self, from: &NodeId, to: &NodeId, quality: LinkQuality) -> Result<()> {
-        let end = self.end(from)?;
-        if let Some(why) = &end.channel.facts().no_shapes {
+        let endpoint = self.endpoint(from)?;
+        if let Some(why) = &endpoint.channel.facts().no_shapes {
             return Err(Error::Unsupported(format!("{from}: {why}")));
         }
         let peer = to.clone();
@@ -212,7 +212,7 @@ impl Network for RemoteNetwork {
 
     async fn heal(&self) -> Result<()> {
         let healing = self
-            .ends
+            .endpoints
             .keys()
             .map(|node| self.done(node, AgentCommand::HealLinks));
         // Heal all nodes even if one fails.
@@ -220,22 +220,22 @@ impl Network for RemoteNetwork {
     }
 
     async fn counters(&self, from: &NodeId, to: &NodeId) -> Result<LinkCounters> {
-        let counted = self.counters_of_all(&[link(from, to)]).await?;
-        Ok(counted.first().copied().unwrap_or_default())
+        let link_counters = self.counters_of_all(&[link(from, to)]).await?;
+        Ok(link_counters.first().copied().unwrap_or_default())
     }
 
     async fn counters_of_all(&self, links: &[Link]) -> Result<Vec<LinkCounters>> {
         let nodes: BTreeSet<&NodeId> = links.iter().map(filtering_node).collect();
         let queries = nodes.into_iter().map(|node| async move {
-            let channel = &self.end(node)?.channel;
+            let channel = &self.endpoint(node)?.channel;
             match channel.call(AgentCommand::Counters, RULES_TIMEOUT).await? {
                 AgentResponse::Counters { from, to } => Ok((node, (from, to))),
                 _ => Err(channel.unexpected_response()),
             }
         });
-        let counted: BTreeMap<_, _> = try_join_all(queries).await?.into_iter().collect();
+        let link_counters: BTreeMap<_, _> = try_join_all(queries).await?.into_iter().collect();
         let counters = links.iter().map(|link| {
-            let (from, to) = counted.get(filtering_node(link))?;
+            let (from, to) = link_counters.get(filtering_node(link))?;
             if link.to == NodeId::controller() {
                 to.get(&link.to).copied()
             } else {
@@ -248,7 +248,7 @@ impl Network for RemoteNetwork {
     async fn probe(&self, from: &NodeId, to: &NodeId, limit: Duration) -> Result<bool> {
         let controller = NodeId::controller();
         let token = self.token.fetch_add(1, Ordering::Relaxed);
-        let target = self.ends.get(to).map(|end| end.sink);
+        let target = self.endpoints.get(to).map(|endpoint| endpoint.sink);
         if *from == controller {
             self.probes.send(to, target, token).await?;
         } else {
@@ -260,7 +260,7 @@ impl Network for RemoteNetwork {
         if *to == controller {
             return Ok(self.probes.arrival(token).within(limit).await);
         }
-        let channel = &self.end(to)?.channel;
+        let channel = &self.endpoint(to)?.channel;
         let command = AgentCommand::Arrived { token, limit };
         request_as!(AgentResponse::Yes, channel, command, limit + RULES_TIMEOUT)
     }

@@ -123,8 +123,8 @@ impl Node for RemoteNode {
     fn taken_down(&self, process: &Process) -> Option<String> {
         let starters = lock(&self.starters);
         let (_, starter) = starters.iter().find(|(known, _)| known == process)?;
-        let (then, now) = (starter.as_ref()?, self.channel.agent()?);
-        match (then.0 == now.0, then.1 == now.1) {
+        let (starting_agent, now) = (starter.as_ref()?, self.channel.agent()?);
+        match (starting_agent.0 == now.0, starting_agent.1 == now.1) {
             (true, true) => None,
             (true, false) => {
                 Some("the agent that started it has exited, which kills its servers".into())
@@ -198,7 +198,7 @@ impl Node for RemoteNode {
                 .try_request(AgentCommand::Boot, QUICK_TIMEOUT)
                 .await
             {
-                Ok(AgentResponse::Boot(same)) if same == boot => {}
+                Ok(AgentResponse::Boot(current_boot)) if current_boot == boot => {}
                 _ => return Ok(()),
             }
             if Instant::now() >= end {
@@ -227,19 +227,19 @@ impl Node for RemoteNode {
     async fn read(&self, path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {
         let mut bytes = Vec::new();
         loop {
-            let left = max_bytes - bytes.len() as u64;
+            let remaining = max_bytes - bytes.len() as u64;
             let command = AgentCommand::Read {
                 path: path.to_owned(),
                 offset: offset.map(|offset| offset + bytes.len() as u64),
-                most: left.min(MAX_READ_BYTES),
+                most: remaining.min(MAX_READ_BYTES),
             };
             let text = request_as!(AgentResponse::Bytes, self.channel, command, FILE_TIMEOUT)?;
             let chunk = BASE64_STANDARD
                 .decode(text)
                 .map_err(|error| Error::Failed(format!("{}: {error}", self.member.node)))?;
-            let ended = chunk.is_empty() || offset.is_none();
+            let is_last_chunk = chunk.is_empty() || offset.is_none();
             bytes.extend(chunk);
-            if ended || bytes.len() as u64 >= max_bytes {
+            if is_last_chunk || bytes.len() as u64 >= max_bytes {
                 return Ok(bytes);
             }
         }

@@ -35,8 +35,8 @@ pub struct Request {
     pub ask: AgentCommand,
 }
 
-/// Any line that a controller sends. [`AgentCommand`] is exhaustive and released, so new kinds of request are added
-/// here.
+/// Any line that a controller sends. Adding a variant to the public [`AgentCommand`] would be a breaking change, so new
+/// kinds of request are added here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 #[non_exhaustive]
@@ -332,8 +332,8 @@ mod tests {
         };
         let line = serde_json::to_string(&request).unwrap();
         assert!(!line.contains('\n'));
-        let back: Request = serde_json::from_str(&line).unwrap();
-        assert_eq!(serde_json::to_string(&back).unwrap(), line);
+        let decoded: Request = serde_json::from_str(&line).unwrap();
+        assert_eq!(serde_json::to_string(&decoded).unwrap(), line);
     }
 
     #[test]

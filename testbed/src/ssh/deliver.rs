@@ -22,9 +22,9 @@ impl Shell {
             quoted(remote_path),
         );
         // Compare the content, because the name alone proves nothing.
-        let same =
+        let hash_check =
             format!("test -x {target} && echo {hash}' '{target} | sha256sum --check --quiet");
-        if self.run(&self.script(&same))?.status == 0 {
+        if self.run(&self.script(&hash_check))?.status == 0 {
             return Ok(false);
         }
         // Write to a temporary name until the file is complete.

@@ -49,9 +49,9 @@ fn is_hash_of(hash: &str, host: &str, session: &Session) -> bool {
     // Any key will do.
     let key = [0; 33];
     let line = format!("{hash} ssh-rsa {}", BASE64_STANDARD.encode(key));
-    session.known_hosts().is_ok_and(|mut one| {
-        one.read_str(&line, KnownHostFileKind::OpenSSH).is_ok()
-            && matches!(one.check(host, &key), CheckResult::Match)
+    session.known_hosts().is_ok_and(|mut single_entry| {
+        single_entry.read_str(&line, KnownHostFileKind::OpenSSH).is_ok()
+            && matches!(single_entry.check(host, &key), CheckResult::Match)
     })
 }
 
@@ -72,7 +72,7 @@ web.lab ssh-ed25519 not/base64!
 @cert-authority db* ssh-ed25519 CQ==
 |1|AAECAwQFBgcICQoLDA0ODxAREhM=|wnuEyVNwLIbJJNdcuTFET3xTFkc= ssh-ed25519 BA==";
         let session = Session::new().unwrap();
-        let of = |host| {
+        let lookup = |host| {
             let known = KnownKeys::parse(text, host, &session);
             (
                 known.keys.concat(),
@@ -80,9 +80,9 @@ web.lab ssh-ed25519 not/base64!
                 known.has_authority,
             )
         };
-        assert_eq!(of("Web.lab"), (vec![1, 4], vec![3], false));
-        assert_eq!(of("db1.lab"), (vec![], vec![3], true));
-        assert_eq!(of("[db1.lab]:2222"), (vec![2], vec![], false));
-        assert_eq!(of("web.lab.example"), (vec![], vec![], false));
+        assert_eq!(lookup("Web.lab"), (vec![1, 4], vec![3], false));
+        assert_eq!(lookup("db1.lab"), (vec![], vec![3], true));
+        assert_eq!(lookup("[db1.lab]:2222"), (vec![2], vec![], false));
+        assert_eq!(lookup("web.lab.example"), (vec![], vec![], false));
     }
 }

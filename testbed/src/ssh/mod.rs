@@ -69,7 +69,7 @@ struct SshHost {
 struct Agent {
     remote_path: PathBuf,
     /// The kind of build that the machine needs for other programs.
-    needs: BuildTarget,
+    build_target: BuildTarget,
 }
 
 /// Checks all machines, uploads the agent and starts it. The problems of all machines are reported together, before any
@@ -88,22 +88,22 @@ pub async fn open_for(
         let (login, plan, required) = (login.clone(), plan.clone(), required.clone());
         blocking(move || preflight::check(&login, &plan, &required))
     });
-    let (seen, problems) = crate::remote::partition_results(join_all(checks).await);
+    let (machine_info, problems) = crate::remote::partition_results(join_all(checks).await);
     if !problems.is_empty() {
         return Err(Error::Unsupported(problems.join("\n")));
     }
     // Exempt the ssh ports of all machines everywhere, because the controller may run on one of them.
-    let spared: BTreeSet<u16> = seen.iter().map(|seen| seen.ssh_port).collect();
+    let spared: BTreeSet<u16> = machine_info.iter().map(|machine_info| machine_info.ssh_port).collect();
     let uploads = UploadCache::default();
     let addresses = try_join_all(logins.iter().map(address)).await?;
     let mut members = Vec::new();
-    for ((login, seen), address) in logins.into_iter().zip(seen).zip(addresses) {
+    for ((login, machine_info), address) in logins.into_iter().zip(machine_info).zip(addresses) {
         let host = SshHost {
             login,
             plan: plan.clone(),
             uploads: uploads.clone(),
             agent: Arc::default(),
-            arch: seen.arch,
+            arch: machine_info.arch,
         };
         members.push(Member {
             node: host.login.node.clone(),
@@ -145,10 +145,10 @@ async fn address(login: &Login) -> Result<IpAddr> {
 #[async_trait]
 impl Host for SshHost {
     async fn connect(&self) -> Result<Stream> {
-        let (ours, theirs) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
-        let attached = self.logged_in(|host, shell| {
-            let before = lock(&host.agent).clone();
-            let agent = match before {
+        let (local_end, relay_end) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
+        let attached = self.with_session(|host, shell| {
+            let previous_agent = lock(&host.agent).clone();
+            let agent = match previous_agent {
                 Some(agent) if shell.has(&agent.remote_path)? => agent,
                 _ => host.upload_agent(&shell)?,
             };
@@ -160,11 +160,11 @@ impl Host for SshHost {
         let stderr = remote_stderr.clone();
         std::thread::Builder::new()
             .name(format!("ssh-{}", self.login.node))
-            .spawn(move || pump::run(&shell, channel, theirs, &stderr))
+            .spawn(move || pump::run(&shell, channel, relay_end, &stderr))
             .map_err(Error::io("start the thread of a connection"))?;
-        let (from, to) = ours
+        let (from, to) = local_end
             .set_nonblocking(true)
-            .and_then(|()| tokio::net::UnixStream::from_std(ours))
+            .and_then(|()| tokio::net::UnixStream::from_std(local_end))
             .map_err(Error::io("create a socket pair"))?
             .into_split();
         Ok(Stream {
@@ -188,11 +188,11 @@ impl Host for SshHost {
             base_dir.join(format!("{sha256:.16}-{name}")),
             name.to_owned(),
         );
-        self.logged_in(move |host, shell| {
-            let began = Instant::now();
+        self.with_session(move |host, shell| {
+            let started_at = Instant::now();
             if !shell.has(&remote_path)? {
                 shell.deliver_tree(&host.agent().unwrap_or_default(), &tree, &remote_path)?;
-                host.report_upload(&name, tree.bytes(), began);
+                host.report_upload(&name, tree.bytes(), started_at);
             }
             Ok(remote_path)
         })
@@ -201,9 +201,9 @@ impl Host for SshHost {
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
         let agent = lock(&self.agent).clone();
-        let needs = agent.map_or_else(|| BuildTarget::for_arch(&self.arch), |agent| agent.needs);
-        let build = build(&self.login, &needs, program);
-        self.logged_in(|host, shell| host.upload_program(&shell, &build?))
+        let build_target = agent.map_or_else(|| BuildTarget::for_arch(&self.arch), |agent| agent.build_target);
+        let build = build(&self.login, &build_target, program);
+        self.with_session(|host, shell| host.upload_program(&shell, &build?))
             .await
     }
 }
@@ -214,7 +214,7 @@ impl SshHost {
     }
 
     /// Runs `work` in a new ssh session.
-    async fn logged_in<T: Send + 'static>(
+    async fn with_session<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self, Shell) -> Result<T> + Send + 'static,
     ) -> Result<T> {
@@ -225,20 +225,20 @@ impl SshHost {
     /// Uploads a build of the agent that runs on the machine. Blocks.
     fn upload_agent(&self, shell: &Shell) -> Result<Agent> {
         let (login, program) = (&self.login, &self.plan.agent);
-        let mut needs = BuildTarget::for_arch(&self.arch);
-        let remote_path = self.upload_program(shell, &build(login, &needs, program)?)?;
+        let mut build_target = BuildTarget::for_arch(&self.arch);
+        let remote_path = self.upload_program(shell, &build(login, &build_target, program)?)?;
         let Some(why) = shell.startup_error(&remote_path)? else {
-            return Ok(Agent { remote_path, needs });
+            return Ok(Agent { remote_path, build_target });
         };
-        needs.is_static = true;
-        let build = build(login, &needs, program).map_err(|error| {
+        build_target.is_static = true;
+        let build = build(login, &build_target, program).map_err(|error| {
             Error::Unsupported(format!(
                 "{error}; the local build does not start there: {why}"
             ))
         })?;
         let remote_path = self.upload_program(shell, &build)?;
         match shell.startup_error(&remote_path)? {
-            None => Ok(Agent { remote_path, needs }),
+            None => Ok(Agent { remote_path, build_target }),
             Some(why) => Err(Error::Unsupported(format!(
                 "{}: {} does not start there: {why}",
                 session::host_label(login),
@@ -250,32 +250,32 @@ impl SshHost {
     /// Uploads a program unless it is already there, reports the upload, and returns the remote path. Blocks.
     fn upload_program(&self, shell: &Shell, program: &Path) -> Result<PathBuf> {
         let upload = self.uploads.get(program)?;
-        let began = Instant::now();
+        let started_at = Instant::now();
         let name = program.file_name().unwrap_or_default().to_string_lossy();
         let remote_path = deliver::bin(&self.login).join(format!("{:.16}-{name}", upload.sha256));
         if shell.deliver(&name, &upload, &remote_path)? {
-            self.report_upload(&name, upload.packed.len() as u64, began);
+            self.report_upload(&name, upload.packed.len() as u64, started_at);
         }
         Ok(remote_path)
     }
 
-    fn report_upload(&self, name: &str, bytes: u64, began: Instant) {
+    fn report_upload(&self, name: &str, bytes: u64, started_at: Instant) {
         (self.plan.told)(&format!(
             "{}: uploaded {name}, {:.1} MiB in {:.1} s",
             session::host_label(&self.login),
             bytes as f64 / f64::from(1 << 20),
-            began.elapsed().as_secs_f64()
+            started_at.elapsed().as_secs_f64()
         ));
     }
 }
 
-fn build(login: &Login, needs: &BuildTarget, program: &Path) -> Result<PathBuf> {
+fn build(login: &Login, build_target: &BuildTarget, program: &Path) -> Result<PathBuf> {
     let host_label = session::host_label(login);
-    let build = needs.build(program);
+    let build = build_target.build(program);
     build.map_err(|error| {
         Error::Unsupported(format!(
             "{host_label}: it runs Linux on {}, and {error}",
-            needs.arch
+            build_target.arch
         ))
     })
 }

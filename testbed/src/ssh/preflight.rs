@@ -30,7 +30,7 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
     let arch = linux_arch(login, lines.next().unwrap_or_default().trim())?;
     if let Some(other) = required.processor.as_ref().filter(|other| **other != arch) {
         let what = format!("it runs Linux on {arch}, but the image is built for {other}");
-        return Err(lacks(
+        return Err(requirement_error(
             login,
             &what,
             "name the image for that architecture by its digest, or use an archive of it",
@@ -43,14 +43,14 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
     let port = lines
         .next()
         .and_then(|line| line.split(' ').nth(3)?.trim().parse().ok());
-    let seen = MachineInfo {
+    let machine_info = MachineInfo {
         ssh_port: port.unwrap_or(login.port),
         arch,
     };
     if login.sudo {
         let outcome = shell.run("sudo -n true")?;
         if outcome.status != 0 {
-            return Err(lacks(
+            return Err(requirement_error(
                 login,
                 &format!(
                     "{} cannot use sudo without a password ({})",
@@ -70,7 +70,7 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
         shell.failed("cannot parse the output of the preflight check", outcome)
     })?;
     validate(login, &inspection, required, now_s())?;
-    Ok(seen)
+    Ok(machine_info)
 }
 
 /// Returns a script that prints the machine's properties as `name value` lines.
@@ -111,7 +111,7 @@ struct Inspection {
 impl Inspection {
     fn parse(text: &str) -> Option<Self> {
         let mut inspection = Self::default();
-        let mut known = 0;
+        let mut required_fields = 0;
         for line in text.lines() {
             let (name, value) = line.split_once(' ')?;
             match name {
@@ -124,9 +124,9 @@ impl Inspection {
                 "missing" => inspection.missing.push(value.to_owned()),
                 _ => return None,
             }
-            known += usize::from(["uid", "free_kib", "clock"].contains(&name));
+            required_fields += usize::from(["uid", "free_kib", "clock"].contains(&name));
         }
-        (known == 3).then_some(inspection)
+        (required_fields == 3).then_some(inspection)
     }
 }
 
@@ -138,7 +138,7 @@ fn validate(
 ) -> Result<()> {
     let mut problems = Vec::new();
     let mut refuse =
-        |what: &str, remedy: &str| problems.push(lacks(login, what, remedy).to_string());
+        |what: &str, remedy: &str| problems.push(requirement_error(login, what, remedy).to_string());
     if inspection.uid != 0 {
         refuse(
             &format!("commands run as user {} there, not as root", inspection.uid),
@@ -210,13 +210,13 @@ fn validate(
             "free some space, or set `dir` in the inventory to another directory",
         );
     }
-    let ahead = inspection.clock_s - now_s;
-    if ahead.abs() > MAX_CLOCK_OFFSET_S {
+    let clock_offset_s = inspection.clock_s - now_s;
+    if clock_offset_s.abs() > MAX_CLOCK_OFFSET_S {
         refuse(
             &format!(
                 "its clock is {} s {} this one",
-                ahead.abs(),
-                if ahead > 0 { "ahead of" } else { "behind" }
+                clock_offset_s.abs(),
+                if clock_offset_s > 0 { "ahead of" } else { "behind" }
             ),
             "set it: timedatectl set-ntp true, or as root: date -s @$(date +%s) with the right time",
         );
@@ -236,7 +236,7 @@ fn only_root_can_write(owner: &str) -> bool {
     mode.is_some_and(|mode| mode & 0o022 == 0)
 }
 
-fn lacks(login: &Login, what: &str, remedy: &str) -> Error {
+fn requirement_error(login: &Login, what: &str, remedy: &str) -> Error {
     Error::Unsupported(format!("{}: {what}; {remedy}", host_label(login)))
 }
 
@@ -245,7 +245,7 @@ fn linux_arch(login: &Login, kind: &str) -> Result<String> {
     let arch = kind.strip_prefix("Linux ").map(str::to_owned);
     let other = || {
         let what = format!("it runs {kind}, but shakedown's programs require Linux");
-        lacks(login, &what, "use a machine with Linux")
+        requirement_error(login, &what, "use a machine with Linux")
     };
     arch.ok_or_else(other)
 }

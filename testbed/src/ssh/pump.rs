@@ -28,12 +28,12 @@ pub(super) fn run(
 ) {
     shell.session.set_blocking(false);
     let mut errors = Vec::new();
-    let ended = program
+    let outcome = program
         .set_nonblocking(true)
         .and_then(|()| relay(shell, &mut channel, &mut program, &mut errors));
     // Store it before the program sees the end of the stream.
     *lock(stderr) = String::from_utf8_lossy(&errors).trim().to_owned();
-    if let Err(error) = ended {
+    if let Err(error) = outcome {
         tracing::debug!(%error, "an ssh connection closed");
     }
     // Dropping `channel` and `program` closes both sides.
@@ -88,13 +88,13 @@ fn relay(
 ) -> io::Result<()> {
     let (mut incoming, mut outgoing) = (Pending::default(), Pending::default());
     loop {
-        let mut moved = false;
-        moved |= drain(channel, errors)?;
-        moved |= incoming.fill(channel)?;
-        moved |= incoming.send(program)?;
-        moved |= outgoing.fill(program)?;
-        moved |= outgoing.send(channel)?;
-        if !moved {
+        let mut made_progress = false;
+        made_progress |= drain(channel, errors)?;
+        made_progress |= incoming.fill(channel)?;
+        made_progress |= incoming.send(program)?;
+        made_progress |= outgoing.fill(program)?;
+        made_progress |= outgoing.send(channel)?;
+        if !made_progress {
             wait(shell, program, &incoming, &outgoing)?;
         }
     }
@@ -116,16 +116,16 @@ fn wait(
     let mut local = PollFlags::empty();
     local.set(PollFlags::POLLIN, outgoing.is_empty());
     local.set(PollFlags::POLLOUT, !incoming.is_empty());
-    let mut waiting = [
+    let mut poll_fds = [
         PollFd::new(shell.socket.as_fd(), network),
         PollFd::new(program.as_fd(), local),
     ];
-    match poll(&mut waiting, PollTimeout::from(POLL_TIMEOUT_MS)) {
+    match poll(&mut poll_fds, PollTimeout::from(POLL_TIMEOUT_MS)) {
         Ok(_) | Err(Errno::EINTR) => {}
         Err(errno) => return Err(errno.into()),
     }
-    let ended = waiting[1].revents();
-    if ended.is_some_and(|events| events.contains(PollFlags::POLLHUP)) {
+    let outcome = poll_fds[1].revents();
+    if outcome.is_some_and(|events| events.contains(PollFlags::POLLHUP)) {
         // The program has closed its end.
         Err(io::ErrorKind::UnexpectedEof.into())
     } else {
@@ -142,8 +142,8 @@ fn drain(channel: &mut Channel, errors: &mut Vec<u8>) -> io::Result<bool> {
     Ok(count > 0)
 }
 
-fn would_block(done: io::Result<usize>) -> io::Result<Option<usize>> {
-    match done {
+fn would_block(io_result: io::Result<usize>) -> io::Result<Option<usize>> {
+    match io_result {
         Ok(count) => Ok(Some(count)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
         Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(None),
@@ -164,10 +164,10 @@ mod tests {
         far.write_all(b"abc").unwrap();
         assert!(pending.fill(&mut near).unwrap());
         assert!(!pending.fill(&mut near).unwrap());
-        let mut taken = Vec::new();
-        assert!(pending.send(&mut taken).unwrap());
-        assert!(pending.is_empty() && !pending.send(&mut taken).unwrap());
-        assert_eq!(taken, b"abc");
+        let mut received = Vec::new();
+        assert!(pending.send(&mut received).unwrap());
+        assert!(pending.is_empty() && !pending.send(&mut received).unwrap());
+        assert_eq!(received, b"abc");
         // Dropping it is not enough while a process that another test has just forked still holds a copy.
         far.shutdown(std::net::Shutdown::Both).unwrap();
         assert!(pending.fill(&mut near).is_err());

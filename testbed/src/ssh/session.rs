@@ -62,9 +62,9 @@ impl Shell {
         session.set_timeout(RESPONSE_TIMEOUT.as_millis() as u32);
         session.set_tcp_stream(stream);
         let known = known_hosts(login, &session)?;
-        let kinds = kinds(&known);
-        if !kinds.is_empty() {
-            let known_first: Vec<&str> = kinds.into_iter().chain(HOST_KEY_KINDS).collect();
+        let known_algorithms = known_algorithms(&known);
+        if !known_algorithms.is_empty() {
+            let known_first: Vec<&str> = known_algorithms.into_iter().chain(HOST_KEY_KINDS).collect();
             session
                 .method_pref(MethodType::HostKey, &known_first.join(","))
                 .map_err(|error| failed(login, "the handshake failed", error))?;
@@ -249,20 +249,20 @@ fn known_hosts(login: &Login, session: &Session) -> Result<KnownKeys> {
 }
 
 /// Returns the algorithms in [`HOST_KEY_KINDS`] for which a key is known.
-fn kinds(known: &KnownKeys) -> Vec<&'static str> {
+fn known_algorithms(known: &KnownKeys) -> Vec<&'static str> {
     let is_known = |kind: &&str| {
         let kind = if kind.contains("rsa") {
             "ssh-rsa"
         } else {
             kind
         };
-        known.keys.iter().any(|key| kind_of(key) == Some(kind))
+        known.keys.iter().any(|key| key_type(key) == Some(kind))
     };
     HOST_KEY_KINDS.into_iter().filter(is_known).collect()
 }
 
 /// Returns the type of a public key, which is its first string (RFC 4253, section 6.6).
-fn kind_of(key: &[u8]) -> Option<&str> {
+fn key_type(key: &[u8]) -> Option<&str> {
     let (length, rest) = key.split_first_chunk()?;
     let kind = rest.get(..u32::from_be_bytes(*length) as usize)?;
     std::str::from_utf8(kind).ok()
@@ -276,7 +276,7 @@ fn append_host_key(file: &Path, host: &str, key: &[u8]) -> std::io::Result<()> {
             .mode(0o700)
             .create(directory)?;
     }
-    let kind = kind_of(key).ok_or_else(|| std::io::Error::other("the host key has no type"))?;
+    let kind = key_type(key).ok_or_else(|| std::io::Error::other("the host key has no type"))?;
     let lacks_newline =
         std::fs::read(file).is_ok_and(|text| text.last().is_some_and(|last| *last != b'\n'));
     let end = if lacks_newline { "\n" } else { "" };
@@ -300,16 +300,16 @@ fn known_name(login: &Login) -> String {
 /// allows only a few attempts.
 fn authenticate(login: &Login, session: &Session) -> Result<()> {
     let mut tried = Vec::new();
-    let by_files = |tried: &mut Vec<String>| {
+    let try_key_files = |tried: &mut Vec<String>| {
         login
             .keys
             .iter()
-            .any(|key| by_file(login, session, key, tried))
+            .any(|key| try_key_file(login, session, key, tried))
     };
     let files_first = login.names_keys();
-    let accepted = (files_first && by_files(&mut tried))
-        || by_agent(login, session, &mut tried)
-        || (!files_first && by_files(&mut tried));
+    let accepted = (files_first && try_key_files(&mut tried))
+        || try_ssh_agent(login, session, &mut tried)
+        || (!files_first && try_key_files(&mut tried));
     if accepted && session.authenticated() {
         return Ok(());
     }
@@ -326,7 +326,7 @@ fn authenticate(login: &Login, session: &Session) -> Result<()> {
     )))
 }
 
-fn by_file(login: &Login, session: &Session, key: &Path, tried: &mut Vec<String>) -> bool {
+fn try_key_file(login: &Login, session: &Session, key: &Path, tried: &mut Vec<String>) -> bool {
     if !key.exists() {
         if login.names_keys() {
             tried.push(format!("{}, which does not exist", key.display()));
@@ -343,7 +343,7 @@ fn by_file(login: &Login, session: &Session, key: &Path, tried: &mut Vec<String>
 }
 
 /// Tries every identity of the ssh agent. The library's own method tries only the first.
-fn by_agent(login: &Login, session: &Session, tried: &mut Vec<String>) -> bool {
+fn try_ssh_agent(login: &Login, session: &Session, tried: &mut Vec<String>) -> bool {
     if std::env::var_os("SSH_AUTH_SOCK").is_none() {
         return false;
     }

@@ -30,9 +30,9 @@ impl UploadCache {
             let sha256 = content::from_file(program)?.sha256;
             // The fastest level achieves most of the reduction, and a local network transfers the rest faster than it
             // would compress.
-            let mut packing = GzEncoder::new(Vec::new(), Compression::fast());
-            packing.write_all(&std::fs::read(program)?)?;
-            let packed = packing.finish()?;
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+            encoder.write_all(&std::fs::read(program)?)?;
+            let packed = encoder.finish()?;
             Ok(Arc::new(Upload { sha256, packed }))
         };
         let upload = pack().map_err(Error::io(program.display().to_string()))?;

@@ -41,10 +41,10 @@ pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>
     node.signal(&process, Signal::Kill).await?;
     node.await_state(&process, ProcessState::Gone, TIMEOUT)
         .await?;
-    let again = node.signal(&process, Signal::Kill).await;
+    let second_kill = node.signal(&process, Signal::Kill).await;
     ensure!(
-        matches!(again, Err(Error::Gone(_))),
-        "signalled an exited process: {again:?}"
+        matches!(second_kill, Err(Error::Gone(_))),
+        "signalled an exited process: {second_kill:?}"
     );
     Ok(())
 }
@@ -97,11 +97,11 @@ pub async fn a_client_reaches_a_node_and_is_refused_where_none_listens(
 
 pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
-    let (one, two) = (NodeId::new("n1"), NodeId::new("n2"));
+    let (first, second) = (NodeId::new("n1"), NodeId::new("n2"));
     for (from, to) in [
-        (&one, &two),
-        (&two, &NodeId::controller()),
-        (&NodeId::controller(), &one),
+        (&first, &second),
+        (&second, &NodeId::controller()),
+        (&NodeId::controller(), &first),
     ] {
         ensure!(
             network.probe(from, to, TIMEOUT).await?,
@@ -170,33 +170,33 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
     env: Arc<dyn Environment>,
 ) -> CaseResult {
     let network = network(&env)?;
-    let (one, two) = (&env.nodes()[0], &env.nodes()[1]);
-    programs::start(&**two, programs::echo(&**two, PORT)).await?;
-    connect(env.client_addr(two.id(), PORT)).await?;
+    let (first, second) = (&env.nodes()[0], &env.nodes()[1]);
+    programs::start(&**second, programs::echo(&**second, PORT)).await?;
+    connect(env.client_addr(second.id(), PORT)).await?;
     let process =
-        programs::start(&**one, programs::chat(&**one, one.route(two.id(), PORT))).await?;
-    await_responses(&**one, 10).await?;
-    for (from, to) in [(one.id(), two.id()), (two.id(), one.id())] {
+        programs::start(&**first, programs::chat(&**first, first.route(second.id(), PORT))).await?;
+    await_responses(&**first, 10).await?;
+    for (from, to) in [(first.id(), second.id()), (second.id(), first.id())] {
         network.cut(from, to).await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
-        let frozen = programs::responses(&**one).await.len();
+        let count_after_cut = programs::responses(&**first).await.len();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let still = programs::responses(&**one).await.len();
+        let count_later = programs::responses(&**first).await.len();
         ensure!(
-            still == frozen,
+            count_later == count_after_cut,
             "{} responses passed a cut link",
-            still - frozen
+            count_later - count_after_cut
         );
         network.mend(from, to).await?;
-        await_responses(&**one, still + 10).await?;
+        await_responses(&**first, count_later + 10).await?;
     }
-    let responses = programs::responses(&**one).await;
+    let responses = programs::responses(&**first).await;
     ensure!(
         responses.iter().copied().eq(0..responses.len() as u64),
         "out of step: {responses:?}"
     );
     ensure!(
-        one.state(&process).await? == ProcessState::Running,
+        first.state(&process).await? == ProcessState::Running,
         "the chat program exited"
     );
     Ok(())
@@ -206,15 +206,15 @@ pub async fn a_resetting_cut_aborts_an_established_connection(
     env: Arc<dyn Environment>,
 ) -> CaseResult {
     let network = network(&env)?;
-    let (one, two) = (&env.nodes()[0], &env.nodes()[1]);
-    programs::start(&**two, programs::echo(&**two, PORT)).await?;
-    connect(env.client_addr(two.id(), PORT)).await?;
-    let chat = programs::chat(&**one, one.route(two.id(), PORT));
-    let process = programs::start(&**one, chat).await?;
-    await_responses(&**one, 10).await?;
-    network.cut(one.id(), two.id()).await?;
-    if network.reset_until_mended(one.id(), two.id()).await? {
-        one.await_state(&process, ProcessState::Gone, Duration::from_secs(10))
+    let (first, second) = (&env.nodes()[0], &env.nodes()[1]);
+    programs::start(&**second, programs::echo(&**second, PORT)).await?;
+    connect(env.client_addr(second.id(), PORT)).await?;
+    let chat = programs::chat(&**first, first.route(second.id(), PORT));
+    let process = programs::start(&**first, chat).await?;
+    await_responses(&**first, 10).await?;
+    network.cut(first.id(), second.id()).await?;
+    if network.reset_until_mended(first.id(), second.id()).await? {
+        first.await_state(&process, ProcessState::Gone, Duration::from_secs(10))
             .await?;
     } else {
         ensure!(env.name() != "netns", "netns cannot reset connections");
@@ -249,14 +249,14 @@ pub async fn bulk_data_arrives_whole(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let stream = connect(env.client_addr(node.id(), PORT)).await?;
-    let (mut back, mut forth) = stream.into_split();
+    let (mut reader, mut writer) = stream.into_split();
     let sent: Vec<u8> = (0..8_000_000u32)
         .map(|at| (at ^ (at >> 11)) as u8)
         .collect();
     let copy = sent.clone();
-    let sender = tokio::spawn(async move { forth.write_all(&copy).await.map(|()| forth) });
+    let sender = tokio::spawn(async move { writer.write_all(&copy).await.map(|()| writer) });
     let mut received = vec![0; sent.len()];
-    tokio::time::timeout(3 * TIMEOUT, back.read_exact(&mut received)).await??;
+    tokio::time::timeout(3 * TIMEOUT, reader.read_exact(&mut received)).await??;
     sender.await??;
     ensure!(received == sent, "the bytes differ");
     Ok(())
@@ -348,12 +348,12 @@ pub async fn teardown_leaves_no_process(env: Arc<dyn Environment>) -> CaseResult
 
 pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -> CaseResult {
     let network = network(&env)?;
-    let (one, two) = (NodeId::new("n1"), NodeId::new("n2"));
+    let (first, second) = (NodeId::new("n1"), NodeId::new("n2"));
     let quality = LinkQuality {
         delay: Duration::from_millis(200),
         ..LinkQuality::default()
     };
-    match network.shape(&one, &two, quality).await {
+    match network.shape(&first, &second, quality).await {
         Err(Error::Unsupported(reason)) if env.name() == "loopback" => {
             ensure!(
                 reason.contains("n1") && reason.contains("netns"),
@@ -370,31 +370,31 @@ pub async fn a_slow_link_is_slow_or_refused_by_name(env: Arc<dyn Environment>) -
         shaped => {
             shaped?;
             let early = network
-                .probe(&one, &two, Duration::from_millis(100))
+                .probe(&first, &second, Duration::from_millis(100))
                 .await?;
             ensure!(!early, "200 ms of delay took less than 100 ms");
             ensure!(
-                network.probe(&one, &two, TIMEOUT).await?,
+                network.probe(&first, &second, TIMEOUT).await?,
                 "nothing came through"
             );
             ensure!(
-                network.probe(&two, &one, TIMEOUT).await?,
+                network.probe(&second, &first, TIMEOUT).await?,
                 "the reverse link was affected"
             );
             let lossy = LinkQuality {
                 loss: 1.0,
                 ..LinkQuality::default()
             };
-            network.shape(&one, &two, lossy).await?;
+            network.shape(&first, &second, lossy).await?;
             ensure!(
-                !network.probe(&one, &two, BLOCKED_TIMEOUT).await?,
+                !network.probe(&first, &second, BLOCKED_TIMEOUT).await?,
                 "a probe arrived despite 100% loss"
             );
-            let lost = network.counters(&one, &two).await?.lost;
+            let lost = network.counters(&first, &second).await?.lost;
             ensure!(lost > 0, "the loss was not counted");
             network.heal().await?;
             ensure!(
-                network.probe(&one, &two, TIMEOUT).await?,
+                network.probe(&first, &second, TIMEOUT).await?,
                 "healing left it lossy"
             );
         }

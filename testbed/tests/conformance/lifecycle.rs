@@ -65,7 +65,7 @@ impl Run {
     fn start(environment: &str, user: &User, behaviour: &str) -> std::io::Result<Self> {
         let directory = user.directory();
         let child = user
-            .part(&["controller", environment])
+            .subcommand(&["controller", environment])
             .arg(directory.path())
             .arg(behaviour)
             .stdout(Stdio::piped())
@@ -92,11 +92,11 @@ impl Run {
 
     /// Returns the network namespaces of this run's processes, other than the caller's.
     fn namespaces(&self) -> BTreeSet<PathBuf> {
-        let own = std::fs::read_link("/proc/self/ns/net").unwrap_or_default();
+        let own_namespace = std::fs::read_link("/proc/self/ns/net").unwrap_or_default();
         programs::processes_of(self.directory.path())
             .into_iter()
             .filter_map(|pid| std::fs::read_link(format!("/proc/{pid}/ns/net")).ok())
-            .filter(|namespace| *namespace != own)
+            .filter(|namespace| *namespace != own_namespace)
             .collect()
     }
 
@@ -124,12 +124,12 @@ impl Run {
     fn await_end(&self) -> CaseResult {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let left = programs::processes_of(self.directory.path());
-            if left.is_empty() {
+            let remaining = programs::processes_of(self.directory.path());
+            if remaining.is_empty() {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                return Err(format!("processes {left:?} are left").into());
+                return Err(format!("processes {remaining:?} are left").into());
             }
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -158,15 +158,15 @@ fn killed_at_any_moment(environment: &str, user: &User) -> CaseResult {
         return Err(format!("three nodes and a controller in {namespaces:?}").into());
     }
     run.kill()?;
-    let left: Vec<_> = namespaces_in_use()
+    let remaining: Vec<_> = namespaces_in_use()
         .intersection(&namespaces)
         .cloned()
         .collect();
     let after = mounts_and_interfaces()?;
     let added: Vec<_> = after.difference(&before).collect();
-    match (left.is_empty(), added.is_empty()) {
+    match (remaining.is_empty(), added.is_empty()) {
         (true, true) => Ok(()),
-        _ => Err(format!("left: namespaces {left:?}, mounts and interfaces {added:?}").into()),
+        _ => Err(format!("left: namespaces {remaining:?}, mounts and interfaces {added:?}").into()),
     }
 }
 

@@ -14,12 +14,12 @@ pub fn in_lab(filters: &[&str]) -> bool {
         crate::tools::skip_named("ssh", &reason);
         return true;
     }
-    let own = std::env::current_exe().expect("a running program has a path");
+    let executable = std::env::current_exe().expect("a running program has a path");
     let directory = tempfile::tempdir().expect("a directory for the tests");
     let lab = Path::new(env!("CARGO_MANIFEST_DIR")).join("agent/tests/lab.sh");
     Command::new(lab)
         .arg(NODES.to_string())
-        .arg(own)
+        .arg(executable)
         .args(["suite", "ssh"])
         .arg(directory.path())
         .args(filters)
@@ -38,7 +38,7 @@ fn why_unavailable() -> Option<String> {
         ));
     }
     let directories = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(Path::new);
-    let there = |program: &&str| {
+    let is_installed = |program: &&str| {
         directories
             .iter()
             .any(|directory| directory.join(program).exists())
@@ -52,7 +52,7 @@ fn why_unavailable() -> Option<String> {
         "unshare",
         "useradd",
     ];
-    let missing = needed.iter().find(|program| !there(program))?;
+    let missing = needed.iter().find(|program| !is_installed(program))?;
     Some(format!(
         "{missing} is missing: apt-get install openssh-server openssh-client nftables iproute2"
     ))
@@ -60,8 +60,8 @@ fn why_unavailable() -> Option<String> {
 
 /// Returns the path of the agent, which is next to the directory of the test programs.
 fn agent() -> PathBuf {
-    let own = std::env::current_exe().expect("a running program has a path");
-    let directory = own
+    let executable = std::env::current_exe().expect("a running program has a path");
+    let directory = executable
         .parent()
         .and_then(Path::parent)
         .unwrap_or(Path::new("."));
@@ -93,20 +93,20 @@ pub async fn open(
 /// Measures the latency of a request to an agent: the time until a cut is in effect in the kernel.
 pub async fn info_cut_latency(env: Arc<dyn Environment>) -> CaseResult {
     let network = env.network().ok_or("no network")?;
-    let (one, two) = (testbed::NodeId::numbered(1), testbed::NodeId::numbered(2));
-    let mut took = Vec::new();
+    let (n1, n2) = (testbed::NodeId::numbered(1), testbed::NodeId::numbered(2));
+    let mut latencies = Vec::new();
     for _ in 0..50 {
-        let began = std::time::Instant::now();
-        network.cut(&one, &two).await?;
-        took.push(began.elapsed());
-        network.mend(&one, &two).await?;
+        let started_at = std::time::Instant::now();
+        network.cut(&n1, &n2).await?;
+        latencies.push(started_at.elapsed());
+        network.mend(&n1, &n2).await?;
     }
-    took.sort();
+    latencies.sort();
     println!(
         "info: cutting a link took {:?} at the median, {:?} at the maximum (n {})",
-        took[25],
-        took[49],
-        took.len()
+        latencies[25],
+        latencies[49],
+        latencies.len()
     );
     Ok(())
 }

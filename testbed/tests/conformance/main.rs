@@ -34,12 +34,12 @@ fn main() -> ExitCode {
             .map(drop)
             .map_err(Into::into),
         ["suite", "netns", ..] | ["controller", "netns", ..] => match netns::enter() {
-            Ok(Entered::Inside) => inner(&arguments),
+            Ok(Entered::Inside) => run_subcommand(&arguments),
             Ok(Entered::Done(code)) => return ExitCode::from(code),
             Err(error) => Err(error.into()),
         },
-        ["suite" | "controller", ..] => inner(&arguments),
-        _ => return all(&args),
+        ["suite" | "controller", ..] => run_subcommand(&arguments),
+        _ => return run_all(&args),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -51,7 +51,7 @@ fn main() -> ExitCode {
 }
 
 /// Runs a subcommand inside an environment.
-fn inner(arguments: &[&str]) -> cases::CaseResult {
+fn run_subcommand(arguments: &[&str]) -> cases::CaseResult {
     match arguments {
         ["suite", name, directory, filters @ ..] => {
             suite::cases(name, Path::new(directory), filters)
@@ -64,38 +64,38 @@ fn inner(arguments: &[&str]) -> cases::CaseResult {
 }
 
 /// The entry point for `cargo test`: tests every environment as every available user.
-fn all(args: &[String]) -> ExitCode {
+fn run_all(args: &[String]) -> ExitCode {
     let filters: Vec<&str> = args
         .iter()
         .map(String::as_str)
         .filter(|arg| !arg.starts_with('-'))
         .collect();
-    let me = User::invoking();
-    let mut good = in_environment("loopback", &me, &filters);
-    let mut users = vec![me];
+    let invoking_user = User::invoking();
+    let mut all_passed = in_environment("loopback", &invoking_user, &filters);
+    let mut users = vec![invoking_user];
     if nix::unistd::geteuid().is_root() {
         users.push(User::ordinary());
     } else {
         tools::report_skipped("netns", "as root: this is not the root user");
     }
     for user in users {
-        match able(&user) {
-            Ok(()) => good &= in_environment("netns", &user, &filters),
+        match check_netns(&user) {
+            Ok(()) => all_passed &= in_environment("netns", &user, &filters),
             Err(reason) => tools::report_skipped("netns", &format!("as {}: {reason}", user.name)),
         }
     }
     #[cfg(feature = "ssh")]
     {
-        good &= machines::in_lab(&filters);
+        all_passed &= machines::in_lab(&filters);
     }
-    ExitCode::from(u8::from(!good))
+    ExitCode::from(u8::from(!all_passed))
 }
 
 fn in_environment(name: &'static str, user: &User, filters: &[&str]) -> bool {
     println!("\n{name} as {}", user.name);
     let directory = user.directory();
     let cases = user
-        .part(&["suite", name])
+        .subcommand(&["suite", name])
         .arg(directory.path())
         .args(filters)
         .status()
@@ -106,8 +106,8 @@ fn in_environment(name: &'static str, user: &User, filters: &[&str]) -> bool {
 }
 
 /// Checks with the doctor whether a user can run the netns environment on this machine.
-fn able(user: &User) -> Result<(), String> {
-    match user.part(&["able"]).output() {
+fn check_netns(user: &User) -> Result<(), String> {
+    match user.subcommand(&["able"]).output() {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
         Err(error) => Err(error.to_string()),
@@ -140,9 +140,9 @@ impl User {
     }
 
     /// Returns a command that runs a subcommand of this program as this user.
-    fn part(&self, arguments: &[&str]) -> Command {
-        let own = std::env::current_exe().expect("a running program has a path");
-        let mut command = Command::new(own);
+    fn subcommand(&self, arguments: &[&str]) -> Command {
+        let executable = std::env::current_exe().expect("a running program has a path");
+        let mut command = Command::new(executable);
         if let Some(id) = self.id {
             command.uid(id).gid(id);
         }

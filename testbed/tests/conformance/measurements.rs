@@ -14,9 +14,9 @@ pub async fn info_round_trip(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];
     programs::start(&**node, programs::echo(&**node, PORT)).await?;
     let (median, tail) = round_trips_us(env.client_addr(node.id(), PORT)).await?;
-    let beside = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-    let address = beside.local_addr()?;
-    std::thread::spawn(move || programs::serve_echo(beside.into_std()?));
+    let local_listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let address = local_listener.local_addr()?;
+    std::thread::spawn(move || programs::serve_echo(local_listener.into_std()?));
     let (direct, direct_tail) = round_trips_us(address).await?;
     println!(
         "info: round trip through the link: median {median:.0} us, p99 {tail:.0} us; \
@@ -55,8 +55,8 @@ pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
     for task in tasks {
         total += task.await??;
     }
-    let spent = programs::thread_time_ms(env.name()) - before;
-    println!("info: {total} round trips a second, for which the links took {spent} ms of CPU time");
+    let cpu_ms = programs::thread_time_ms(env.name()) - before;
+    println!("info: {total} round trips a second, for which the links took {cpu_ms} ms of CPU time");
     Ok(())
 }
 
@@ -68,12 +68,12 @@ pub async fn info_bulk(env: Arc<dyn Environment>) -> CaseResult {
     for node in env.nodes() {
         programs::start(&**node, programs::echo(&**node, PORT)).await?;
         let stream = connect(env.client_addr(node.id(), PORT)).await?;
-        let (mut back, mut forth) = stream.into_split();
+        let (mut reader, mut writer) = stream.into_split();
         tasks.push(tokio::spawn(async move {
-            forth.write_all(&vec![7; BYTES]).await.map(|()| drop(forth))
+            writer.write_all(&vec![7; BYTES]).await.map(|()| drop(writer))
         }));
         tasks.push(tokio::spawn(async move {
-            back.read_exact(&mut vec![0; BYTES]).await.map(drop)
+            reader.read_exact(&mut vec![0; BYTES]).await.map(drop)
         }));
     }
     let start = Instant::now();

@@ -50,7 +50,7 @@ pub fn run_program(args: &[String]) -> std::io::Result<()> {
     let address: SocketAddr = args[1].parse().map_err(std::io::Error::other)?;
     match args[0].as_str() {
         "echo" => serve_echo(TcpListener::bind(address)?),
-        "chat" => hold_chat(address),
+        "chat" => run_chat(address),
         "name" => {
             println!("I am {}", nix::unistd::gethostname()?.display());
             print!("{}", std::fs::read_to_string("/etc/hosts")?);
@@ -77,7 +77,7 @@ pub fn serve_echo(listener: TcpListener) -> std::io::Result<()> {
     Ok(())
 }
 
-fn hold_chat(address: SocketAddr) -> std::io::Result<()> {
+fn run_chat(address: SocketAddr) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     for count in 0u64.. {
@@ -95,8 +95,8 @@ pub async fn responses(node: &dyn Node) -> Vec<u64> {
     let log = node.dir().join("chat.log");
     let bytes = node.read(&log, None, 1 << 20).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    let whole = text.rsplit_once('\n').map_or("", |(whole, _)| whole);
-    whole.lines().map_while(|line| line.parse().ok()).collect()
+    let complete_lines = text.rsplit_once('\n').map_or("", |(complete_lines, _)| complete_lines);
+    complete_lines.lines().map_while(|line| line.parse().ok()).collect()
 }
 
 /// Returns the other processes in `/proc` whose command line contains `directory`.

@@ -58,7 +58,7 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
     macro_rules! each {
         ($module:ident: $($case:ident),+ $(,)?) => {
             $( suite.run(stringify!($case), || {
-                fresh(name, &directory.join(stringify!($case)), $module::$case)
+                run_in_new_environment(name, &directory.join(stringify!($case)), $module::$case)
             }); )+
         };
     }
@@ -88,7 +88,7 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
     suite.end()
 }
 
-fn fresh<F>(
+fn run_in_new_environment<F>(
     name: &str,
     directory: &Path,
     case: impl FnOnce(Arc<dyn Environment>) -> F,

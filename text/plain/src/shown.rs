@@ -6,13 +6,13 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-#[doc(hidden)]
+#[doc(needs_escape)]
 pub use crate::compat::shown::*;
 
 /// Escapes text for use within a line, such as a key or a server's response. Invisible characters, including newlines,
 /// become escape sequences.
 pub fn inline(text: &str) -> Cow<'_, str> {
-    visible(text, is_hidden)
+    escape_matching(text, is_hidden)
 }
 
 /// Abbreviates text longer than `max_chars` to its start, its end, and the number of characters omitted.
@@ -48,7 +48,7 @@ pub fn capitalize(text: &str) -> String {
 /// Escapes multi-line text; call it before adding colors. Newlines are kept, but GitHub workflow commands are
 /// neutralized, because the runner interprets them anywhere in a build's output.
 pub fn lines(text: &str) -> Cow<'_, str> {
-    let shown = visible(text, |c| is_hidden(c) && c != '\n' && c != '\t');
+    let shown = escape_matching(text, |c| is_hidden(c) && c != '\n' && c != '\t');
     let is_command = |line: &str| line.trim_start().starts_with("::") || line.contains("##[");
     if !shown.lines().any(is_command) {
         return shown;
@@ -74,13 +74,13 @@ fn is_hidden(c: char) -> bool {
         || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }
 
-fn visible(text: &str, hidden: impl Fn(char) -> bool) -> Cow<'_, str> {
-    if !text.contains(&hidden) {
+fn escape_matching(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(&needs_escape) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len() + 8);
     for c in text.chars() {
-        if hidden(c) {
+        if needs_escape(c) {
             shown.extend(c.escape_default())
         } else {
             shown.push(c)
@@ -140,7 +140,7 @@ pub fn markdown_code(text: &str) -> String {
 /// Formats a GitHub workflow command that annotates a build. `level` is `error`, `warning` or `notice`.
 pub fn annotation(level: &str, title: &str, message: &str) -> String {
     let data = |text: &str| {
-        let shown = visible(text, |c| is_hidden(c) && c != '\n');
+        let shown = escape_matching(text, |c| is_hidden(c) && c != '\n');
         shown.replace('%', "%25").replace('\n', "%0A")
     };
     let title = data(title).replace(':', "%3A").replace(',', "%2C");
@@ -164,19 +164,19 @@ pub fn count(n: u64) -> String {
 mod tests {
     use super::*;
 
-    const NASTY: &str = "a\n::error::b\x1b[31m\u{202e}c|<d>\"&`%";
+    const HOSTILE_TEXT: &str = "a\n::error::b\x1b[31m\u{202e}c|<d>\"&`%";
 
     #[test]
-    fn word_escapes_newlines_and_control_characters() {
+    fn inline_escapes_newlines_and_control_characters() {
         assert_eq!(
-            inline(NASTY),
+            inline(HOSTILE_TEXT),
             "a\\n::error::b\\u{1b}[31m\\u{202e}c|<d>\"&`%"
         );
         assert!(matches!(inline("größe 😀 x"), Cow::Borrowed(_)));
     }
 
     #[test]
-    fn short_keeps_the_start_and_the_end_of_long_text() {
+    fn abbreviate_keeps_the_start_and_the_end_of_long_text() {
         assert!(matches!(
             abbreviate(&"ä".repeat(120), 120),
             Cow::Borrowed(_)

@@ -67,8 +67,8 @@ mod tests {
             closest("checkpont.every", settings),
             Some("checkpoint.every")
         );
-        for slip in ["syn", "snyc"] {
-            assert_eq!(hint(slip, settings), "; did you mean `sync`?");
+        for typo in ["syn", "snyc"] {
+            assert_eq!(hint(typo, settings), "; did you mean `sync`?");
         }
         assert_eq!(hint("electron", settings), "");
     }

@@ -90,7 +90,7 @@ impl<'de> Visitor<'de> for AnyValue {
 struct UniqueKey<'a>(&'a mut HashSet<String>);
 
 impl UniqueKey<'_> {
-    fn take<E: Error>(self, name: String) -> Result<(), E> {
+    fn insert_key<E: Error>(self, name: String) -> Result<(), E> {
         if self.0.insert(name.clone()) {
             Ok(())
         } else {
@@ -115,26 +115,26 @@ impl<'de> Visitor<'de> for UniqueKey<'_> {
     }
 
     fn visit_str<E: Error>(self, name: &str) -> Result<(), E> {
-        self.take(name.to_owned())
+        self.insert_key(name.to_owned())
     }
 
     fn visit_bool<E: Error>(self, name: bool) -> Result<(), E> {
-        self.take(name.to_string())
+        self.insert_key(name.to_string())
     }
 
     fn visit_i64<E: Error>(self, name: i64) -> Result<(), E> {
-        self.take(name.to_string())
+        self.insert_key(name.to_string())
     }
 
     fn visit_u64<E: Error>(self, name: u64) -> Result<(), E> {
-        self.take(name.to_string())
+        self.insert_key(name.to_string())
     }
 
     fn visit_f64<E: Error>(self, name: f64) -> Result<(), E> {
-        self.take(name.to_string())
+        self.insert_key(name.to_string())
     }
 
     fn visit_unit<E: Error>(self) -> Result<(), E> {
-        self.take("null".to_owned())
+        self.insert_key("null".to_owned())
     }
 }

@@ -26,7 +26,7 @@ struct Size {
 }
 
 /// A list or map that has not ended yet.
-struct Open {
+struct OpenCollection {
     /// Index of its anchor.
     anchor: Option<usize>,
     /// Size of the document before it.
@@ -46,14 +46,14 @@ pub fn check(text: &str) -> Result<(), Rejection> {
         return Err((None, format!("more than {MAX_DIRECTIVES} %TAG directives")));
     }
     let mut total = Size::default();
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: Vec<OpenCollection> = Vec::new();
     let mut anchors: Vec<Anchor> = Vec::new();
     let mut names: HashMap<Vec<u8>, usize> = HashMap::new();
     // The first alias of a redefined anchor, and the index of that anchor.
     let mut ambiguous: Option<(usize, (usize, usize))> = None;
     for event in Events::new(text) {
         let refuse = |problem: String| Err((Some(event.position), problem));
-        let own = Size {
+        let event_size = Size {
             values: 1,
             bytes: event.bytes,
             depth: 0,
@@ -69,16 +69,16 @@ pub fn check(text: &str) -> Result<(), Rejection> {
         let added = match event.kind {
             Kind::Boundary => continue,
             Kind::Scalar { .. } => {
-                define(event.anchor, Some(own));
-                own
+                define(event.anchor, Some(event_size));
+                event_size
             }
             Kind::List | Kind::Map => {
-                open.push(Open {
+                open.push(OpenCollection {
                     anchor: define(event.anchor, None),
                     before: total,
                     depth: 0,
                 });
-                own
+                event_size
             }
             Kind::Close => {
                 let Some(closed) = open.pop() else { continue };

@@ -50,8 +50,8 @@ fn describe_type(expected: &str) -> &str {
     if expected.starts_with("struct ") {
         return "a map, such as {a: 1}";
     }
-    let known = EXPECTED.iter().find(|(theirs, _)| *theirs == expected);
-    known.map_or(expected, |(_, ours)| ours)
+    let known = EXPECTED.iter().find(|(serde_name, _)| *serde_name == expected);
+    known.map_or(expected, |(_, user_name)| user_name)
 }
 
 /// Lists the known names and suggests a similar one. Former names are accepted, but not recommended.
@@ -106,11 +106,11 @@ pub fn unicode_space(
     }
     lines.into_iter().find_map(|(number, line)| {
         let plain = line.split(['"', '\'', '#']).next()?;
-        plain.char_indices().find_map(|(at, sign)| {
-            let what = match sign {
+        plain.char_indices().find_map(|(at, character)| {
+            let what = match character {
                 '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
                 '\u{200b}' | '\u{2060}' | '\u{feff}' => "a zero-width space",
-                _ if sign.is_whitespace() && !sign.is_ascii() => "an unusual space",
+                _ if character.is_whitespace() && !character.is_ascii() => "an unusual space",
                 _ => return None,
             };
             let before = &plain[..at];
@@ -123,7 +123,7 @@ pub fn unicode_space(
             };
             let problem = format!(
                 "{what} (U+{:04X}) {location}; YAML allows only ASCII spaces there",
-                u32::from(sign)
+                u32::from(character)
             );
             Some(((number, before.chars().count() + 1), problem))
         })
@@ -131,14 +131,14 @@ pub fn unicode_space(
 }
 
 /// Recognizes the typos behind unhelpful syntax errors, and returns a position and a better message. libyaml has no error
-/// codes, so its message is all there is to go by.
+/// codes, so this matches on the message text.
 pub fn syntax_typo(
     message: &str,
     text: &str,
     (line, column): (usize, usize),
 ) -> Option<((usize, usize), String)> {
     if message.contains("cannot start any token") {
-        let rest: String = line_of(text, line)?.chars().skip(column - 1).collect();
+        let rest: String = line_at(text, line)?.chars().skip(column - 1).collect();
         let problem = match rest.chars().next()? {
             '\t' => "found a tab; indent YAML with spaces".to_owned(),
             _ if rest.starts_with("```") => "``` is a Markdown code fence; remove it".to_owned(),
@@ -151,7 +151,7 @@ pub fn syntax_typo(
     is_misread.then(|| colon_without_space(text, line))?
 }
 
-fn line_of(text: &str, line: usize) -> Option<&str> {
+fn line_at(text: &str, line: usize) -> Option<&str> {
     text.lines().nth(line.checked_sub(1)?)
 }
 
@@ -159,7 +159,7 @@ fn line_of(text: &str, line: usize) -> Option<&str> {
 pub fn colon_without_space(text: &str, line: usize) -> Option<((usize, usize), String)> {
     // An unquoted string continues onto the next line, where the parser then fails.
     [line, line - 1].into_iter().find_map(|line| {
-        let (column, name) = missing_space(line_of(text, line)?)?;
+        let (column, name) = missing_space(line_at(text, line)?)?;
         let problem = format!("`{name}:` needs a space before its value");
         Some(((line, column), problem))
     })
@@ -170,6 +170,6 @@ fn missing_space(line: &str) -> Option<(usize, &str)> {
     let indent = line.len() - line.trim_start().len();
     let (name, rest) = line[indent..].split_once(':')?;
     let is_name = !name.is_empty() && !name.contains([' ', '"', '\'', '{', '[']);
-    let is_glued = !rest.is_empty() && !rest.starts_with([' ', '\t', '/', ':']);
-    (is_name && is_glued).then(|| (indent + name.chars().count() + 2, name))
+    let lacks_space = !rest.is_empty() && !rest.starts_with([' ', '\t', '/', ':']);
+    (is_name && lacks_space).then(|| (indent + name.chars().count() + 2, name))
 }

@@ -71,11 +71,11 @@ pub fn has_unknown_field<T: DeserializeOwned>(value: &serde_yaml::Value) -> bool
 
 /// Returns the diagnosis of `text` if it is about the same value as the parser's error. They can differ in a document
 /// with tags, which the diagnosis ignores.
-fn confirmed<T: DeserializeOwned>(text: &str, error: &serde_yaml::Error) -> Option<Diagnosis> {
-    diagnose::<T>(text).filter(|found| found.position == position_of(error))
+fn matching_diagnosis<T: DeserializeOwned>(text: &str, error: &serde_yaml::Error) -> Option<Diagnosis> {
+    diagnose::<T>(text).filter(|found| found.position == error_position(error))
 }
 
-fn position_of(error: &serde_yaml::Error) -> Option<(usize, usize)> {
+fn error_position(error: &serde_yaml::Error) -> Option<(usize, usize)> {
     error.location().map(|at| (at.line(), at.column()))
 }
 
@@ -102,7 +102,7 @@ impl<'a> Document<'a> {
 
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Error> {
         serde_yaml::from_str(self.text)
-            .map_err(|error| self.error(&error, confirmed::<T>(self.text, &error).as_ref()))
+            .map_err(|error| self.error(&error, matching_diagnosis::<T>(self.text, &error).as_ref()))
     }
 
     /// Deserializes a value that was merged from sections of this document. `parts` lists their paths, highest
@@ -114,7 +114,7 @@ impl<'a> Document<'a> {
     ) -> Result<T, Error> {
         let text = serde_yaml::to_string(value).map_err(|error| self.error(&error, None))?;
         serde_yaml::from_str(&text).map_err(|error| {
-            let diagnosis = confirmed::<T>(&text, &error);
+            let diagnosis = matching_diagnosis::<T>(&text, &error);
             let field = match &diagnosis {
                 Some(Diagnosis {
                     problem: Problem::UnknownField(name, _),
@@ -160,7 +160,7 @@ impl<'a> Document<'a> {
 
     /// Converts an error of the parser. Without a diagnosis, it keeps the parser's wording.
     fn error(&self, error: &serde_yaml::Error, diagnosis: Option<&Diagnosis>) -> Error {
-        let (position, message) = (position_of(error), messages::without_position(error));
+        let (position, message) = (error_position(error), messages::without_position(error));
         let typo = messages::unicode_space(self.text, position).or_else(|| match diagnosis {
             None => messages::syntax_typo(&message, self.text, position?),
             Some(Diagnosis {

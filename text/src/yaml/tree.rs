@@ -77,19 +77,19 @@ impl Node {
                 let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
                 items
                     .get(index.parse::<usize>().ok()?)?
-                    .find(below(rest)?, renamed)
+                    .find(strip_separator(rest)?, renamed)
             }
             Content::Map(children) => children.chunks_exact(2).find_map(|entry| {
                 let key = entry[0].text()?;
                 let mut names = std::iter::once(key).chain(renamed.other_name(key));
-                names.find_map(|name| entry[1].find(below(path.strip_prefix(name)?)?, renamed))
+                names.find_map(|name| entry[1].find(strip_separator(path.strip_prefix(name)?)?, renamed))
             }),
         }
     }
 }
 
-/// Takes what follows a segment of a path and returns the path below that segment, or `None` if the segment continues.
-fn below(rest: &str) -> Option<&str> {
+/// Strips the separator from `rest`, the text after a path segment. Returns `None` if the segment has not ended there.
+fn strip_separator(rest: &str) -> Option<&str> {
     if rest.is_empty() || rest.starts_with('[') {
         Some(rest)
     } else {

@@ -140,13 +140,13 @@ impl Generator for Opening {
         let Some(key) = self.accounts.completed(event) else {
             return;
         };
-        let has_it = match &event.phase {
+        let is_open = match &event.phase {
             Phase::Ok(_) => true,
             // An earlier attempt succeeded.
             Phase::Fail(reason) => reason.code() == "cas-mismatch",
             _ => false,
         };
-        if !has_it {
+        if !is_open {
             self.accounts.retry(event, PAUSE, key);
         }
     }

@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 pub(crate) const KAFKA: ObjectKind = ObjectKind {
     first_key: keys::KAFKA,
     width: 1,
-    make: |supply| {
+    make: |context| {
         Box::new(Partition {
-            supply,
+            context,
             next: BTreeMap::new(),
         })
     },
@@ -24,7 +24,7 @@ pub(crate) const KAFKA: ObjectKind = ObjectKind {
 };
 
 struct Partition {
-    supply: ObjectContext,
+    context: ObjectContext,
     /// The next poll of each thread.
     next: BTreeMap<u64, Op>,
 }
@@ -45,11 +45,11 @@ pub(crate) fn next_poll(event: &Event) -> Option<Op> {
 
 impl Object for Partition {
     fn op(&mut self, thread: u64) -> Op {
-        let key = self.supply.key();
-        if self.supply.rng.random_bool(0.6) {
+        let key = self.context.key();
+        if self.context.rng.random_bool(0.6) {
             Op::Send {
                 key,
-                value: self.supply.fresh(),
+                value: self.context.fresh(),
             }
         } else {
             self.next

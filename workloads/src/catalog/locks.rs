@@ -9,10 +9,10 @@ use checker::store::BLOCK;
 use checker::{Event, Op, Phase, Value};
 use std::collections::HashMap;
 
-pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, FinalReads::None, |supply| {
+pub(crate) const MUTEX: ObjectKind = ObjectKind::single(keys::MUTEX, FinalReads::None, |context| {
     Box::new(Lock {
-        supply,
-        believed: HashMap::new(),
+        context,
+        beliefs: HashMap::new(),
     })
 });
 
@@ -30,9 +30,9 @@ pub(crate) fn semaphore(permits: i64) -> ObjectKind {
 }
 
 struct Lock {
-    supply: ObjectContext,
+    context: ObjectContext,
     /// What each thread believes. A thread without an entry does not hold the lock.
-    believed: HashMap<u64, Belief>,
+    beliefs: HashMap<u64, Belief>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,26 +44,26 @@ enum Belief {
 
 impl Object for Lock {
     fn op(&mut self, thread: u64) -> Op {
-        let (key, owner) = (self.supply.key(), Value::Int(thread as i64));
-        match self.believed.get(&thread) {
+        let (key, owner) = (self.context.key(), Value::Int(thread as i64));
+        match self.beliefs.get(&thread) {
             Some(_) => Op::Release { key, owner },
             None => Op::Acquire { key, owner },
         }
     }
 
     fn observe(&mut self, thread: u64, event: &Event) {
-        let held = self.believed.get(&thread).copied();
-        let now = match (&event.op, &event.phase) {
-            (_, Phase::Invoke) => held,
+        let previous = self.beliefs.get(&thread).copied();
+        let updated = match (&event.op, &event.phase) {
+            (_, Phase::Invoke) => previous,
             (_, Phase::Info(_)) => Some(Belief::MayHold),
             (Op::Acquire { .. }, Phase::Ok(_)) => Some(Belief::Holds),
             // A thread that definitely holds the lock retries the release.
-            (Op::Release { .. }, Phase::Fail(_)) if held == Some(Belief::Holds) => held,
+            (Op::Release { .. }, Phase::Fail(_)) if previous == Some(Belief::Holds) => previous,
             _ => None,
         };
-        match now {
-            Some(belief) => self.believed.insert(thread, belief),
-            None => self.believed.remove(&thread),
+        match updated {
+            Some(belief) => self.beliefs.insert(thread, belief),
+            None => self.beliefs.remove(&thread),
         };
     }
 }

@@ -98,7 +98,7 @@ workloads! {
         create: |settings| settings.objects(values::COUNTER_BOUNDS),
     }
     MONOTONIC {
-        name: "monotonic", model: "monotonic", keys: Counters in 50, weight: 1, options: ONE,
+        name: "monotonic", model: "monotonic", keys: Counters in 50, weight: 1, options: SINGLE_OBJECT,
         about: "add 1 and read; the value must never decrease",
         create: |settings| settings.objects(values::MONOTONIC),
     }
@@ -138,7 +138,7 @@ workloads! {
         create: |settings| settings.objects(values::LOG),
     }
     UNIQUE_IDS {
-        name: "unique-ids", model: "unique-ids", keys: Registers in 74, weight: 1, options: ONE,
+        name: "unique-ids", model: "unique-ids", keys: Registers in 74, weight: 1, options: SINGLE_OBJECT,
         about: "generate ids; none may be issued twice",
         create: |settings| settings.objects(values::UNIQUE_IDS),
     }
@@ -164,7 +164,7 @@ workloads! {
     }
     LONG_FORK {
         name: "long-fork", model: "long-fork", keys: MultiKeyRegisters in 75, weight: 1,
-        options: &shared(40, 1_000_000, 5),
+        options: &per_key_options(40, 1_000_000, 5),
         about: "write each of four registers once and read all; reads must agree on the order",
         create: |settings| settings.objects(registers::LONG_FORK),
     }
@@ -175,7 +175,7 @@ workloads! {
     }
     CAUSAL_REVERSE {
         name: "causal-reverse", model: "causal-reverse", keys: MultiKeyRegisters in 77, weight: 1,
-        options: &shared(100, 1_000_000, 5),
+        options: &per_key_options(100, 1_000_000, 5),
         about: "write ten registers in order and read all; no write may be visible without the earlier ones",
         create: |settings| settings.objects(registers::CAUSAL_REVERSE),
     }
@@ -188,7 +188,7 @@ workloads! {
 
 const _: () = verify(ALL, DEFINITIONS);
 
-const fn choice(
+const fn option(
     name: &'static str,
     default: u64,
     [min, max]: [u64; 2],
@@ -204,15 +204,15 @@ const fn choice(
 }
 
 /// Returns the options for objects that several threads share for a while before they are replaced.
-const fn shared(ops: u64, max: u64, threads: u64) -> [WorkloadOption; 2] {
+const fn per_key_options(ops: u64, max: u64, threads: u64) -> [WorkloadOption; 2] {
     [
-        choice(
+        option(
             "ops-per-key",
             ops,
             [1, max],
             "operations after which an object is replaced",
         ),
-        choice(
+        option(
             "threads-per-key",
             threads,
             [1, 1_024],
@@ -221,11 +221,11 @@ const fn shared(ops: u64, max: u64, threads: u64) -> [WorkloadOption; 2] {
     ]
 }
 
-const SHORT: &[WorkloadOption] = &shared(200, 1_000_000, 5);
+const SHORT: &[WorkloadOption] = &per_key_options(200, 1_000_000, 5);
 const REGISTER: &[WorkloadOption] = &[
     LONG[0],
     LONG[1],
-    choice(
+    option(
         "cas",
         DEFAULT_CAS,
         [0, 10],
@@ -233,17 +233,17 @@ const REGISTER: &[WorkloadOption] = &[
     ),
 ];
 const DEFAULT_CAS: u64 = 2;
-/// Options for objects whose check must search many orders.
-const SHORTEST: &[WorkloadOption] = &shared(60, 1_000_000, 3);
-const LONG: &[WorkloadOption] = &shared(1_000, 1_000_000, 5);
+/// Options for objects whose check must search many orderings, so that their histories must be short.
+const SHORTEST: &[WorkloadOption] = &per_key_options(60, 1_000_000, 3);
+const LONG: &[WorkloadOption] = &per_key_options(1_000, 1_000_000, 5);
 /// Options for sets, where a read returns at most 1,000 elements.
-const SETS: &[WorkloadOption] = &shared(400, 1_000, 5);
+const SETS: &[WorkloadOption] = &per_key_options(400, 1_000, 5);
 /// Options for a single object that all threads share.
-const ONE: &[WorkloadOption] = &shared(1_000_000, 1_000_000, 1_024);
+const SINGLE_OBJECT: &[WorkloadOption] = &per_key_options(1_000_000, 1_000_000, 1_024);
 const SEMAPHORE: &[WorkloadOption] = &[
     SHORT[0],
     SHORT[1],
-    choice(
+    option(
         "permits",
         2,
         [2, 16],
@@ -251,8 +251,8 @@ const SEMAPHORE: &[WorkloadOption] = &[
     ),
 ];
 const BANK: &[WorkloadOption] = &[
-    choice("accounts", 8, [2, 100], "number of accounts"),
-    choice(
+    option("accounts", 8, [2, 100], "number of accounts"),
+    option(
         "balance",
         100,
         [0, 1_000_000],
@@ -260,13 +260,13 @@ const BANK: &[WorkloadOption] = &[
     ),
 ];
 const WATCH: &[WorkloadOption] = &[
-    choice(
+    option(
         "resumes",
         5,
         [0, 100],
         "percentage of watches that resubscribe at another position",
     ),
-    choice(
+    option(
         "removes",
         0,
         [0, 100],
@@ -274,14 +274,14 @@ const WATCH: &[WorkloadOption] = &[
     ),
 ];
 const TRANSACTIONS: &[WorkloadOption] = &[
-    choice("keys", 8, [1, 64], "number of keys in use at a time"),
-    choice(
+    option("keys", 8, [1, 64], "number of keys in use at a time"),
+    option(
         "steps",
         4,
         [1, 16],
         "maximum number of steps in a transaction",
     ),
-    choice(
+    option(
         "writes-per-key",
         64,
         [1, 1_024],
@@ -310,12 +310,12 @@ fn new_semaphore(settings: &Settings) -> Box<dyn Workload> {
 }
 
 fn new_transactions(write: Write, settings: &Settings) -> Box<dyn Workload> {
-    let shape = TransactionLimits {
+    let limits = TransactionLimits {
         keys: settings.get("keys"),
         steps: settings.get("steps"),
         writes: settings.get("writes-per-key"),
     };
-    Box::new(Transactions::new(write, shape))
+    Box::new(Transactions::new(write, limits))
 }
 
 fn new_watch(settings: &Settings) -> Box<dyn Workload> {

@@ -6,8 +6,8 @@ use checker::{Key, Op, Value};
 use rand::RngExt;
 
 pub(crate) const FIFO_QUEUE: ObjectKind =
-    ObjectKind::single(keys::FIFO_QUEUE, FinalReads::Drain(dequeue), |supply| {
-        in_and_out(supply, |key, value| Op::Enqueue { key, value }, dequeue)
+    ObjectKind::single(keys::FIFO_QUEUE, FinalReads::Drain(dequeue), |context| {
+        insert_or_remove(context, |key, value| Op::Enqueue { key, value }, dequeue)
     });
 
 pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
@@ -16,8 +16,8 @@ pub(crate) const TOTAL_QUEUE: ObjectKind = ObjectKind {
 };
 
 pub(crate) const STACK: ObjectKind =
-    ObjectKind::single(keys::STACK, FinalReads::Drain(pop), |supply| {
-        in_and_out(supply, |key, value| Op::Push { key, value }, pop)
+    ObjectKind::single(keys::STACK, FinalReads::Drain(pop), |context| {
+        insert_or_remove(context, |key, value| Op::Push { key, value }, pop)
     });
 
 fn dequeue(key: &Key) -> Op {
@@ -28,16 +28,16 @@ fn pop(key: &Key) -> Op {
     Op::Pop { key: key.clone() }
 }
 
-fn in_and_out(
-    mut supply: ObjectContext,
+fn insert_or_remove(
+    mut context: ObjectContext,
     put: fn(Key, Value) -> Op,
     take: fn(&Key) -> Op,
 ) -> Box<dyn Object> {
     Box::new(move |_| {
-        if supply.rng.random_bool(0.5) {
-            put(supply.key(), Value::Int(supply.fresh()))
+        if context.rng.random_bool(0.5) {
+            put(context.key(), Value::Int(context.fresh()))
         } else {
-            take(&supply.key())
+            take(&context.key())
         }
     })
 }

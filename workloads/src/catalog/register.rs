@@ -39,13 +39,13 @@ pub struct Register {
 }
 
 /// Generates the operations on one key.
-struct OneKey {
+struct KeyGenerator {
     key: Key,
     rng: Pcg64,
     weights: [u32; 3],
     next_value: i64,
     /// The last observed value of the key.
-    seen: Value,
+    last_value: Value,
 }
 
 impl Default for Register {
@@ -111,12 +111,12 @@ impl Workload for Register {
         let keys = first_key..first_key + BLOCK;
         let (ops, threads) = (self.ops_per_key, self.threads_per_key);
         one_after_another(keys, ops, threads, &self.used, move |key| {
-            Box::new(OneKey {
+            Box::new(KeyGenerator {
                 key: Key::Int(key),
                 rng: seed::stream(seed, &format!("{name}/key/{key}")),
                 weights,
                 next_value: (key - first_key) * VALUES_PER_KEY,
-                seen: Value::Nil,
+                last_value: Value::Nil,
             })
         })
     }
@@ -137,14 +137,14 @@ impl Workload for Register {
     }
 }
 
-impl OneKey {
-    fn fresh(&mut self) -> Value {
+impl KeyGenerator {
+    fn unique_value(&mut self) -> Value {
         self.next_value += 1;
         Value::Int(self.next_value)
     }
 }
 
-impl Object for OneKey {
+impl Object for KeyGenerator {
     fn op(&mut self, _thread: u64) -> Op {
         let key = self.key.clone();
         let [read, write, cas] = self.weights;
@@ -154,7 +154,7 @@ impl Object for OneKey {
         } else if draw < read + write {
             Op::Write {
                 key,
-                value: self.fresh(),
+                value: self.unique_value(),
             }
         } else {
             // One cas in eight expects a random earlier value, which tests that a mismatch is rejected.
@@ -162,17 +162,17 @@ impl Object for OneKey {
                 let first = self.next_value / VALUES_PER_KEY * VALUES_PER_KEY;
                 Value::Int(self.rng.random_range(first..=self.next_value))
             } else {
-                self.seen.clone()
+                self.last_value.clone()
             };
             Op::Cas {
                 key,
                 from,
-                to: self.fresh(),
+                to: self.unique_value(),
             }
         }
     }
 
     fn observe(&mut self, _thread: u64, event: &Event) {
-        super::values::note_value(&mut self.seen, event);
+        super::values::update_last_value(&mut self.last_value, event);
     }
 }

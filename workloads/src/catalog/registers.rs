@@ -16,11 +16,11 @@ pub(crate) const MULTI_REGISTER: ObjectKind = ObjectKind {
 pub(crate) const LONG_FORK: ObjectKind = ObjectKind {
     first_key: keys::LONG_FORK,
     width: 4,
-    make: |supply| {
+    make: |context| {
         let write = |key, value| Op::Txn {
             ops: [Mop::Write { key, value }].into(),
         };
-        once_each(supply, write, transaction)
+        write_each_once(context, write, transaction)
     },
     finale: FinalReads::Read(|keys| vec![transaction(keys)]),
     one_by_one: false,
@@ -29,7 +29,7 @@ pub(crate) const LONG_FORK: ObjectKind = ObjectKind {
 pub(crate) const CAUSAL: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL,
     width: 3,
-    make: one_at_a_time,
+    make: single_register_ops,
     finale: super::values::READ,
     one_by_one: false,
 };
@@ -37,7 +37,7 @@ pub(crate) const CAUSAL: ObjectKind = ObjectKind {
 pub(crate) const CAUSAL_REVERSE: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL_REVERSE,
     width: 10,
-    make: |supply| once_each(supply, |key, value| Op::Write { key, value }, read_all),
+    make: |context| write_each_once(context, |key, value| Op::Write { key, value }, read_all),
     finale: FinalReads::Read(|keys| vec![read_all(keys)]),
     one_by_one: false,
 };
@@ -55,17 +55,17 @@ fn transaction(keys: &[Key]) -> Op {
 }
 
 /// Generates transactions of one to three reads and writes, with unique values.
-fn transactions(mut supply: ObjectContext) -> Box<dyn Object> {
+fn transactions(mut context: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
-        let length = supply.rng.random_range(1..=3);
+        let length = context.rng.random_range(1..=3);
         let ops = (0..length).map(|_| {
-            let key = supply.any_key();
-            if supply.rng.random_bool(0.5) {
+            let key = context.any_key();
+            if context.rng.random_bool(0.5) {
                 Mop::Read { key }
             } else {
                 Mop::Write {
                     key,
-                    value: Value::Int(supply.fresh()),
+                    value: Value::Int(context.fresh()),
                 }
             }
         });
@@ -75,31 +75,31 @@ fn transactions(mut supply: ObjectContext) -> Box<dyn Object> {
 
 /// Generates single-register reads and writes, with unique values. The threads use different servers, and a thread's
 /// write causally depends on everything that it has read before.
-fn one_at_a_time(mut supply: ObjectContext) -> Box<dyn Object> {
+fn single_register_ops(mut context: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
-        let key = supply.any_key();
-        if supply.rng.random_ratio(2, 3) {
+        let key = context.any_key();
+        if context.rng.random_ratio(2, 3) {
             Op::Read { key }
         } else {
             Op::Write {
                 key,
-                value: Value::Int(supply.fresh()),
+                value: Value::Int(context.fresh()),
             }
         }
     })
 }
 
 /// Writes each register once, in order, interleaved with reads of all registers at once.
-fn once_each(
-    mut supply: ObjectContext,
+fn write_each_once(
+    mut context: ObjectContext,
     write: fn(Key, Value) -> Op,
     read: fn(&[Key]) -> Op,
 ) -> Box<dyn Object> {
-    let mut unwritten = supply.keys.clone().into_iter().peekable();
+    let mut unwritten = context.keys.clone().into_iter().peekable();
     Box::new(
-        move |_| match unwritten.next_if(|_| supply.rng.random_ratio(1, 3)) {
-            Some(key) => write(key, Value::Int(supply.fresh())),
-            None => read(&supply.keys),
+        move |_| match unwritten.next_if(|_| context.rng.random_ratio(1, 3)) {
+            Some(key) => write(key, Value::Int(context.fresh())),
+            None => read(&context.keys),
         },
     )
 }

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 pub use crate::compat::transactions::*;
 
 /// Number of keys that each final read transaction covers.
-const FINAL_READS: usize = 8;
+const KEYS_PER_FINAL_READ: usize = 8;
 
 /// The type of write that transactions perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum Write {
 /// used.
 pub struct Transactions {
     write: Write,
-    shape: TransactionLimits,
+    limits: TransactionLimits,
     /// Number of keys used so far.
     used: Arc<AtomicI64>,
 }
@@ -51,27 +51,27 @@ pub struct TransactionLimits {
     pub writes: u64,
 }
 
-struct Mix {
+struct TransactionGenerator {
     write: Write,
-    shape: TransactionLimits,
+    limits: TransactionLimits,
     rng: Pcg64,
-    live: Vec<Live>,
+    active: Vec<ActiveKey>,
     used: Arc<AtomicI64>,
 }
 
 /// A key in use.
-struct Live {
+struct ActiveKey {
     key: Key,
     written: i64,
     /// Number of writes after which the key is replaced.
-    end: i64,
+    max_writes: i64,
 }
 
 impl Transactions {
-    pub fn new(write: Write, shape: TransactionLimits) -> Self {
+    pub fn new(write: Write, limits: TransactionLimits) -> Self {
         Self {
             write,
-            shape,
+            limits,
             used: Arc::default(),
         }
     }
@@ -103,11 +103,11 @@ impl Workload for Transactions {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        endless(Box::new(Mix {
+        endless(Box::new(TransactionGenerator {
             write: self.write,
-            shape: self.shape,
+            limits: self.limits,
             rng: seed::stream(seed, self.write.name()),
-            live: Vec::new(),
+            active: Vec::new(),
             used: Arc::clone(&self.used),
         }))
     }
@@ -115,7 +115,7 @@ impl Workload for Transactions {
     fn finale(&self, _seed: u64) -> Boxed {
         let first = self.write.first_key();
         let used: Vec<i64> = (first..first + self.used.load(Ordering::Relaxed)).collect();
-        until_ok(used.chunks(FINAL_READS).map(|keys| {
+        until_ok(used.chunks(KEYS_PER_FINAL_READ).map(|keys| {
             let reads = keys.iter().map(|key| Mop::Read {
                 key: Key::Int(*key),
             });
@@ -134,34 +134,34 @@ impl Workload for Transactions {
     }
 }
 
-impl Mix {
-    fn fresh_key(&mut self) -> Live {
+impl TransactionGenerator {
+    fn fresh_key(&mut self) -> ActiveKey {
         let number = self.used.fetch_add(1, Ordering::Relaxed);
         // Log-uniform: half of the values are below the square root of the limit.
         let exponent: f64 = self.rng.random();
-        let end = (self.shape.writes as f64).powf(exponent).round() as i64;
-        Live {
+        let max_writes = (self.limits.writes as f64).powf(exponent).round() as i64;
+        ActiveKey {
             key: Key::Int(self.write.first_key() + number),
             written: 0,
-            end: end.max(1),
+            max_writes: max_writes.max(1),
         }
     }
 
     fn step(&mut self) -> Mop {
         // Each key is used half as often as the one before it.
-        let last = self.live.len() - 1;
+        let last = self.active.len() - 1;
         let at = (0..last)
             .find(|_| self.rng.random_bool(0.5))
             .unwrap_or(last);
-        let key = self.live[at].key.clone();
+        let key = self.active[at].key.clone();
         if self.rng.random_bool(0.5) {
             return Mop::Read { key };
         }
-        let live = &mut self.live[at];
-        live.written += 1;
-        let value = live.written;
-        if live.written >= live.end {
-            self.live[at] = self.fresh_key();
+        let active = &mut self.active[at];
+        active.written += 1;
+        let value = active.written;
+        if active.written >= active.max_writes {
+            self.active[at] = self.fresh_key();
         }
         match self.write {
             Write::Append => Mop::Append { key, value },
@@ -173,13 +173,13 @@ impl Mix {
     }
 }
 
-impl Object for Mix {
+impl Object for TransactionGenerator {
     fn op(&mut self, _thread: u64) -> Op {
-        while (self.live.len() as u64) < self.shape.keys {
+        while (self.active.len() as u64) < self.limits.keys {
             let fresh = self.fresh_key();
-            self.live.push(fresh);
+            self.active.push(fresh);
         }
-        let steps = self.rng.random_range(1..=self.shape.steps);
+        let steps = self.rng.random_range(1..=self.limits.steps);
         let ops = (0..steps).map(|_| self.step()).collect();
         Op::Txn { ops }
     }

@@ -46,13 +46,13 @@ impl Workload for Transfers {
     }
 
     fn finale(&self, _seed: u64) -> Boxed {
-        let arrival = FinalReads {
+        let reads = FinalReads {
             total: self.0.total(),
             accounts: Retries::new(self.0.keys.iter().cloned()),
             read: Vec::new(),
             rounds: TRIES,
         };
-        Box::new(TimeLimit::new(TIME, Box::new(arrival)))
+        Box::new(TimeLimit::new(TIME, Box::new(reads)))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -92,9 +92,9 @@ impl Generator for FinalReads {
             return;
         }
         let round = std::mem::take(&mut self.read);
-        let found: i64 = round.iter().map(|(_, balance)| balance).sum();
+        let observed_total: i64 = round.iter().map(|(_, balance)| balance).sum();
         self.rounds -= 1;
-        if found != self.total && self.rounds > 0 {
+        if observed_total != self.total && self.rounds > 0 {
             for (key, _) in round {
                 self.accounts.retry(event, PAUSE, key);
             }

@@ -5,21 +5,21 @@ use crate::objects::{FinalReads, Object, ObjectContext, ObjectKind};
 use checker::{Event, Key, Op, Phase, Ret, Value};
 use rand::RngExt;
 
-pub(crate) const KEY_VALUE: ObjectKind = ObjectKind::single(keys::KEY_VALUE, READ, |supply| {
+pub(crate) const KEY_VALUE: ObjectKind = ObjectKind::single(keys::KEY_VALUE, READ, |context| {
     Box::new(KeyValue {
-        supply,
-        seen: Value::Nil,
+        context,
+        last_value: Value::Nil,
     })
 });
 pub(crate) const COUNTER: ObjectKind =
-    ObjectKind::single(keys::COUNTER, READ, |supply| counter(supply, -2, 5));
+    ObjectKind::single(keys::COUNTER, READ, |context| counter(context, -2, 5));
 pub(crate) const COUNTER_BOUNDS: ObjectKind =
-    ObjectKind::single(keys::COUNTER_BOUNDS, READ, |supply| counter(supply, 1, 5));
+    ObjectKind::single(keys::COUNTER_BOUNDS, READ, |context| counter(context, 1, 5));
 pub(crate) const MONOTONIC: ObjectKind =
-    ObjectKind::single(keys::MONOTONIC, READ, |supply| counter(supply, 1, 1));
-pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |supply| set(supply, true));
+    ObjectKind::single(keys::MONOTONIC, READ, |context| counter(context, 1, 1));
+pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |context| set(context, true));
 pub(crate) const SET_FULL: ObjectKind =
-    ObjectKind::single(keys::SET_FULL, LIST, |supply| set(supply, false));
+    ObjectKind::single(keys::SET_FULL, LIST, |context| set(context, false));
 pub(crate) const LOG: ObjectKind = ObjectKind::single(keys::LOG, LIST, log);
 pub(crate) const UNIQUE_IDS: ObjectKind =
     ObjectKind::single(keys::UNIQUE_IDS, FinalReads::None, ids);
@@ -39,17 +39,17 @@ fn list_each(keys: &[Key]) -> Vec<Op> {
 
 /// Generates gets, puts, deletes, cas and appends of strings. No string is written or appended twice.
 struct KeyValue {
-    supply: ObjectContext,
+    context: ObjectContext,
     /// The last observed value of the key.
-    seen: Value,
+    last_value: Value,
 }
 
 impl Object for KeyValue {
     fn op(&mut self, _thread: u64) -> Op {
-        let key = self.supply.key();
-        let draw = self.supply.rng.random_range(0..10);
+        let key = self.context.key();
+        let draw = self.context.rng.random_range(0..10);
         // This cannot be mistaken for a number, whatever it is appended to.
-        let text = format!("v{};", self.supply.fresh());
+        let text = format!("v{};", self.context.fresh());
         match draw {
             0..4 => Op::Read { key },
             4..6 => Op::Write {
@@ -59,7 +59,7 @@ impl Object for KeyValue {
             6 => Op::Delete { key },
             7 => Op::Cas {
                 key,
-                from: self.seen.clone(),
+                from: self.last_value.clone(),
                 to: Value::Text(text.into()),
             },
             _ => Op::Concat {
@@ -70,13 +70,13 @@ impl Object for KeyValue {
     }
 
     fn observe(&mut self, _thread: u64, event: &Event) {
-        note_value(&mut self.seen, event);
+        update_last_value(&mut self.last_value, event);
     }
 }
 
-/// Updates `seen` with the register value that an event reveals, if any.
-pub(crate) fn note_value(seen: &mut Value, event: &Event) {
-    *seen = match (&event.op, &event.phase) {
+/// Updates `last_value` with the register value that an event reveals, if any.
+pub(crate) fn update_last_value(last_value: &mut Value, event: &Event) {
+    *last_value = match (&event.op, &event.phase) {
         (Op::Read { .. }, Phase::Ok(Ret::Value(value)))
         | (Op::Write { value, .. } | Op::Cas { to: value, .. }, Phase::Ok(_)) => value.clone(),
         (Op::Delete { .. }, Phase::Ok(_)) => Value::Nil,
@@ -85,13 +85,13 @@ pub(crate) fn note_value(seen: &mut Value, event: &Event) {
 }
 
 /// Generates adds and reads of a counter. It never adds 0.
-fn counter(mut supply: ObjectContext, min: i64, max: i64) -> Box<dyn Object> {
+fn counter(mut context: ObjectContext, min: i64, max: i64) -> Box<dyn Object> {
     Box::new(move |_| {
-        let key = supply.key();
-        if supply.rng.random_bool(0.5) {
+        let key = context.key();
+        if context.rng.random_bool(0.5) {
             return Op::Read { key };
         }
-        let value = match supply.rng.random_range(min..=max) {
+        let value = match context.rng.random_range(min..=max) {
             0 => 1,
             amount => amount,
         };
@@ -100,38 +100,38 @@ fn counter(mut supply: ObjectContext, min: i64, max: i64) -> Box<dyn Object> {
 }
 
 /// Generates adds of new elements, reads of the whole set, and removals if `removes` is set.
-fn set(mut supply: ObjectContext, removes: bool) -> Box<dyn Object> {
+fn set(mut context: ObjectContext, removes: bool) -> Box<dyn Object> {
     let mut added = Vec::new();
     Box::new(move |_| {
-        let key = supply.key();
-        let draw = supply.rng.random_range(0..10);
+        let key = context.key();
+        let draw = context.rng.random_range(0..10);
         if draw < 3 {
             return Op::List { key };
         }
         if draw < 5 && removes && !added.is_empty() {
-            let value = added.swap_remove(supply.rng.random_range(0..added.len()));
+            let value = added.swap_remove(context.rng.random_range(0..added.len()));
             return Op::Remove { key, value };
         }
-        let value = supply.fresh();
+        let value = context.fresh();
         added.push(value);
         Op::Add { key, value }
     })
 }
 
 /// Generates appends of unique numbers, and reads of the whole list.
-fn log(mut supply: ObjectContext) -> Box<dyn Object> {
+fn log(mut context: ObjectContext) -> Box<dyn Object> {
     Box::new(move |_| {
-        if supply.rng.random_ratio(1, 3) {
-            Op::List { key: supply.key() }
+        if context.rng.random_ratio(1, 3) {
+            Op::List { key: context.key() }
         } else {
             Op::Append {
-                key: supply.key(),
-                value: supply.fresh(),
+                key: context.key(),
+                value: context.fresh(),
             }
         }
     })
 }
 
-fn ids(supply: ObjectContext) -> Box<dyn Object> {
-    Box::new(move |_| Op::Generate { key: supply.key() })
+fn ids(context: ObjectContext) -> Box<dyn Object> {
+    Box::new(move |_| Op::Generate { key: context.key() })
 }

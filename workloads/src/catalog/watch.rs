@@ -15,9 +15,9 @@ use std::time::Duration;
 
 const STREAM: Key = Key::Int(keys::WATCH);
 /// Number of recent positions at which watchers may resume.
-const RECENT: usize = 256;
+const MAX_RECENT_POSITIONS: usize = 256;
 /// The first value that the final phase publishes, far above any value of the main phase.
-const FINAL: i64 = 1_000_000_000_000;
+const FIRST_FINAL_VALUE: i64 = 1_000_000_000_000;
 
 #[derive(Clone, Copy)]
 pub(crate) struct WatchWorkload {
@@ -27,8 +27,8 @@ pub(crate) struct WatchWorkload {
     pub removes: u32,
 }
 
-struct Load {
-    shares: WatchWorkload,
+struct WatchGenerator {
+    percentages: WatchWorkload,
     rng: Pcg64,
     threads: u64,
     published: i64,
@@ -55,8 +55,8 @@ impl Workload for WatchWorkload {
     }
 
     fn generator(&self, seed: u64) -> Boxed {
-        Box::new(Load {
-            shares: *self,
+        Box::new(WatchGenerator {
+            percentages: *self,
             rng: seed::stream(seed, "watch"),
             threads: 1,
             published: 0,
@@ -68,8 +68,8 @@ impl Workload for WatchWorkload {
 
     fn finale(&self, _seed: u64) -> Boxed {
         let final_reads = FinalWatch {
-            due: Retries::new([publish(FINAL)]),
-            last: FINAL,
+            due: Retries::new([publish(FIRST_FINAL_VALUE)]),
+            last: FIRST_FINAL_VALUE,
             tries: TRIES,
         };
         Box::new(TimeLimit::new(TIME, Box::new(final_reads)))
@@ -93,7 +93,7 @@ fn watch(after: i64) -> Op {
 }
 
 /// Returns the position of the last event that a watch received, if any.
-fn reached(event: &Event) -> Option<i64> {
+fn last_position(event: &Event) -> Option<i64> {
     match &event.phase {
         Phase::Ok(Ret::Map(events)) => match events.last()? {
             (Key::Int(position), _) => Some(*position),
@@ -103,7 +103,7 @@ fn reached(event: &Event) -> Option<i64> {
     }
 }
 
-impl Generator for Load {
+impl Generator for WatchGenerator {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         let Some(&process) = ctx.free.first() else {
             return Next::Pending { until: None };
@@ -112,7 +112,7 @@ impl Generator for Load {
         let thread = ctx.thread(process);
         let op = if thread >= self.threads.div_ceil(2) {
             let position = self.positions.entry(thread).or_default();
-            if self.rng.random_ratio(self.shares.resumes, 100) {
+            if self.rng.random_ratio(self.percentages.resumes, 100) {
                 let chosen = self.rng.random_range(0..self.recent.len());
                 *position = self.recent.iter().nth(chosen).copied().unwrap_or_default();
             }
@@ -127,15 +127,15 @@ impl Generator for Load {
     }
 
     fn observe(&mut self, event: &Event) {
-        if let Some(position) = reached(event) {
+        if let Some(position) = last_position(event) {
             self.positions
                 .insert(event.process.0 % self.threads, position);
             self.recent.insert(position);
-            if self.recent.len() > RECENT {
+            if self.recent.len() > MAX_RECENT_POSITIONS {
                 self.recent.pop_first();
             }
         } else if let (Op::Publish { value, .. }, Phase::Ok(_)) = (&event.op, &event.phase)
-            && self.rng.random_ratio(self.shares.removes, 100)
+            && self.rng.random_ratio(self.percentages.removes, 100)
         {
             self.to_remove.push_back(*value);
         }
@@ -152,12 +152,12 @@ impl Generator for FinalWatch {
             return;
         };
         let is_last = |(_, event): &(Key, Value)| *event == Value::Int(self.last);
-        let further = match &event.phase {
+        let next_position = match &event.phase {
             Phase::Ok(Ret::Map(events)) if events.iter().any(is_last) => return,
             Phase::Ok(Ret::Done) => Some(0),
-            _ => reached(event),
+            _ => last_position(event),
         };
-        if let Some(position) = further {
+        if let Some(position) = next_position {
             self.tries = TRIES;
             return self.due.retry(event, Duration::ZERO, watch(position));
         }

@@ -22,7 +22,7 @@ pub struct EveryServer {
     reads: Vec<Read>,
     /// For each server, the pending reads as indexes into `reads`, with their remaining attempts.
     due: Vec<Retries<(usize, u32)>>,
-    given_up: BTreeSet<usize>,
+    skipped_servers: BTreeSet<usize>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl EveryServer {
             round: Round::Inner,
             reads: Vec::new(),
             due: (0..servers).map(|_| Retries::new([])).collect(),
-            given_up: BTreeSet::new(),
+            skipped_servers: BTreeSet::new(),
         }
     }
 
@@ -55,7 +55,7 @@ impl EveryServer {
     pub fn incomplete_servers(&self) -> impl Iterator<Item = usize> {
         (0..self.due.len()).filter(|server| {
             self.round == Round::Inner
-                || self.given_up.contains(server)
+                || self.skipped_servers.contains(server)
                 || !self.due[*server].is_empty()
         })
     }
@@ -74,11 +74,11 @@ impl EveryServer {
         for (server, due) in self.due.iter_mut().enumerate() {
             let mut free = ctx.free.iter().copied();
             let free = free.find(|process| ctx.thread(*process) as usize % servers == server);
-            let own = Context {
+            let server_ctx = Context {
                 free: free.as_slice(),
                 ..*ctx
             };
-            match due.next(&own, |(at, _), process| {
+            match due.next(&server_ctx, |(at, _), process| {
                 (process, self.reads[*at].op.clone())
             }) {
                 Next::Done => {}
@@ -139,7 +139,7 @@ impl Generator for EveryServer {
             }
             (Some((_, 1)), None) => {
                 self.due[server] = Retries::new([]);
-                self.given_up.insert(server);
+                self.skipped_servers.insert(server);
             }
             (Some((at, tries)), None) => {
                 self.due[server].retry_first(event, PAUSE, (at, tries - 1))

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Stops the inner generator after a number of operations.
 pub struct Limit {
     inner: Boxed,
-    left: u64,
+    remaining: u64,
 }
 
 /// Stops the inner generator after a duration, measured from its first poll. Operations in flight still complete.
@@ -20,18 +20,18 @@ pub struct TimeLimit {
 
 impl Limit {
     pub fn new(count: u64, inner: Boxed) -> Self {
-        Self { inner, left: count }
+        Self { inner, remaining: count }
     }
 }
 
 impl Generator for Limit {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return Next::Done;
         }
         let next = self.inner.next(ctx);
         if matches!(next, Next::Op(..)) {
-            self.left -= 1;
+            self.remaining -= 1;
         }
         next
     }

@@ -28,20 +28,20 @@ impl Mix {
     }
 
     fn choose(&mut self) -> usize {
-        let live = |(weight, inner): &(u32, Option<Boxed>)| {
+        let active_weight = |(weight, inner): &(u32, Option<Boxed>)| {
             inner.as_ref().map_or(0, |_| u64::from(*weight))
         };
-        let total: u64 = self.generators.iter().map(live).sum();
+        let total: u64 = self.generators.iter().map(active_weight).sum();
         if total == 0 {
             return 0;
         }
-        let mut left = self.rng.random_range(0..total);
+        let mut remaining = self.rng.random_range(0..total);
         for (at, inner) in self.generators.iter().enumerate() {
-            let weight = live(inner);
-            if left < weight {
+            let weight = active_weight(inner);
+            if remaining < weight {
                 return at;
             }
-            left -= weight;
+            remaining -= weight;
         }
         0
     }

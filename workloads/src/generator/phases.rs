@@ -10,7 +10,7 @@ use std::time::Duration;
 /// have completed.
 pub struct Phases {
     generators: VecDeque<Boxed>,
-    open: Owners<()>,
+    in_flight: Owners<()>,
 }
 
 /// Produces no operations for a while, and then is done.
@@ -24,7 +24,7 @@ impl Phases {
     pub fn new(generators: impl IntoIterator<Item = Boxed>) -> Self {
         Self {
             generators: generators.into_iter().collect(),
-            open: Owners::default(),
+            in_flight: Owners::default(),
         }
     }
 }
@@ -34,10 +34,10 @@ impl Generator for Phases {
         while let Some(inner) = self.generators.front_mut() {
             match inner.next(ctx) {
                 Next::Op(process, op) => {
-                    self.open.claim(process, ());
+                    self.in_flight.claim(process, ());
                     return Next::Op(process, op);
                 }
-                Next::Done if self.open.is_empty() => {
+                Next::Done if self.in_flight.is_empty() => {
                     self.generators.pop_front();
                 }
                 Next::Done => return Next::Pending { until: None },
@@ -48,7 +48,7 @@ impl Generator for Phases {
     }
 
     fn observe(&mut self, event: &Event) {
-        if self.open.owner_of(event).is_some()
+        if self.in_flight.owner_of(event).is_some()
             && let Some(inner) = self.generators.front_mut()
         {
             inner.observe(event);

@@ -8,7 +8,7 @@ use rand_pcg::Pcg64;
 use std::time::Duration;
 
 /// Maximum backlog of the schedule, in nanoseconds, that is made up in one burst after a stall.
-const CATCH_UP: u64 = 100_000_000;
+const MAX_BACKLOG_NS: u64 = 100_000_000;
 
 /// Spreads operations randomly over time at a total rate across all threads. The gaps are uniformly distributed between
 /// zero and twice the mean.
@@ -54,7 +54,7 @@ impl Generator for Stagger {
         if matches!(next, Next::Op(..)) && self.gap_max > 0 {
             let gap = self.rng.random_range(0..=self.gap_max);
             // Count from the scheduled time rather than from now, or every late poll would lower the rate.
-            self.due = self.due.max(ctx.time.saturating_sub(CATCH_UP)) + gap;
+            self.due = self.due.max(ctx.time.saturating_sub(MAX_BACKLOG_NS)) + gap;
         }
         next
     }

@@ -10,22 +10,22 @@ use std::time::Duration;
 /// another node. The operations must be safe to repeat.
 #[derive(Debug)]
 pub struct UntilOk {
-    tries: Retries<Try>,
+    tries: Retries<Attempt>,
     pause: Duration,
 }
 
 #[derive(Debug)]
-struct Try {
+struct Attempt {
     op: Op,
-    left: u32,
+    tries_left: u32,
     last: Option<ProcessId>,
 }
 
 impl UntilOk {
     pub fn new(ops: impl IntoIterator<Item = Op>, tries: u32, pause: Duration) -> Self {
-        let tries = ops.into_iter().map(|op| Try {
+        let tries = ops.into_iter().map(|op| Attempt {
             op,
-            left: tries,
+            tries_left: tries,
             last: None,
         });
         Self {
@@ -40,9 +40,9 @@ impl Generator for UntilOk {
         self.tries.next(ctx, |attempt, first| {
             let last = attempt.last.map(|process| ctx.thread(process));
             let mut free = ctx.free.iter().copied();
-            let elsewhere = free.find(|process| Some(ctx.thread(*process)) != last);
-            let process = elsewhere.unwrap_or(first);
-            attempt.left = attempt.left.saturating_sub(1);
+            let on_other_thread = free.find(|process| Some(ctx.thread(*process)) != last);
+            let process = on_other_thread.unwrap_or(first);
+            attempt.tries_left = attempt.tries_left.saturating_sub(1);
             attempt.last = Some(process);
             (process, attempt.op.clone())
         })
@@ -51,7 +51,7 @@ impl Generator for UntilOk {
     fn observe(&mut self, event: &Event) {
         if let Some(attempt) = self.tries.completed(event)
             && !matches!(event.phase, Phase::Ok(_))
-            && attempt.left > 0
+            && attempt.tries_left > 0
         {
             self.tries.retry(event, self.pause, attempt);
         }

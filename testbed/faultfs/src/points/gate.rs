@@ -103,7 +103,7 @@ struct Frozen {
     later: Vec<Held>,
 }
 
-/// The locked gate of a frozen disk. The receiver must hand its request to [`Closed::hold`].
+/// The locked gate of a frozen disk. The caller of [`Gate::pass`] must hand its request to [`Closed::hold`].
 pub struct Closed<'g> {
     state: MutexGuard<'g, State>,
     is_first: bool,
@@ -136,7 +136,8 @@ impl Gate {
         self.0.lock().skips = passes;
     }
 
-    /// Records one side of an operation, and returns whether it may pass. An operation without a name is not a point.
+    /// Records that an operation is about to start or has succeeded, and returns whether it may proceed. `None` is not
+    /// a crash point, but still waits while the disk is frozen.
     pub fn pass(&self, side: Side, operation: Option<&Operation>) -> Result<(), Closed<'_>> {
         let mut state = self.0.lock();
         let mut is_first = false;
@@ -185,7 +186,7 @@ impl Gate {
             return false;
         };
         drop(state);
-        let is_hit = frozen.first.is_some() && action != PointAction::Resume;
+        let has_affected_request = frozen.first.is_some() && action != PointAction::Resume;
         if let Some(first) = frozen.first {
             match action {
                 PointAction::IoError => (first.finish)(Outcome::Fail(libc::EIO)),
@@ -195,7 +196,7 @@ impl Gate {
             }
         }
         frozen.later.into_iter().for_each(Held::resume);
-        is_hit
+        has_affected_request
     }
 
     /// Abandons the requests of callers that can no longer run, for as long as the freeze that began at `since` lasts.
@@ -212,11 +213,11 @@ impl Gate {
             else {
                 return;
             };
-            let is_doomed = |request: &mut Held| has_signal_pending(request.caller, signals);
-            let mut doomed = Vec::from_iter(frozen.first.take_if(is_doomed));
-            doomed.extend(frozen.later.extract_if(.., is_doomed));
+            let is_being_killed = |request: &mut Held| has_signal_pending(request.caller, signals);
+            let mut abandoned = Vec::from_iter(frozen.first.take_if(is_being_killed));
+            abandoned.extend(frozen.later.extract_if(.., is_being_killed));
             drop(state);
-            for request in doomed {
+            for request in abandoned {
                 (request.finish)(Outcome::Abandon);
             }
         }

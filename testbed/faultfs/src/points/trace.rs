@@ -32,7 +32,7 @@ pub struct Operation {
 #[derive(Clone, Copy, Default)]
 struct Count {
     total: u64,
-    /// The passes since the points were last drained, and the position of the first of them among all passes.
+    /// Number of passes since the last drain. `rank` is the position of the first of them among all passes.
     undrained: u64,
     rank: u64,
 }

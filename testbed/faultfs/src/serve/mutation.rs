@@ -1,4 +1,4 @@
-//! Names each request that changes the disk, and takes it through the gate of the crash points.
+//! Labels each request that changes the disk, and passes it through the crash-point gate.
 
 use super::{DiskState, Server};
 use crate::PROBE_PREFIX;
@@ -22,7 +22,7 @@ pub enum Subject<'a> {
 
 /// A request that changes the disk.
 pub struct Mutation<'a> {
-    /// Absent if the file has no name, or is not the store's.
+    /// `None` if the file has been unlinked, or is the harness's own probe file.
     operation: Option<Operation>,
     caller: u32,
     /// The bytes of a write. They are copied only if the request is held.

@@ -95,7 +95,7 @@ impl DiskState {
         let Some(tail) = tail.transpose() else {
             return;
         };
-        // A file without a name may get it back at a power loss.
+        // An unlinked file may be restored by a power loss, so its truncation is journaled too.
         let subjects = [Subject::File(INodeNo(open.number))];
         let description = (self.describe(OperationKind::Truncate, &subjects))
             .unwrap_or_else(|| "truncate a removed file".into());
@@ -123,7 +123,7 @@ impl DiskState {
         to: Name<'_>,
         flags: RenameFlags,
     ) -> io::Result<()> {
-        let _alone = self.names.write();
+        let _names_guard = self.names.write();
         let (source, target) = ((from.0.0, from.1), (to.0.0, to.1));
         let old = self.locate(source.0)?.join(source.1);
         let new = self.locate(target.0)?.join(target.1);
@@ -168,7 +168,7 @@ impl DiskState {
 
     /// Executes an unlink or an rmdir.
     pub(super) fn remove(&self, kind: OperationKind, name: Name<'_>) -> io::Result<()> {
-        let _alone = self.names.write();
+        let _names_guard = self.names.write();
         let path = self.locate(name.0.0)?.join(name.1);
         let description = self.describe(kind, &[subject(name)]);
         let journaled = description.map(|description| (description, self.retain(name)));
@@ -193,17 +193,17 @@ impl DiskState {
         Ok(())
     }
 
-    /// Undoes the name operations that a power loss takes. To be called after the files have lost their unsynced data.
+    /// Undoes the name operations that a power loss discards. Call it after discarding the files' unsynced data.
     /// Returns the descriptions of the operations, and the entries that the kernel must look up again.
     pub fn lose_names(&self) -> io::Result<(Vec<String>, Vec<Entry>)> {
         let removed = self.with_journal(|journal| journal.removed());
         for (file, content) in removed.iter().flatten().filter_map(Removed::regular) {
             self.state(content).unsynced.undo(file)?;
         }
-        let alone = self.names.write();
+        let names_guard = self.names.write();
         let lost = self.with_journal(Journal::lose).unwrap_or_default();
         let entries = undo::undo(&self.root, &mut self.tree.lock(), &lost)?;
-        drop(alone);
+        drop(names_guard);
         self.gate.with_trace(|trace| trace.forget_labels());
         let descriptions = lost.into_iter().map(|operation| operation.description);
         Ok((descriptions.collect(), entries))

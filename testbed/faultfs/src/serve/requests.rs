@@ -62,7 +62,7 @@ impl Server {
         );
     }
 
-    fn synced(&self, reply: ReplyEmpty, result: io::Result<Duration>) {
+    fn reply_to_sync(&self, reply: ReplyEmpty, result: io::Result<Duration>) {
         match result {
             Ok(delay) => self.reply_after(delay, || reply.ok()),
             Err(error) => reply.error(error.into()),
@@ -70,8 +70,8 @@ impl Server {
     }
 }
 
-fn empty(reply: ReplyEmpty, done: io::Result<()>) {
-    match done {
+fn empty(reply: ReplyEmpty, outcome: io::Result<()>) {
+    match outcome {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.into()),
     }
@@ -185,7 +185,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation,
             move |disk, _| disk.remove(Kind::Unlink, (parent, &name)),
-            |_, done| empty(reply, done),
+            |_, outcome| empty(reply, outcome),
         );
     }
 
@@ -195,7 +195,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation,
             move |disk, _| disk.remove(Kind::Rmdir, (parent, &name)),
-            |_, done| empty(reply, done),
+            |_, outcome| empty(reply, outcome),
         );
     }
 
@@ -231,7 +231,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation,
             move |disk, _| disk.rename((parent, &name), (newparent, &newname), flags),
-            |_, done| empty(reply, done),
+            |_, outcome| empty(reply, outcome),
         );
     }
 
@@ -336,8 +336,8 @@ impl Filesystem for Server {
             Ok(delay) => server.reply_after(delay, move || reply.written(written)),
             Err(error) => reply.error(error.into()),
         };
-        // The kernel decides when it flushes mapped memory, so that is not a point. It also passes a frozen disk: such
-        // changes survive a kill, and a process cannot exit before they are flushed.
+        // The kernel decides when it flushes mapped memory, so such a write is not a crash point. A frozen disk does
+        // not hold it either: these changes survive a kill, and a process cannot exit before they are flushed.
         if is_writeback {
             return respond(self, write(&self.0, data));
         }
@@ -377,7 +377,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation.syncing(fh),
             move |disk, _| disk.sync(fh, datasync, caller),
-            |server, result| server.synced(reply, result),
+            |server, result| server.reply_to_sync(reply, result),
         );
     }
 
@@ -418,7 +418,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation,
             move |disk, _| disk.sync_directory(ino),
-            |server, result| server.synced(reply, result),
+            |server, result| server.reply_to_sync(reply, result),
         );
     }
 
@@ -456,7 +456,7 @@ impl Filesystem for Server {
         self.mutate(
             mutation,
             move |disk, _| disk.reserve(fh, offset, length, mode),
-            |_, done| empty(reply, done),
+            |_, outcome| empty(reply, outcome),
         );
     }
 }

@@ -31,8 +31,8 @@ pub struct Model {
     current: State,
     /// For `ordered`, the disk after each prefix of the name operations. For `posix`, the one state of the disk.
     disks: Vec<State>,
-    /// The shortest prefix that syncs allow.
-    covered: usize,
+    /// Length of the prefix of name operations that syncs have made durable.
+    durable_prefix: usize,
     /// The prefix that includes the last change of each file or directory.
     changed_at: HashMap<Id, usize>,
     /// The same for the last truncation of each file.
@@ -67,7 +67,7 @@ impl Model {
             next_id: 1,
             current: State::default(),
             disks: vec![State::default()],
-            covered: 0,
+            durable_prefix: 0,
             changed_at: HashMap::new(),
             truncated_at: HashMap::new(),
             unsynced: BTreeSet::new(),
@@ -133,7 +133,7 @@ impl Model {
             11..13 if is_file => {
                 open().sync_all().unwrap();
                 self.write_back(id);
-                self.cover(id);
+                self.extend_durable_prefix(id);
             }
             13 => {
                 let directory = File::open(path.parent().unwrap()).unwrap();
@@ -175,15 +175,15 @@ impl Model {
         for disk in &mut self.disks {
             (disk.contents).insert(file, self.current.contents[&file].clone());
         }
-        self.covered = (self.covered).max(self.truncated_at.get(&file).copied().unwrap_or(0));
+        self.durable_prefix = (self.durable_prefix).max(self.truncated_at.get(&file).copied().unwrap_or(0));
     }
 
-    fn cover(&mut self, id: Id) {
-        self.covered = (self.covered).max(self.changed_at.get(&id).copied().unwrap_or(0));
+    fn extend_durable_prefix(&mut self, id: Id) {
+        self.durable_prefix = (self.durable_prefix).max(self.changed_at.get(&id).copied().unwrap_or(0));
     }
 
     fn sync_directory(&mut self, directory: Id) {
-        self.cover(directory);
+        self.extend_durable_prefix(directory);
         self.unsynced.retain(|(parent, _)| *parent != directory);
         if !self.is_ordered() {
             let mut synced = self.current.entries.clone();
@@ -196,16 +196,16 @@ impl Model {
     /// Checks what was found after a power loss, and continues from there.
     pub fn lose_power(&mut self, root: &Path, found: &Snapshot) -> Result<(), String> {
         if self.is_ordered() || !self.moves_between_directories {
-            let allowed = Vec::from_iter(self.disks[self.covered..].iter().map(State::snapshot));
+            let allowed = Vec::from_iter(self.disks[self.durable_prefix..].iter().map(State::snapshot));
             if !allowed.contains(found) {
                 return Err(format!("expected one of {allowed:?}"));
             }
         } else {
             // A move makes operations in other directories durable, so only the promise of the syncs is checked.
-            let mut promised = self.disks[0].clone();
-            (promised.entries).retain(|entry, _| !self.unsynced.contains(entry));
-            let mut promised = promised.snapshot().into_iter();
-            if let Some(file) = promised.find(|(path, content)| found.get(path) != Some(content)) {
+            let mut guaranteed = self.disks[0].clone();
+            (guaranteed.entries).retain(|entry, _| !self.unsynced.contains(entry));
+            let mut guaranteed = guaranteed.snapshot().into_iter();
+            if let Some(file) = guaranteed.find(|(path, content)| found.get(path) != Some(content)) {
                 return Err(format!("expected {file:?}"));
             }
         }

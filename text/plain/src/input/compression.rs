@@ -18,14 +18,14 @@ const BOMB_THRESHOLD_BYTES: u64 = 1 << 30;
 const MAX_EXPANSION_RATIO: u64 = 500;
 
 /// The input with its already consumed first bytes prepended.
-type Whole<R> = Chain<Cursor<Vec<u8>>, R>;
+type WithPrefix<R> = Chain<Cursor<Vec<u8>>, R>;
 
 /// The compressed input, with a count of the bytes consumed.
-type Compressed<R> = Counted<Whole<R>>;
+type Compressed<R> = Counted<WithPrefix<R>>;
 type Limited<D> = BufReader<Bounded<D>>;
 
 pub enum Decompressed<R: BufRead> {
-    Plain(Whole<R>),
+    Plain(WithPrefix<R>),
     Zstd(Box<Limited<zstd::Decoder<'static, Compressed<R>>>>),
     Gzip(Box<Limited<MultiGzDecoder<Compressed<R>>>>),
 }
@@ -36,13 +36,13 @@ impl<R: BufRead> Decompressed<R> {
         let is_gzip = beginning.starts_with(&GZIP);
         let is_zstd = beginning.starts_with(&ZSTD)
             || matches!(&beginning[..], [0x50..=0x5f, rest @ ..] if rest.starts_with(&ZSTD_SKIPPED));
-        let whole = Cursor::new(beginning).chain(input);
+        let full_input = Cursor::new(beginning).chain(input);
         Ok(if is_gzip {
-            Self::Gzip(bounded(MultiGzDecoder::new(Counted::new(whole))))
+            Self::Gzip(bounded(MultiGzDecoder::new(Counted::new(full_input))))
         } else if is_zstd {
-            Self::Zstd(bounded(zstd::Decoder::with_buffer(Counted::new(whole))?))
+            Self::Zstd(bounded(zstd::Decoder::with_buffer(Counted::new(full_input))?))
         } else {
-            Self::Plain(whole)
+            Self::Plain(full_input)
         })
     }
 
@@ -84,19 +84,19 @@ impl<R: BufRead> BufRead for Decompressed<R> {
 /// Counts the bytes consumed from a reader.
 pub struct Counted<R> {
     input: R,
-    taken: u64,
+    consumed: u64,
 }
 
 impl<R> Counted<R> {
     fn new(input: R) -> Self {
-        Self { input, taken: 0 }
+        Self { input, consumed: 0 }
     }
 }
 
 impl<R: Read> Read for Counted<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.input.read(buffer)?;
-        self.taken += length as u64;
+        self.consumed += length as u64;
         Ok(length)
     }
 }
@@ -107,25 +107,25 @@ impl<R: BufRead> BufRead for Counted<R> {
     }
 
     fn consume(&mut self, amount: usize) {
-        self.taken += amount as u64;
+        self.consumed += amount as u64;
         self.input.consume(amount);
     }
 }
 
 /// A decoder that reports how many compressed bytes it has consumed.
 pub trait Decoder: Read {
-    fn taken(&self) -> u64;
+    fn consumed(&self) -> u64;
 }
 
 impl<R: BufRead> Decoder for zstd::Decoder<'static, Counted<R>> {
-    fn taken(&self) -> u64 {
-        self.get_ref().taken
+    fn consumed(&self) -> u64 {
+        self.get_ref().consumed
     }
 }
 
 impl<R: BufRead> Decoder for MultiGzDecoder<Counted<R>> {
-    fn taken(&self) -> u64 {
-        self.get_ref().taken
+    fn consumed(&self) -> u64 {
+        self.get_ref().consumed
     }
 }
 
@@ -147,7 +147,7 @@ impl<D: Decoder> Read for Bounded<D> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.decoder.read(buffer)?;
         self.produced += length as u64;
-        if is_bomb(self.produced, self.decoder.taken()) {
+        if is_bomb(self.produced, self.decoder.consumed()) {
             return Err(invalid_data(format!(
                 "more than {} GiB of text, over {MAX_EXPANSION_RATIO} times its compressed size",
                 BOMB_THRESHOLD_BYTES >> 30
@@ -157,6 +157,6 @@ impl<D: Decoder> Read for Bounded<D> {
     }
 }
 
-pub fn is_bomb(produced: u64, taken: u64) -> bool {
-    produced > BOMB_THRESHOLD_BYTES && produced / MAX_EXPANSION_RATIO > taken
+pub fn is_bomb(produced: u64, consumed: u64) -> bool {
+    produced > BOMB_THRESHOLD_BYTES && produced / MAX_EXPANSION_RATIO > consumed
 }

@@ -5,8 +5,8 @@ use std::io::{self, Read};
 /// Returns whether the first bytes of a text have only carriage returns as line endings.
 pub fn uses_cr_endings(beginning: &[u8]) -> bool {
     // Ignore the last byte, which may be followed by a line feed.
-    let looked_at = beginning.split_last().map_or(&[][..], |(_, before)| before);
-    looked_at.contains(&b'\r') && !beginning.contains(&b'\n')
+    let inspected = beginning.split_last().map_or(&[][..], |(_, before)| before);
+    inspected.contains(&b'\r') && !beginning.contains(&b'\n')
 }
 
 /// A reader that replaces carriage returns with line feeds.

@@ -36,7 +36,7 @@ pub struct Text<R: BufRead> {
     /// The first bytes of the text, which were already read for format detection.
     beginning: Cursor<Vec<u8>>,
     /// Whether the input was truncated within those first bytes.
-    cut: bool,
+    truncated: bool,
     compressed: bool,
     rest: Rest<R>,
 }
@@ -53,10 +53,10 @@ enum Rest<R: BufRead> {
 impl<R: BufRead> Text<R> {
     /// Detects the compression and encoding. If the input is not text, the error identifies its type.
     pub fn new(mut input: R) -> io::Result<Self> {
-        let (packed, _) = beginning(&mut input)?;
-        let mut decompressed = Decompressed::new(packed, input)?;
+        let (raw_head, _) = beginning(&mut input)?;
+        let mut decompressed = Decompressed::new(raw_head, input)?;
         let compressed = decompressed.is_compressed();
-        let (mut head, mut cut) = beginning(&mut decompressed)?;
+        let (mut head, mut truncated) = beginning(&mut decompressed)?;
         if let Some(name) = signature::identify(&head) {
             return Err(invalid_data(format!(
                 "{name}, not text{}",
@@ -75,9 +75,9 @@ impl<R: BufRead> Text<R> {
                 ));
             }
             Some(order) => {
-                let whole = Cursor::new(head).chain(decompressed);
-                let mut decoded = Box::new(Utf16::new(whole, order));
-                (head, cut) = beginning(&mut decoded)?;
+                let full_input = Cursor::new(head).chain(decompressed);
+                let mut decoded = Box::new(Utf16::new(full_input, order));
+                (head, truncated) = beginning(&mut decoded)?;
                 Rest::Utf16(decoded)
             }
         };
@@ -89,7 +89,7 @@ impl<R: BufRead> Text<R> {
         }
         Ok(Self {
             beginning: Cursor::new(head),
-            cut,
+            truncated,
             compressed,
             rest,
         })
@@ -102,7 +102,7 @@ impl<R: BufRead> Text<R> {
 
     /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
-        self.beginning.get_ref().is_empty() && !self.cut
+        self.beginning.get_ref().is_empty() && !self.truncated
     }
 
     pub fn is_compressed(&self) -> bool {
@@ -134,7 +134,7 @@ impl<R: BufRead> BufRead for Text<R> {
         if self.beginning.position() < self.beginning.get_ref().len() as u64 {
             return self.beginning.fill_buf();
         }
-        if self.cut {
+        if self.truncated {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         match &mut self.rest {

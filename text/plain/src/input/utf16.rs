@@ -33,7 +33,7 @@ pub struct Utf16<R> {
     order: Order,
     ready: Vec<u8>,
     /// Number of buffered bytes that have been consumed.
-    taken: usize,
+    consumed: usize,
     /// An error to return once the buffer has been consumed.
     error: Option<io::Error>,
 }
@@ -44,7 +44,7 @@ impl<R: BufRead> Utf16<R> {
             input,
             order,
             ready: Vec::new(),
-            taken: 0,
+            consumed: 0,
             error: None,
         }
     }
@@ -77,7 +77,7 @@ impl<R: BufRead> Utf16<R> {
 
     fn refill(&mut self) -> io::Result<()> {
         self.ready.clear();
-        self.taken = 0;
+        self.consumed = 0;
         while self.ready.len() < DECODE_BUFFER_BYTES && self.error.is_none() {
             match self.character() {
                 Ok(None) => break,
@@ -99,14 +99,14 @@ impl<R: BufRead> Utf16<R> {
 
 impl<R: BufRead> BufRead for Utf16<R> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.taken == self.ready.len() {
+        if self.consumed == self.ready.len() {
             self.refill()?;
         }
-        Ok(&self.ready[self.taken..])
+        Ok(&self.ready[self.consumed..])
     }
 
     fn consume(&mut self, amount: usize) {
-        self.taken += amount;
+        self.consumed += amount;
     }
 }
 
